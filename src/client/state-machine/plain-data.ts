@@ -47,9 +47,17 @@ export function encodeValue(name: string, value: unknown): Uint8Array {
   const defect = findDefect(value, [], new Set());
   if (defect !== null) throw new NotPlainDataError(`${name}${defect}`);
   const bytes = packr.pack(value);
-  // Replace a buffer that has grown for a large state, because the encoder would keep it forever.
-  if (bytes.length > MAX_RETAINED_BUFFER_BYTES) packr.useBuffer(Buffer.allocUnsafeSlow(8_192));
+  if (bytes.length > MAX_RETAINED_BUFFER_BYTES) releaseEncoderMemory();
   return bytes;
+}
+
+/**
+ * Frees what the encoder still holds after a large state: a buffer of that size, which it would
+ * keep forever, and a table of all objects in the state, which it keeps until its next call.
+ */
+function releaseEncoderMemory(): void {
+  packr.useBuffer(Buffer.allocUnsafeSlow(8_192));
+  packr.pack(null);
 }
 
 /**

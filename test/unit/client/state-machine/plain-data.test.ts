@@ -189,3 +189,17 @@ describe("decodeValue with offsets", () => {
       expect(() => decodeValue(page, start, end)).toThrow(Error);
   });
 });
+
+describe("the encoder's memory", () => {
+  it("does not keep the objects of a large state alive", async () => {
+    const items = Array.from({ length: 2_000 }, () => ({ text: "x".repeat(1_000) }));
+    const references = items.map((item) => new WeakRef(item));
+    encodeValue("state", items);
+    items.length = 0;
+    // A `WeakRef` keeps its target alive until the end of the task that created it.
+    await new Promise((resolve) => setImmediate(resolve));
+    Bun.gc(true);
+    // The collector is conservative, so a few objects may survive.
+    expect(references.filter((item) => item.deref() !== undefined).length).toBeLessThan(100);
+  });
+});
