@@ -53,17 +53,23 @@ export class ReadBarrier {
   /** Calls exactly one of the waiter's callbacks, after this method has returned. */
   add(waiter: BarrierWaiter): void {
     const { clock } = this.#rpc;
-    const abort = (): void => this.#fail(read, waiter.signal?.reason);
+    const { onReached, onFailed, timeoutMs, signal } = waiter;
+    const abort = (): void => this.#fail(read, signal?.reason);
+    const startedMs = clock.monotonicMs();
+    // List the fields, because on Node.js 20 a spread with further fields takes microseconds.
     const read: PendingRead = {
-      ...waiter,
-      startedMs: clock.monotonicMs(),
+      onReached,
+      onFailed,
+      timeoutMs,
+      signal,
+      startedMs,
       readIndex: null,
       abort,
       request: null,
     };
     this.#pending.add(read);
-    waiter.signal?.addEventListener("abort", abort);
-    this.#timer.fireBy(read.startedMs + read.timeoutMs);
+    signal?.addEventListener("abort", abort);
+    this.#timer.fireBy(startedMs + timeoutMs);
     // A read must not join a request that has already been sent, because the leader may have
     // confirmed that index before the read began.
     if (this.#nextBatch.push(read) === 1) clock.defer(() => this.#requestReadIndex());
