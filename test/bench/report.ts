@@ -13,7 +13,7 @@ export interface BenchReport extends BenchResults {
   readonly seconds: number;
 }
 
-/** Formats the report: the conditions, a table of measurements, the aims, and the verification result. */
+/** Formats the report: the conditions, the measurements, the aims and the verification result. */
 export function formatReport({ conditions, seed, seconds, runs, failures }: BenchReport): string {
   const rounds = formatCount(new Set(runs.map(({ round }) => round)).size, "round");
   return [

@@ -1,7 +1,7 @@
 /**
- * A process that runs one replica of the store that its argument names. It finds the cluster through
- * the environment, and prints "ready" once it has caught up. It then reads one `ReplicaRequest` per
- * line of JSON from standard input, and prints one line of JSON for each.
+ * A process that runs one replica of the store that its argument names. It finds the cluster
+ * through the environment, and prints "ready" once it has caught up. It then reads one
+ * `ReplicaRequest` per line of JSON from standard input, and prints one line of JSON for each.
  */
 import { createInterface } from "node:readline";
 import { RaftClient } from "../../../src/index.ts";

@@ -1,6 +1,7 @@
 /**
  * Reports whether memory and disk use stay constant while three replicas propose commands. Nothing
- * is configured, so the log stays bounded only if the replicas write snapshots and the leader trims.
+ * is configured, so the log stays bounded only if the replicas write snapshots and the leader
+ * trims the log.
  */
 import { sleep } from "../../support/e2e/wait.ts";
 import { processUse } from "../process-use.ts";
