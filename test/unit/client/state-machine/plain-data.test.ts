@@ -196,10 +196,11 @@ describe("the encoder's memory", () => {
     const references = items.map((item) => new WeakRef(item));
     encodeValue("state", items);
     items.length = 0;
-    // A `WeakRef` keeps its target alive until the end of the task that created it.
-    await new Promise((resolve) => setImmediate(resolve));
-    Bun.gc(true);
-    // The collector is conservative, so a few objects may survive.
-    expect(references.filter((item) => item.deref() !== undefined).length).toBeLessThan(100);
+    const countSurvivors = (): number => {
+      Bun.gc(true);
+      return references.filter((item) => item.deref() !== undefined).length;
+    };
+    // The collector is conservative, so it may need several rounds and may miss a few objects.
+    await expect.poll(countSurvivors, { timeout: 4_000 }).toBeLessThan(100);
   });
 });
