@@ -193,8 +193,8 @@ export class StateMachineReplica<State extends object, Command, Result> {
 
   /**
    * Stops the replica. If a snapshot is due, the replica writes it first, so that the log is also
-   * trimmed if only short-lived replicas run. It gives up the snapshot if a request takes longer than
-   * the client's timeout or 15 s. The state machine stays in the cluster.
+   * trimmed if only short-lived replicas run. It gives up the snapshot if a request takes longer
+   * than the client's timeout or 15 s. The state machine stays in the cluster.
    *
    * Pending proposals fail with `OUTCOME_UNKNOWN`, and later calls fail with `CLOSED`. This method
    * never rejects. Closing the client also closes its replicas.

@@ -10,12 +10,13 @@ import { required, type Rule, RULES, type Rules, stringWhere } from "../validati
  *
  * The state and the commands must be plain data: `undefined`, `null`, booleans, numbers, bigints,
  * strings, arrays, plain objects, `Map`, `Set`, `Date` and typed arrays. Functions and instances of
- * other classes are rejected, because they would not survive a snapshot. So are getters, arrays with
- * holes, and the property names `__proto__` and `__keys__`. Use a `Map` for keys that users choose.
+ * other classes are rejected, because they would not survive a snapshot. So are getters, arrays
+ * with holes, and the property names `__proto__` and `__keys__`. Use a `Map` for keys that users
+ * choose.
  *
  * A few changes are not detected. The encoding turns -0 into 0, gives each typed array its own
- * memory, and drops symbol keys, non-enumerable properties and the named properties of long arrays. A
- * `Buffer` in a command reaches `apply` as a `Uint8Array`.
+ * memory, and drops symbol keys, non-enumerable properties and the named properties of long arrays.
+ * A `Buffer` in a command reaches `apply` as a `Uint8Array`.
  *
  * @example
  * const counter: StateMachine<{ value: number }, number, number> = {
