@@ -36,7 +36,7 @@ const REGISTER_COUNT = 12;
 const FAULT_INTERVAL_ELECTIONS = 6;
 /** The mean time between two commands of the operator, in election timeouts. */
 const OPERATOR_INTERVAL_ELECTIONS = 1.5;
-/** The time within which a replica must start or catch up after the healing, in election timeouts. */
+/** The time that a replica has to start or catch up after the faults end, in election timeouts. */
 const FINAL_DEADLINE_ELECTIONS = 60;
 
 /** A workload of replicas of two state machines. It reports a violation as soon as it occurs. */
@@ -113,8 +113,9 @@ export class StateMachineWorkload {
         waitingFor = `the replica on ${program.host} catches up`;
         // A client that has not found the cluster yet could later find the recovered cluster.
         if (replica === null) program.kill();
-        while (replica?.isRunning === true && !(await replica.read({ stale: false, timeoutMs })))
-          await program.sleep(cluster.electionTimeoutMs);
+        else
+          while (replica.isRunning && !(await replica.read({ stale: false, timeoutMs })))
+            await program.sleep(cluster.electionTimeoutMs);
       }
       for (const { name } of this.#observer.model().rows) {
         waitingFor = `a new replica of "${name}" starts`;
@@ -140,10 +141,10 @@ export class StateMachineWorkload {
   }
 
   /**
-   * Notes what the log of `survivor` contains, and returns a check for the cluster that is recovered
-   * from that log. Each state machine must have the state that results from the log, unless the
-   * survivor has trimmed entries that the latest snapshot in its own log does not include. That
-   * happens to a follower that is catching up from the leader's first segment.
+   * Notes what the log of `survivor` contains, and returns a check for the cluster that is
+   * recovered from that log. Each state machine must have the state that results from the log,
+   * unless the survivor has trimmed entries that the latest snapshot in its own log does not
+   * include. That happens to a follower that is catching up from the leader's first segment.
    */
   expectRecovery(survivor: FaultyMachine): (host: string) => Promise<void> {
     const { report } = this.#observer;
@@ -224,7 +225,7 @@ export class StateMachineWorkload {
     return program;
   }
 
-  /** Starts a replica, uses it until it stops or is closed, and repeats this with the same client. */
+  /** Starts a replica, uses it until it stops or is closed, and repeats with the same client. */
   async #runProgram(program: SimClient): Promise<void> {
     const random = this.#random;
     const client = await program.connect();
@@ -302,7 +303,7 @@ export class StateMachineWorkload {
     return client.trim(Math.max(1, pick(random, [limit, limit, limit, limit + 1, lastIndex])));
   }
 
-  /** Checks that a listing shows a table that was the committed one at some time during the call. */
+  /** Checks that a listing shows a table that was committed at some time during the call. */
   async #checkListing(client: RaftClient): Promise<void> {
     const first = this.#observer.model().tables.length - 1;
     const listed = formatRows(await client.stateMachines());

@@ -135,7 +135,11 @@ describe("encodeValue", () => {
       },
       "value.cart.total is a getter or setter",
     ],
-    ["a hole in an array", { slots: new Array(3) }, "value.slots[0] is a hole in an array"],
+    [
+      "a hole in an array",
+      { slots: Object.assign([], { length: 3 }) },
+      "value.slots[0] is a hole in an array",
+    ],
     [
       "a Map that is used like an object",
       Object.assign(new Map(), { ana: 5 }),
