@@ -61,7 +61,7 @@ import {
   deleteAdvice,
   formatComplete,
   formatIncomplete,
-  formatStateMachines,
+  formatStateMachineNames,
   incompleteRows,
   successorAdvice,
 } from "../output/stored-state-machines.ts";
@@ -475,12 +475,12 @@ function formatDiscardAdvice(
     ),
     lost.length > 0 &&
       deleteAdvice(
-        `Without the corrupt entries, the log is incomplete for ${formatStateMachines(lost)}, so no replica can start. The trim is refused until you give up that state:`,
+        `Without the corrupt entries, the log is incomplete for ${formatStateMachineNames(lost)}, so no replica can start. The trim is refused until you give up that state:`,
         lost,
         suggestions,
       ),
     blocking.length > 0 &&
-      `The trim is refused until you start a replica of ${formatStateMachines(blocking)} and call snapshot() on it.`,
+      `The trim is refused until you start a replica of ${formatStateMachineNames(blocking)} and call snapshot() on it.`,
   );
 }
 

@@ -12,7 +12,7 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { formatDeletionWarning, formatStateMachines } from "../output/state-machines.ts";
+import { formatDeletionWarning, formatStateMachineTable } from "../output/state-machines.ts";
 import { terminalColumns } from "../output/terminal.ts";
 
 /** The declaration of `raft state-machine`. */
@@ -90,7 +90,7 @@ async function printList(
   const text = isJson
     ? JSON.stringify({ cluster, stateMachines })
     : wrapAtWords(
-        formatStateMachines(rows, firstIndex, clock.wallMs(), suggestions),
+        formatStateMachineTable(rows, firstIndex, clock.wallMs(), suggestions),
         terminalColumns(),
       );
   await terminal.writeOutput(`${text}\n`);

@@ -12,7 +12,7 @@ import { type Column, formatTable, left, right } from "./table.ts";
  *
  * @param firstIndex - The index of the oldest entry in the log.
  */
-export function formatStateMachines(
+export function formatStateMachineTable(
   rows: readonly StateMachineStatus[],
   firstIndex: LogIndex,
   nowMs: WallMs,

@@ -16,7 +16,7 @@ export function incompleteRows(stored: StoredStateMachines | null): readonly Sta
 }
 
 /** Formats the names of one or more state machines, such as `state machines "a" and "b"`. */
-export function formatStateMachines(rows: readonly StateMachineRow[]): string {
+export function formatStateMachineNames(rows: readonly StateMachineRow[]): string {
   const noun = rows.length === 1 ? "state machine" : "state machines";
   return `${noun} ${formatList(rows.map(({ name }) => `"${name}"`))}`;
 }
@@ -27,7 +27,7 @@ export function formatComplete(stored: StoredStateMachines | null): readonly str
   const rows = stored?.stateMachines.filter((row) => !incomplete.includes(row)) ?? [];
   return rows.length === 0
     ? []
-    : [`The log has the complete state of ${formatStateMachines(rows)}.`];
+    : [`The log has the complete state of ${formatStateMachineNames(rows)}.`];
 }
 
 /**
@@ -45,7 +45,7 @@ export function formatIncomplete(
   if (stored === null || rows[0] === undefined) return [];
   const verb = rows.length === 1 ? "is" : "are";
   const reason = incompleteReasonOf(rows[0], stored.firstIndex);
-  const summary = `${formatStateMachines(rows)} ${verb} incomplete in ${place}: ${reason}`;
+  const summary = `${formatStateMachineNames(rows)} ${verb} incomplete in ${place}: ${reason}`;
   return [labeled("warning", [summary, ...nextSteps(rows)].join("\n"))];
 }
 

@@ -1,10 +1,10 @@
 /** Tests the list of `raft state-machine`. */
 
 import { describe, expect, it } from "vitest";
-import { formatStateMachines } from "../../../../src/cli/output/state-machines.ts";
+import { formatStateMachineTable } from "../../../../src/cli/output/state-machines.ts";
 import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
 
-describe("formatStateMachines", () => {
+describe("formatStateMachineTable", () => {
   it("marks a state machine as incomplete only if the log lacks an entry after its snapshot", () => {
     const snapshot = {
       lastIncludedIndex: 99,
@@ -17,7 +17,7 @@ describe("formatStateMachines", () => {
       { name: "bank", id: 2, snapshot, retainedBytes: 32e6 },
       { name: "counter", id: 98, snapshot: null, retainedBytes: 32e6 },
     ];
-    const text = formatStateMachines(rows, 100, 180_000, new CommandSuggestions("raft"));
+    const text = formatStateMachineTable(rows, 100, 180_000, new CommandSuggestions("raft"));
     const [table, ...warnings] = text.split("\n\n");
     expect(table?.split("\n")).toEqual([
       "NAME     ID  SNAPSHOT  AGE  RETAINED LOG  STATUS",
