@@ -57,3 +57,12 @@ function codeOf(character: string): number {
 function hex(code: number, digits: number): string {
   return code.toString(16).padStart(digits, "0");
 }
+
+/** Returns the message of a thrown value, which need not be an `Error`. Never throws. */
+export function messageOf(cause: unknown): string {
+  try {
+    return String(cause instanceof Error ? cause.message : cause);
+  } catch {
+    return "the thrown value cannot be converted to a string";
+  }
+}

@@ -2,6 +2,7 @@
  * Formats the messages that explain why a data directory cannot be used, and what to do about it.
  */
 
+import { messageOf } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
@@ -182,5 +183,5 @@ export function formatNoFreeSpace(
  */
 export function errorReason(path: string, error: unknown): string {
   if (error instanceof DiskFailure && error.path.startsWith(path)) return error.reason;
-  return error instanceof Error ? error.message : String(error);
+  return messageOf(error);
 }

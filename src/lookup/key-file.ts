@@ -2,6 +2,7 @@
 
 import { dirname } from "node:path";
 import { isClusterName } from "../base/limits.ts";
+import { messageOf } from "../base/text.ts";
 import {
   canChangeMode,
   isDirectory,
@@ -113,8 +114,7 @@ function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null 
   try {
     file = readSmallFile(path, MAX_KEY_FILE_BYTES);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new LookupError(`cannot read the key file: ${reason}`);
+    throw new LookupError(`cannot read the key file: ${messageOf(error)}`);
   }
   if (file === null) return null;
   const isWorldAccessible = machine.platform !== "win32" && (file.mode & WORLD_ACCESS_MODE) !== 0;

@@ -1,6 +1,7 @@
 /** Simulates a machine that runs one node. The disk of the machine survives process restarts. */
 
 import type { Random } from "../base/random.ts";
+import { messageOf } from "../base/text.ts";
 import type { CallbackRunner, NodeId } from "../base/types.ts";
 import type { NodeEnvironment } from "../node/environment.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
@@ -130,7 +131,7 @@ export class SimMachine {
         void node.ended.then((exit) => this.#handleExit(process, exit));
       },
       (error: unknown) => {
-        const text = error instanceof Error ? error.message : String(error);
+        const text = messageOf(error);
         this.#handleExit(process, { type: "refused", text });
       },
     );

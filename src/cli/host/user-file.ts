@@ -1,5 +1,6 @@
 /** Reads a file that an option names. */
 
+import { messageOf } from "../../base/text.ts";
 import { readSmallFile } from "../../os/file-system.ts";
 import { UsageError } from "../exit-codes.ts";
 
@@ -17,7 +18,6 @@ export function readUserFile(
   try {
     return readSmallFile(path, maxBytes);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new UsageError(`cannot read ${description}: ${reason}`, false);
+    throw new UsageError(`cannot read ${description}: ${messageOf(error)}`, false);
   }
 }

@@ -1,5 +1,6 @@
 /** Builds the errors of state machines and their replicas. */
 
+import { messageOf } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { MAX_STATE_MACHINES } from "../../protocol/state-machines.ts";
 import { RaftError, reworded } from "../errors.ts";
@@ -7,15 +8,6 @@ import { outcomeUnknownError } from "../failures.ts";
 
 const UNKNOWN_OUTCOME_ADVICE =
   "The command is applied at most once, possibly later. Propose it again only if it has an ID by which apply() recognizes a duplicate.";
-
-/** Returns the message of a thrown value, which need not be an `Error`. Never throws. */
-export function messageOf(cause: unknown): string {
-  try {
-    return String(cause instanceof Error ? cause.message : cause);
-  } catch {
-    return "the thrown value cannot be converted to a string";
-  }
-}
 
 /** Returns the error of a replica that could not apply the command at `index`. */
 export function applyFailedError(name: string, index: LogIndex, cause: unknown): RaftError {

@@ -7,6 +7,7 @@
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { messageOf } from "../../base/text.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import type { Clock } from "../../os/clock.ts";
@@ -15,7 +16,7 @@ import { CallTimer } from "../call-timer.ts";
 import { RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
-import { messageOf, unknownProposalError } from "./errors.ts";
+import { unknownProposalError } from "./errors.ts";
 import { encodeValue } from "./plain-data.ts";
 import { randomSenderId } from "./sender-id.ts";
 import type { ProposeOptions } from "./types.ts";

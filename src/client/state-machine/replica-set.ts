@@ -1,11 +1,12 @@
 /** Starts the replicas of one client, and closes them when the client closes. */
 
+import { messageOf } from "../../base/text.ts";
 import { loadedIndexOf, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { isRaftError, RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions } from "../validation.ts";
 import { checkState } from "./applier.ts";
-import { incompleteError, messageOf, replicaClosedError } from "./errors.ts";
+import { incompleteError, replicaClosedError } from "./errors.ts";
 import { encodeValue } from "./plain-data.ts";
 import { StateMachineReplica } from "./replica.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";

@@ -10,6 +10,7 @@
  */
 
 import { encode } from "../../base/schema.ts";
+import { messageOf } from "../../base/text.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { emitWarning } from "../../os/warning.ts";
@@ -23,7 +24,7 @@ import { ignoreRaftError, RaftError, reworded } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { Applier } from "./applier.ts";
-import { captureFailedError, messageOf } from "./errors.ts";
+import { captureFailedError } from "./errors.ts";
 import { randomSenderId } from "./sender-id.ts";
 import { captureSnapshot } from "./snapshot-format.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
