@@ -94,11 +94,6 @@ export class ReplicaSet {
       // Entries that were missing stay missing, unless a newer snapshot has replaced them.
       if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))
         throw failed.error;
-      if (loadedIndexOf(row) > commitIndex)
-        throw incompleteError(
-          name,
-          `the log ends before its snapshot record at index ${loadedIndexOf(row)}`,
-        );
       const limits = this.#limits;
       const replica = new StateMachineReplica({
         row,

@@ -8,7 +8,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { emitWarning } from "../../os/warning.ts";
-import { loadedIndexOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions, RULES } from "../validation.ts";
@@ -220,11 +220,11 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * Loads the snapshot and applies the log up to `commitIndex`. The replica then continues to
    * follow the log in the background. If the start fails, the replica has stopped.
    *
+   * @param commitIndex - The index as of which the leader reported the row. It is at least E.
    * @param signal - Aborts the start.
    * @internal
    */
   start(commitIndex: LogIndex, timeoutMs: number, signal: AbortSignal): Promise<void> {
-    const readyIndex = Math.max(commitIndex, loadedIndexOf(this.#applier.row));
     return new Promise((resolve, reject) => {
       const abort = (): void => {
         reject(signal.reason as Error);
@@ -237,7 +237,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
         void this.#snapshots.pollLeader();
         resolve();
       };
-      this.#follow(readyIndex, timeoutMs, onReady).catch((error: unknown) => {
+      this.#follow(commitIndex, timeoutMs, onReady).catch((error: unknown) => {
         signal.removeEventListener("abort", abort);
         if (!(error instanceof RaftError)) throw error;
         reject(error);
