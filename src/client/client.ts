@@ -194,9 +194,10 @@ export class RaftClient extends AdminClient {
    * of a name must use an equivalent definition. A cluster has up to 16 state machines.
    *
    * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit.
-   * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0,
-   *   `TOO_MANY_STATE_MACHINES`, `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` throws,
-   *   or `APPLY_FAILED` if `apply` throws.
+   * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0, or `BUSY` if a
+   *   member that is down postpones the upgrade. `TOO_MANY_STATE_MACHINES`,
+   *   `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` throws, or `APPLY_FAILED` if
+   *   `apply` throws.
    *
    * @example
    * const counter = await client.replicate("counter", {
@@ -219,8 +220,8 @@ export class RaftClient extends AdminClient {
    * @throws {RaftError} `UPGRADE_REQUIRED` if the leader runs a release before 1.1.0.
    *
    * @example
-   * for (const { name, snapshot } of await client.stateMachines()) console.log(name,
-   * snapshot?.bytes);
+   * const stateMachines = await client.stateMachines();
+   * for (const { name, snapshot } of stateMachines) console.log(name, snapshot?.bytes);
    */
   async stateMachines(options: CallOptions = {}): Promise<readonly StateMachineStatus[]> {
     return listStateMachines(this.#tableAccess(options));

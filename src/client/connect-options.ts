@@ -1,5 +1,4 @@
-/** Completes the options of `RaftClient.connect` from the environment and the files on this
- *  machine. */
+/** Completes the options of `RaftClient.connect` from environment variables and local files. */
 
 import { isClusterName } from "../base/limits.ts";
 import { formatList } from "../base/lists.ts";

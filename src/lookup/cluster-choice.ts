@@ -44,8 +44,7 @@ export interface KeySearch {
   readonly specifiedCluster: string | null;
   /** The key file that the user specified, or null. */
   readonly specifiedPath: string | null;
-  /** Lists the clusters to choose from if none is named, usually those with a running local
-   *  node. */
+  /** Lists the clusters to choose from if none is named, usually those that run locally. */
   readonly listCandidates: () => readonly string[];
   /** True to continue without a key if this user may not read the service's key file. */
   readonly isKeyOptional?: boolean;

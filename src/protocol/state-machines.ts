@@ -201,8 +201,7 @@ export const PREFIX_BYTES = 24;
 export interface PayloadPrefix {
   /** The ID of the state machine. Replicas ignore payloads with any other ID than their own. */
   readonly id: LogIndex;
-  /** The random ID of the replica that proposed the command, or of the attempt to write a
-   *  snapshot. */
+  /** The random ID of the replica that proposed the command, or of the snapshot attempt. */
   readonly senderId: number;
   /** The position of the payload among those with the same `senderId`, counted from 0. */
   readonly counter: number;

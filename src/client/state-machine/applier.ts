@@ -6,6 +6,8 @@
  *     S + 1 ................................ E ............................
  *     collect the snapshot's chunks,         restore the state, apply the
  *     and set commands aside                 commands set aside, and continue
+ *
+ * E is the index of the snapshot record. The README of this folder explains S and E.
  */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
@@ -35,8 +37,7 @@ import type { StateMachine } from "./types.ts";
 export interface ApplierListener<Result> {
   /** Called after `apply` has returned. The prefix identifies the proposal. */
   readonly onApplied: (prefix: PayloadPrefix, result: Result) => void;
-  /** Called if a command cannot be applied, with the error that `handleRecord` is about to
-   *  throw. */
+  /** Called if a command cannot be applied, with the error that `handleRecord` then throws. */
   readonly onFailed: (prefix: PayloadPrefix, error: Error) => void;
   /** Called for each chunk of this state machine that follows the loaded snapshot. */
   readonly onChunk: (attemptId: number) => void;
@@ -68,8 +69,7 @@ export class Applier<State extends object, Command, Result> {
   /** The commands that precede the snapshot record, and so wait for the state to be restored. */
   #deferred: EncodedCommand[] = [];
 
-  /** @param initialState - The result of `definition.initial`. It is unused if there is a
-   *  snapshot. */
+  /** @param initialState - The result of `definition.initial`. Unused if there is a snapshot. */
   constructor(
     row: StateMachineRow,
     definition: StateMachine<State, Command, Result>,

@@ -17,27 +17,27 @@ export interface FollowLogOptions {
   readonly timeoutMs: number;
   /** Ends the read with the signal's reason. */
   readonly signal: AbortSignal;
-  /** Reports whether to wait through an outage. If false, a request that times out ends the
-   *  read. */
-  readonly isPatient: () => boolean;
+  /** Reports whether to retry after a transient error, such as a timeout, or to end the read. */
+  readonly shouldRetry: () => boolean;
 }
 
 /**
  * Yields the committed records from index `from` on, and then each new record as it commits.
  *
- * @throws {RaftError} `TRIMMED`, `CLUSTER_REPLACED` or any other error that waiting cannot end.
+ * @throws {RaftError} `TRIMMED`, `CLUSTER_REPLACED` or any other error that is not transient.
  */
 export function followLog(
   rpc: RpcClient,
   from: LogIndex,
-  { timeoutMs, signal, isPatient }: FollowLogOptions,
+  { timeoutMs, signal, shouldRetry }: FollowLogOptions,
 ): AsyncGenerator<RecordPage, void> {
   const { clock } = rpc;
   let isIdle = false;
   const send = (request: ReadRequest, target: "leader" | "any"): Promise<RecordsResponse> =>
     rpc.request(request, target, clock.monotonicMs() + timeoutMs + request.waitMs, { signal });
   const fetchPage = async (request: ReadRequest): Promise<RecordsResponse> => {
-    // The reader asks for entries that it knows to be committed, and has a fallback of its own.
+    // Without `waitMs`, the reader asks for entries that it knows to be committed. Any node can
+    // serve those, and the reader handles a failure itself.
     if (request.waitMs === 0) return send(request, "any");
     for (;;) {
       try {
@@ -49,7 +49,7 @@ export function followLog(
         isIdle = page.bytes.length === 0;
         return page;
       } catch (error) {
-        if (signal.aborted || !isPatient() || !mayEnd(error)) throw error;
+        if (signal.aborted || !shouldRetry() || !isTransient(error)) throw error;
         await sleep(clock, RETRY_DELAY_MS, signal);
       }
     }
@@ -58,7 +58,7 @@ export function followLog(
 }
 
 /** Reports whether the cause of an error may end without any action by the program. */
-function mayEnd(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   if (!(error instanceof RaftError)) return false;
   return error.isRetryable || error.code === "AMBIGUOUS_CLUSTER" || error.code === "CORRUPT_LOG";
 }

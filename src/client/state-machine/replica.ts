@@ -29,7 +29,7 @@ import {
 } from "./types.ts";
 
 /**
- * What a replica is made from.
+ * The arguments from which `ReplicaSet` creates a replica.
  *
  * @internal
  */
@@ -252,7 +252,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     const { signal } = this.#stopped;
     const isReady = (): boolean => applier.appliedIndex >= readyIndex;
     if (isReady()) onReady();
-    const options = { timeoutMs, signal, isPatient: isReady };
+    const options = { timeoutMs, signal, shouldRetry: isReady };
     for await (const page of followLog(this.#group.rpc, applier.appliedIndex + 1, options)) {
       if (signal.aborted) return;
       const wasReady = isReady();

@@ -16,7 +16,7 @@ import type { RpcClient } from "../rpc.ts";
 import type { ClusterStatus } from "../types.ts";
 import { tooManyError } from "./errors.ts";
 
-/** What the functions in this file need in order to send requests. */
+/** The dependencies and options with which the functions in this file send requests. */
 export interface TableAccess {
   readonly rpc: RpcClient;
   /** Returns the status of the cluster, which tells the release that each node runs. */
@@ -86,8 +86,7 @@ export async function deleteStateMachine(
       `the name "${name}" now belongs to the state machine with ID ${row.id}, not ID ${expectedId}`,
       { advice: "Nothing was changed. Check whether you also want to delete that state machine." },
     );
-  // The request names the ID, so a delayed attempt cannot delete a later state machine of that
-  // name.
+  // The request has the ID, so a delayed attempt cannot delete a later state machine of that name.
   await request(access, { type: "deleteStateMachine", id: row.id, name });
   return row;
 }

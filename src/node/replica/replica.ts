@@ -464,7 +464,7 @@ export class Replica {
     );
   }
 
-  /** The diagnostics that tell the operator about corruption and about delayed retention. */
+  /** The diagnostics that tell the operator about corruption, retention and outdated members. */
   get diagnostics(): readonly Diagnostic[] {
     const diagnostics: Diagnostic[] =
       this.core.role === "leader"

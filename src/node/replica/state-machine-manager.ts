@@ -61,8 +61,7 @@ export class StateMachineManager {
     this.#deps.reads.handleRequest(null, onReadIndex, nowMs);
   }
 
-  /** Appends a create record, unless the name is taken or the table is full at the end of the
-   *  log. */
+  /** Appends a create record, unless the table at the end of the log has the name or is full. */
   handleCreateRequest(name: string, nowMs: MonotonicMs): PendingResponse {
     const { log, formatUpgrade } = this.#deps;
     if (!log.acceptsEntries) return immediateRejection("disk full");
@@ -110,8 +109,7 @@ export function stateMachinesAt(
   return rows.map((row) => ({ ...row, retainedBytes: retainedBytesOf(row, log) }));
 }
 
-/** Returns the size of the records in the segments that a state machine keeps from being
- *  deleted. */
+/** Returns the size of the records in all segments that a state machine needs. */
 export function retainedBytesOf(
   row: StateMachineRow,
   log: Pick<LogStore, "closedSegments" | "recordBytes">,
