@@ -1,6 +1,6 @@
 /**
  * Escapes and quotes untrusted text, such as a host name or a log entry, so that it is safe to
- * print on a terminal or to paste into a shell.
+ * print on a terminal or to paste into a shell. Also turns a thrown value into text.
  */
 
 /** Matches control characters, Unicode line separators and text-direction overrides. */
