@@ -31,6 +31,8 @@ const RANDOM_RAFT_TEST = "test/simulation/raft-random.test.ts";
 const SIMULATOR = "simulator";
 /** The simulator with many clients, for bugs that appear only under load. */
 const SIMULATOR_UNDER_LOAD = "simulator under load";
+/** The simulator with replicas of state machines in every run, and with more frequent faults. */
+const SIMULATOR_WITH_REPLICAS = "simulator with replicas";
 
 /** All bugs that mutation testing inserts, one at a time. */
 export const BUGS: readonly Bug[] = [
@@ -256,6 +258,77 @@ export const BUGS: readonly Bug[] = [
     find: 'if (log.state.leases.isHeld(lock)) return "append";',
     replace: 'if (log.state.leases.isHeld(lock, core.commitIndex)) return "append";',
     detectedBy: ["test/unit/node/replica/locked-append.test.ts"],
+  },
+  {
+    name: "trim-passes-snapshot",
+    description:
+      "A leader trims the log up to the snapshot record, and so deletes the snapshot's chunks.",
+    file: "src/node/replica/log-trimmer.ts",
+    find: "Math.max(lastIncludedIndexOf(row) + 1, this.#deps.log.firstReadableIndex)",
+    replace:
+      "Math.max((row.snapshot?.recordIndex ?? row.id) + 1, this.#deps.log.firstReadableIndex)",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "older-snapshot-wins",
+    description:
+      "A snapshot replaces a newer one, although the log may be trimmed up to the newer one.",
+    file: "src/protocol/state-machines.ts",
+    find: "lastIncludedIndex <= lastIncludedIndexOf(row) || ",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "commands-during-snapshot-skipped",
+    description:
+      "A new replica skips the commands that were appended while the snapshot was written.",
+    file: "src/client/state-machine/applier.ts",
+    find: "of this.#deferred.splice(0))",
+    replace: "of this.#deferred.splice(0, 0))",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "chunks-of-other-attempt",
+    description: "A new replica also loads the chunks of a competing or abandoned snapshot.",
+    file: "src/client/state-machine/applier.ts",
+    find: "else if (attemptId === this.row.snapshot?.attemptId) ",
+    replace: "else ",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "other-state-machine-applied",
+    description: "A replica applies the commands of other state machines, including deleted ones.",
+    file: "src/client/state-machine/applier.ts",
+    find: "prefix?.id !== this.row.id",
+    replace: "prefix === null",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "replica-read-does-not-wait",
+    description: "A linearizable read returns before the replica has reached the read index.",
+    file: "src/client/state-machine/read-barrier.ts",
+    find: " || read.readIndex > this.#appliedIndex()",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "table-not-rolled-back",
+    description:
+      "A node keeps a state machine or snapshot whose record was truncated from its log.",
+    file: "src/state/replicated-state.ts",
+    find: "this.summary = this.applied.at(-1) ?? this.baseSummary;",
+    replace:
+      "this.summary = { ...(this.applied.at(-1) ?? this.baseSummary), stateMachines: last.stateMachines };",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "table-not-in-header",
+    description:
+      "A segment header lacks the state machines, so a node forgets them when it restarts.",
+    file: "src/storage/log/segment-header.ts",
+    find: "encode(stateMachineTable, summary.stateMachines)",
+    replace: "encode(stateMachineTable, { ...summary.stateMachines, rows: [] })",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
 ];
 

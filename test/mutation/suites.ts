@@ -35,6 +35,13 @@ export function isDetected({ suiteResults }: BugResult): boolean {
 const CONCURRENCY = 2;
 /** The number of seeds within which the simulator must detect a bug. */
 const MAX_SIMULATOR_SEEDS = 60;
+/** The suites that run the simulator, each with its own options for run.ts. */
+export const SIMULATOR_FLAGS: Readonly<Record<string, readonly string[]>> = {
+  simulator: ["--quiet"],
+  "simulator under load": [],
+  // Start at seed 10, because the first seeds have slow timings and take several times as long.
+  "simulator with replicas": ["--quiet", "--state-machines", "--intensity", "3", "--from", "10"],
+};
 /**
  * The number of runs within which a campaign must detect a bug. A campaign gets several runs
  * because the timing of real processes varies.
@@ -154,15 +161,13 @@ function commandsOf(suite: string): readonly (readonly string[])[] {
   }
   if (isSimulator(suite)) {
     const flags = ["--first", "--seeds", String(MAX_SIMULATOR_SEEDS), "--elections", "25"];
-    return [
-      ["test/support/simulator/run.ts", ...flags, ...(suite === "simulator" ? ["--quiet"] : [])],
-    ];
+    return [["test/support/simulator/run.ts", ...flags, ...SIMULATOR_FLAGS[suite]!]];
   }
   return [["build/build.ts"], ["test/chaos/run.ts", "--only", suite, "--ci"]];
 }
 
 function isSimulator(suite: string): boolean {
-  return suite.startsWith("simulator");
+  return suite in SIMULATOR_FLAGS;
 }
 
 function isTestFile(suite: string): boolean {

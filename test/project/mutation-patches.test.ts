@@ -8,7 +8,7 @@ import { describe, expect, it } from "vitest";
 import { summarizeBugResults } from "../chaos/campaigns/mutation.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { BUGS, editsOf } from "../mutation/bugs.ts";
-import { applyEdit, root } from "../mutation/suites.ts";
+import { applyEdit, root, SIMULATOR_FLAGS } from "../mutation/suites.ts";
 
 describe.each(BUGS)("a deliberate bug for mutation testing ($name)", (bug) => {
   it.each(editsOf(bug))(
@@ -20,7 +20,7 @@ describe.each(BUGS)("a deliberate bug for mutation testing ($name)", (bug) => {
   );
 
   it("is assigned only to test suites that exist", () => {
-    const names = ["simulator", "simulator under load", ...CAMPAIGNS.map(({ name }) => name)];
+    const names = [...Object.keys(SIMULATOR_FLAGS), ...CAMPAIGNS.map(({ name }) => name)];
     for (const suite of bug.detectedBy)
       expect(names.includes(suite) || existsSync(join(root, suite)), suite).toBe(true);
   });

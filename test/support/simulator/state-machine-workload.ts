@@ -4,11 +4,13 @@
  */
 
 import type { Random } from "../../../src/base/random.ts";
+import { encode } from "../../../src/base/schema.ts";
 import type { MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
 import type { SnapshotLimits } from "../../../src/client/state-machine/snapshot-limits.ts";
-import type { StateMachineRow } from "../../../src/protocol/state-machines.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { stateMachineChange, type StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { CheckedReplica, type ReplicaEvent, type ReplicaObserver } from "./checked-replica.ts";
@@ -16,6 +18,7 @@ import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import type { Observations } from "./invariants/invariant.ts";
 import { ln } from "./ln.ts";
+import { scheduleInFaultPhase } from "./nemesis/nemesis.ts";
 import { runAdminCommand } from "./nemesis/operator.ts";
 import { definitionOf, digestOf, REGISTER_MACHINE_NAMES, type Write } from "./register-machine.ts";
 import { type LogEvent, StateMachineModel } from "./state-machine-model.ts";
@@ -256,7 +259,8 @@ export class StateMachineWorkload {
       const roll = random();
       const timeoutMs = this.#drawTimeout();
       if (roll < 0.02) await replica.close();
-      else if (roll < 0.12) await replica.snapshot();
+      else if (roll < 0.08) await replica.snapshot();
+      else if (roll < 0.11) this.#snapshotEverywhere();
       else if (roll < 0.4) await replica.read({ stale: roll < 0.18, timeoutMs });
       else {
         // Commands that are proposed together may share a record.
@@ -264,6 +268,15 @@ export class StateMachineWorkload {
         const commands = Array.from({ length: count }, () => this.#drawCommand());
         await Promise.all(commands.map((command) => replica.propose(command, timeoutMs)));
       }
+    }
+  }
+
+  /** Makes all replicas write a snapshot at about the same time, so that their attempts compete. */
+  #snapshotEverywhere(): void {
+    const maxDelayMs = this.#cluster.plan.linkQuality.maxDelayMs * pick(this.#random, [0, 4]);
+    for (const [program, replica] of this.#programs) {
+      if (replica === null) continue;
+      this.#spawn(program.sleep(this.#random() * maxDelayMs).then(() => replica.snapshot()));
     }
   }
 
@@ -283,8 +296,32 @@ export class StateMachineWorkload {
       const meanMs = OPERATOR_INTERVAL_ELECTIONS * cluster.electionTimeoutMs;
       await this.#timer.sleep(this.#drawPause(meanMs));
       if (this.#isOver) return;
-      await runAdminCommand(cluster, this.#random, 0, (client) => this.#operate(client));
+      if (this.#random() < 0.08) this.#deleteOnIsolatedLeader();
+      else await runAdminCommand(cluster, this.#random, 0, (client) => this.#operate(client));
     }
+  }
+
+  /**
+   * Cuts off the leader just as it appends a delete record, so that it must later roll back its
+   * table. Random partitions almost never hit that moment.
+   */
+  #deleteOnIsolatedLeader(): void {
+    const cluster = this.#cluster;
+    const leader = cluster.leaders().find(({ process }) => process?.paused === false);
+    const replica = leader?.node?.replica;
+    const row = replica?.log.state.summary.stateMachines.rows[0];
+    if (leader === undefined || row === undefined) return;
+    const others = cluster.others(leader);
+    cluster.partition([leader], others);
+    cluster.recordFault(
+      "isolated deletion",
+      `leader ${leader.id} is cut off and deletes "${row.name}"`,
+    );
+    const payload = encode(stateMachineChange, { type: "delete", id: row.id });
+    replica?.proposeInternalEntry(RECORD_KIND.delete, payload);
+    scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * 2, () =>
+      cluster.partition([leader], others, "heal"),
+    );
   }
 
   /** Runs one random command of the operator. The leader must refuse the trims that go too far. */
