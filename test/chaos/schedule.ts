@@ -21,6 +21,7 @@ import { pauseCampaign } from "./campaigns/pause.ts";
 import { mutationCampaign } from "./campaigns/mutation.ts";
 import { powerCutsCampaign } from "./campaigns/power-cuts.ts";
 import { livenessCampaign, simulatedCampaign } from "./campaigns/simulated.ts";
+import { stateMachineCampaign } from "./campaigns/state-machine.ts";
 
 /**
  * The campaigns that run first, one at a time, because they measure speed or keep two CPU cores
@@ -40,7 +41,14 @@ export const SERIAL_CAMPAIGNS: readonly Campaign[] = [
  * first list uses real processes, which mostly wait. The second list keeps one CPU core busy.
  */
 export const PARALLEL_GROUPS: readonly (readonly Campaign[])[] = [
-  [lockCampaign, identityCampaign, diskFaultsCampaign, pauseCampaign, powerCutsCampaign],
+  [
+    lockCampaign,
+    stateMachineCampaign,
+    identityCampaign,
+    diskFaultsCampaign,
+    pauseCampaign,
+    powerCutsCampaign,
+  ],
   [bootstrapCampaign, fuzzCampaign, determinismCampaign, livenessCampaign, simulatedCampaign],
 ];
 

@@ -38,6 +38,7 @@ describe.concurrent("a short chaos test on real processes", () => {
   it.each([
     ["kill", 5],
     ["linearizable", 400],
+    ["state-machine", 2],
     ["pause", 1],
     ["power-cuts", 3],
     ["disk-faults", 3],

@@ -1,0 +1,189 @@
+/**
+ * The `state-machine` campaign: kills nodes while the replicas of a bank propose transfers.
+ *
+ * Every kill races with a snapshot. After the kill, one replica is replaced by a new one, which
+ * loads the latest snapshot. The bank counts how often it has applied each transfer, so a lost or
+ * repeated transfer is visible in its state.
+ */
+import { isDeepStrictEqual } from "node:util";
+import {
+  type RaftClient,
+  RaftError,
+  type StateMachine,
+  type StateMachineReplica,
+} from "../../../src/index.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { formatNumber, SafetyViolation } from "../campaign.ts";
+import { defineClusterCampaign } from "../cluster-campaign.ts";
+import { nowNs } from "../recorder.ts";
+import { RECOVERY_TIMEOUT_MS, type RoundContext, runInLoops, waitForProgress } from "../round.ts";
+
+const REPLICA_COUNT = 3;
+const ACCOUNT_COUNT = 5;
+/** The timeouts of proposals. The short one often expires during an election. */
+const PROPOSAL_TIMEOUTS_MS = [50, 5_000];
+
+interface Bank {
+  readonly balances: number[];
+  /** The number of times that each transfer has been applied, by its ID. */
+  readonly timesApplied: Map<number, number>;
+}
+
+interface Transfer {
+  readonly id: number;
+  readonly from: number;
+  readonly to: number;
+  readonly amount: number;
+}
+
+interface BankStats {
+  /** The number of acknowledged transfers. */
+  transfers: number;
+  /** The number of transfers with an unknown outcome. */
+  unknown: number;
+  snapshots: number;
+}
+
+/** A bank that rejects overdrafts, so that its balances depend on the order of the transfers. */
+const BANK: StateMachine<Bank, Transfer, void> = {
+  initial: () => ({
+    balances: Array.from({ length: ACCOUNT_COUNT }, () => 100),
+    timesApplied: new Map(),
+  }),
+  apply({ balances, timesApplied }, { id, from, to, amount }) {
+    timesApplied.set(id, (timesApplied.get(id) ?? 0) + 1);
+    if (balances[from]! < amount) return;
+    balances[from]! -= amount;
+    balances[to]! += amount;
+  },
+};
+
+/** The campaign that checks replicated state machines while nodes are killed. */
+export const stateMachineCampaign = defineClusterCampaign({
+  name: "state-machine",
+  title: "State machines after kill -9",
+  description:
+    "Three replicas of a bank propose transfers and write snapshots while the leader, or sometimes every node, is killed with SIGKILL. After each kill, a new replica starts from the latest snapshot.",
+  unit: "kills",
+  targets: { ci: 25, hour: 200 },
+  requirement:
+    "No acknowledged transfer is lost, no transfer is applied twice or after it was refused, and all replicas end in the same state.",
+  minutes: 2,
+  maxConcurrentRounds: 2,
+  unitsPerWorker: 25,
+  unitsPerRound: 50,
+  load: { clients: 1, sendersPerClient: 1, readersPerClient: 0, maxDelayMs: 20 },
+  createStats: (): BankStats => ({ transfers: 0, unknown: 0, snapshots: 0 }),
+  summarize: ({ failedChecks, completed }, { transfers, unknown, snapshots }) =>
+    `${failedChecks} violations in ${completed} kills. ${formatNumber(transfers)} transfers were acknowledged, ` +
+    `${formatNumber(unknown)} had an unknown outcome, and ${formatNumber(snapshots)} snapshots were written.`,
+  async prepareFaults(context, stats) {
+    const { nodes, random, defer } = context;
+    const tellers = new Tellers(context, stats);
+    const positions = Array.from({ length: REPLICA_COUNT }, (_, position) => position);
+    for (const position of positions) await tellers.replace(position);
+    // Deferred functions run in reverse order, so this check runs after the last proposal.
+    defer(() => tellers.checkFinalStates());
+    runInLoops(
+      defer,
+      positions.map((position) => () => tellers.transfer(position)),
+    );
+    let killedTerm = 0;
+    return async () => {
+      const leader = await nodes.leader(killedTerm);
+      killedTerm = leader.term;
+      const snapshot = tellers.snapshot(between(random, 0, REPLICA_COUNT - 1));
+      await sleep(random() * 30);
+      const ids = random() < 0.15 ? nodes.ids : [leader.id];
+      await Promise.all(ids.map((id) => nodes.node(id).kill()));
+      for (const id of ids) nodes.restart(id);
+      await waitForProgress(context, nowNs(), "a kill");
+      await snapshot;
+      await tellers.replace(between(random, 0, REPLICA_COUNT - 1));
+      // Let the load build up again.
+      await sleep(random() * 300);
+      return ids.length;
+    };
+  },
+});
+
+/** The replicas of one round, each with a client of its own, and the outcomes of their proposals. */
+class Tellers {
+  readonly #context: RoundContext;
+  readonly #stats: BankStats;
+  readonly #clients: RaftClient[] = [];
+  readonly #replicas: StateMachineReplica<Bank, Transfer, void>[] = [];
+  readonly #acknowledged: number[] = [];
+  readonly #refused: number[] = [];
+  #nextId = 1;
+
+  constructor(context: RoundContext, stats: BankStats) {
+    this.#context = context;
+    this.#stats = stats;
+  }
+
+  /** Starts a new replica at `position`, checks its state, and closes the previous replica. */
+  async replace(position: number): Promise<void> {
+    const { nodes } = this.#context;
+    this.#clients[position] ??= await nodes.client({ timeoutMs: RECOVERY_TIMEOUT_MS });
+    const previous = this.#replicas[position];
+    const acknowledged = [...this.#acknowledged];
+    const replica = await this.#clients[position].replicate("bank", BANK);
+    await replica.read((bank) => this.#check(bank, acknowledged), { stale: true });
+    this.#replicas[position] = replica;
+    await previous?.close();
+  }
+
+  /** Proposes one random transfer, and records its outcome. */
+  async transfer(position: number): Promise<void> {
+    const { random } = this.#context;
+    const id = this.#nextId++;
+    const account = (): number => between(random, 0, ACCOUNT_COUNT - 1);
+    const transfer = { id, from: account(), to: account(), amount: between(random, 1, 100) };
+    try {
+      const timeoutMs = pick(random, PROPOSAL_TIMEOUTS_MS);
+      await this.#replicas[position]!.propose(transfer, { timeoutMs });
+      this.#acknowledged.push(id);
+      this.#stats.transfers += 1;
+    } catch (error) {
+      if (!(error instanceof RaftError)) throw error;
+      if (error.code === "OUTCOME_UNKNOWN") this.#stats.unknown += 1;
+      else this.#refused.push(id);
+    }
+    await sleep(random() * 10);
+  }
+
+  /** Writes a snapshot. A kill may make the attempt fail. */
+  async snapshot(position: number): Promise<void> {
+    try {
+      await this.#replicas[position]!.snapshot();
+      this.#stats.snapshots += 1;
+    } catch (error) {
+      if (!(error instanceof RaftError) || error.code === "SNAPSHOT_FAILED") throw error;
+    }
+  }
+
+  /** Checks every replica's state, and that states with the same transfers are equal. */
+  async checkFinalStates(): Promise<void> {
+    const banks: Bank[] = [];
+    for (const replica of this.#replicas)
+      banks.push(await replica.read((bank) => structuredClone(bank)));
+    for (const bank of banks) {
+      this.#check(bank, this.#acknowledged);
+      // A transfer with an unknown outcome may still commit between two of the reads.
+      const peer = banks.find(({ timesApplied }) => timesApplied.size === bank.timesApplied.size);
+      if (!isDeepStrictEqual(bank, peer))
+        throw new SafetyViolation("two replicas have different states after the same commands");
+    }
+  }
+
+  #check({ timesApplied }: Bank, acknowledged: readonly number[]): void {
+    const lost = acknowledged.find((id) => !timesApplied.has(id));
+    if (lost !== undefined) throw new SafetyViolation(`acknowledged transfer ${lost} is lost`);
+    const refused = this.#refused.find((id) => timesApplied.has(id));
+    if (refused !== undefined) throw new SafetyViolation(`refused transfer ${refused} was applied`);
+    for (const [id, times] of timesApplied)
+      if (times > 1) throw new SafetyViolation(`transfer ${id} was applied ${times} times`);
+  }
+}
