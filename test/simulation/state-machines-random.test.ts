@@ -7,7 +7,9 @@ import { type RunPlan, swarmPlan } from "../support/simulator/plan.ts";
 import { simulate } from "../support/simulator/simulation.ts";
 import type { StateMachineEvent } from "../support/simulator/state-machine-workload.ts";
 
-const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 6);
+const MIN_SEEDS = Number(process.env["RAFT_SEEDS"] ?? 4);
+/** The number of further seeds that may run until each required event has occurred. */
+const MAX_EXTRA_SEEDS = 12;
 const FAULT_PHASE_ELECTIONS = 50;
 
 const NEMESIS_NAMES = NEMESES.map(({ name }) => name);
@@ -40,7 +42,13 @@ function* quickPlans(): Generator<RunPlan> {
     if (heartbeatMs !== DEFAULT_TIMINGS.heartbeatMs) continue;
     const workload = { clients: 1, concurrency: 1, thinkTimeMs: 500, locks: false };
     const faultPhaseMs = FAULT_PHASE_ELECTIONS * electionMaxMs;
-    yield { ...plan, ...workload, stateMachines: true, faultPhaseMs };
+    yield {
+      ...plan,
+      ...workload,
+      stateMachines: true,
+      disasterRecovery: seed % 2 === 0,
+      faultPhaseMs,
+    };
   }
 }
 
@@ -50,13 +58,17 @@ describe("replicas of state machines under random faults", () => {
     { timeout: 300_000 },
     async () => {
       const counts = new Map<StateMachineEvent, number>();
-      for (const plan of quickPlans().take(SEEDS)) {
+      const missingEvents = () => REQUIRED_EVENTS.filter((event) => !counts.has(event));
+      for (const [position, plan] of [
+        ...quickPlans().take(MIN_SEEDS + MAX_EXTRA_SEEDS),
+      ].entries()) {
+        if (position >= MIN_SEEDS && missingEvents().length === 0) break;
         const { violations, stateMachineEvents } = await simulate(plan);
         expect(violations, `seed ${plan.seed}`).toEqual([]);
         for (const [event, count] of stateMachineEvents)
           counts.set(event, (counts.get(event) ?? 0) + count);
       }
-      expect(REQUIRED_EVENTS.filter((event) => !counts.has(event))).toEqual([]);
+      expect(missingEvents()).toEqual([]);
       expect(counts.get("snapshot"), "explicit and automatic snapshots").toBeGreaterThan(
         counts.get("explicit snapshot") ?? 0,
       );
