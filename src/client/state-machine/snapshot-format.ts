@@ -2,8 +2,9 @@
  * Converts between a state and the chunks of its snapshot.
  *
  * A snapshot is a sequence of encoded values, each preceded by its length in 4 bytes (big-endian).
- * The sequence is cut into chunks without regard to the boundaries of the values. Unless the state
- * machine defines `snapshot` and `restore`, the only value is the whole state.
+ * The sequence is cut into chunks without regard to the boundaries of the values. The first value
+ * names the layout: "state" is followed by the whole state, and "values" by the values that the
+ * definition's `snapshot` function returned.
  */
 
 import { readU32, writeU32 } from "../../protocol/bytes.ts";
@@ -11,6 +12,8 @@ import { decodeValue, encodeValue } from "./plain-data.ts";
 import type { StateMachine } from "./types.ts";
 
 const LENGTH_BYTES = 4;
+const WHOLE_STATE = "state";
+const CUSTOM_VALUES = "values";
 
 type SnapshotFunctions<State extends object> = Pick<
   StateMachine<State, unknown, unknown>,
@@ -30,7 +33,10 @@ export function captureSnapshot<State extends object>(
   chunkBytes: number,
 ): Iterable<Uint8Array> {
   if (definition.snapshot === undefined)
-    return cutIntoChunks([encodeValue("state", state)], chunkBytes);
+    return cutIntoChunks(
+      [encodeValue("layout", WHOLE_STATE), encodeValue("state", state)],
+      chunkBytes,
+    );
   const values: unknown = definition.snapshot(state);
   if (!Array.isArray(values)) throw new TypeError("snapshot() did not return an array");
   // Copy the array, because it may be a part of the state to which later commands append.
@@ -38,7 +44,8 @@ export function captureSnapshot<State extends object>(
 }
 
 /**
- * Rebuilds a state from all chunks of its snapshot.
+ * Rebuilds a state from all chunks of its snapshot. A snapshot of the whole state is not passed to
+ * `definition.restore`, because an earlier version of the program wrote it without `snapshot`.
  *
  * @throws If the chunks are malformed or do not suit `definition`, or if `definition.restore`
  *   throws.
@@ -56,13 +63,16 @@ export function restoreSnapshot<State extends object>(
     if (offset > bytes.length) throw new RangeError("the last value is truncated");
     values.push(decodeValue(bytes, start, offset));
   }
-  if (definition.restore !== undefined) return definition.restore(values);
-  if (values.length !== 1)
+  const layout = values.shift();
+  if (layout === WHOLE_STATE) return values[0] as State;
+  if (layout !== CUSTOM_VALUES) throw new TypeError("the snapshot has an unknown layout");
+  if (definition.restore === undefined)
     throw new TypeError("the snapshot was written by a snapshot() function, so it needs restore()");
-  return values[0] as State;
+  return definition.restore(values);
 }
 
 function* encodeEach(values: readonly unknown[]): Iterable<Uint8Array> {
+  yield encodeValue("layout", CUSTOM_VALUES);
   for (const [position, value] of values.entries())
     yield encodeValue(`snapshot()[${position}]`, value);
 }

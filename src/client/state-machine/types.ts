@@ -44,9 +44,15 @@ export interface StateMachine<State extends object, Command, Result> {
    * Splits the state into values that later commands do not mutate. The replica encodes them a few
    * at a time while it continues to apply commands. Without this function, the replica encodes the
    * whole state at once, which blocks the process. Define it together with `restore`.
+   *
+   * Each value is encoded separately, so an object that two values share becomes two objects.
    */
   snapshot?(state: State): readonly unknown[];
-  /** Rebuilds the state from copies of the values that `snapshot` returned, in the same order. */
+  /**
+   * Rebuilds the state from copies of the values that `snapshot` returned, in the same order. It is
+   * not called for a snapshot that was written before the program defined `snapshot`. Such a
+   * snapshot is loaded as the state that it was made from.
+   */
   restore?(values: unknown[]): State;
 }
 

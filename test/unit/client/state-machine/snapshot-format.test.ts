@@ -50,23 +50,34 @@ describe("captureSnapshot", () => {
 
   it("keeps the stored layout, which is a length of 4 bytes before each value", () => {
     const [chunk] = copies(captureSnapshot(LIST, [1, "ab"], 100));
-    expect(Buffer.from(chunk!).toString("hex")).toBe("000000010100000003a26162");
+    expect(Buffer.from(chunk!).toString("hex")).toBe(
+      "00000007a676616c756573000000010100000003a26162",
+    );
   });
 });
 
 describe("restoreSnapshot", () => {
-  it("passes a snapshot of the whole state to a restore() that was added later", () => {
+  it("loads a snapshot of the whole state unchanged if restore() was added later", () => {
     const chunks = copies(captureSnapshot({}, { value: 1 }, 100));
-    expect(restoreSnapshot(LIST, chunks)).toEqual([{ value: 1 }]);
+    expect(restoreSnapshot(LIST, chunks)).toEqual({ value: 1 });
   });
 
-  it("rejects a list of values if the definition has no restore()", () => {
-    const chunks = copies(captureSnapshot(LIST, [1, 2], 100));
+  it.each([0, 1, 2])("rejects a list of %i values if the definition has no restore()", (length) => {
+    const chunks = copies(
+      captureSnapshot(
+        LIST,
+        Array.from({ length }, () => ({})),
+        100,
+      ),
+    );
     expect(() => restoreSnapshot({}, chunks)).toThrow("needs restore()");
   });
 
-  it.each([2, 5, 8])("rejects a snapshot that ends after %i bytes, inside a value", (length) => {
-    const [chunk] = copies(captureSnapshot(LIST, ["abcdefgh"], 100));
-    expect(() => restoreSnapshot(LIST, [chunk!.subarray(0, length)])).toThrow("truncated");
-  });
+  it.each([2, 5, 13, 18])(
+    "rejects a snapshot that ends after %i bytes, inside a value",
+    (length) => {
+      const [chunk] = copies(captureSnapshot(LIST, ["abcdefgh"], 100));
+      expect(() => restoreSnapshot(LIST, [chunk!.subarray(0, length)])).toThrow("truncated");
+    },
+  );
 });
