@@ -453,6 +453,14 @@ describe("RaftClient.replicate", () => {
     expect(lastIndex()).toBe(1);
   });
 
+  it("gives each replica a state of its own if initial() returns a constant", async () => {
+    const constant: Journal = { lines: [] };
+    const definition = { ...JOURNAL, initial: () => constant };
+    const { replica } = await fixture.replicate(definition);
+    await fixture.propose(replica, "a");
+    expect(await fixture.lines((await fixture.replicate(definition)).replica)).toEqual(["a"]);
+  });
+
   it("accepts an instance of a class as the definition", async () => {
     class Prefixer {
       readonly prefix = "> ";

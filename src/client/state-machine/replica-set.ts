@@ -7,7 +7,7 @@ import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions } from "../validation.ts";
 import { checkState } from "./applier.ts";
 import { incompleteError, replicaClosedError } from "./errors.ts";
-import { encodeValue } from "./plain-data.ts";
+import { decodeValue, encodeValue } from "./plain-data.ts";
 import { StateMachineReplica } from "./replica.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
 import { findOrCreate, type TableAccess } from "./table.ts";
@@ -154,8 +154,9 @@ function createInitialState<State extends object>(
 ): State {
   try {
     const state = checkState("initial()", definition.initial());
-    if (definition.snapshot === undefined) encodeValue("state", state);
-    return state;
+    if (definition.snapshot !== undefined) return state;
+    // Use a copy, so that replicas do not share their state if `initial` returns a constant.
+    return decodeValue(Buffer.from(encodeValue("state", state))) as State;
   } catch (cause) {
     const summary = `invalid argument: cannot create the initial state: ${messageOf(cause)}`;
     const advice =
