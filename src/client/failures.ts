@@ -137,7 +137,9 @@ export function unreachableError(
   return new RaftError("UNREACHABLE", summary, {
     details,
     requestId: name,
-    hint: formatIncompatibleNode(details.diagnostics) ?? formatOtherClusters(details),
+    hint:
+      formatIncompatibleNode(details.diagnostics, key.auth === "open") ??
+      formatOtherClusters(details),
     advice: name === null ? advice : SAME_ID_ADVICE,
   });
 }
@@ -151,9 +153,18 @@ function formatOtherClusters({ cluster, discovered }: UnreachableDetails): strin
   return `Other clusters were found: ${listed.join(", ")}. To use one, connect with its name.`;
 }
 
-/** Describes a discovered node that the client cannot connect to. Returns null if there is none. */
-function formatIncompatibleNode(diagnostics: readonly Diagnostic[]): string | null {
+/**
+ * Describes a discovered node that the client cannot connect to. Returns null if there is none.
+ *
+ * @param hasNoKey - Whether the client is unauthenticated.
+ */
+function formatIncompatibleNode(
+  diagnostics: readonly Diagnostic[],
+  hasNoKey: boolean,
+): string | null {
   for (const diagnostic of diagnostics) {
+    if (diagnostic.type === "key mismatch" && hasNoKey)
+      return `A node was found at ${diagnostic.host}, but it requires a key, and this client has none. Name the key file with the option keyFile or the variable RAFT_KEY_FILE.`;
     if (diagnostic.type === "key mismatch")
       return `A node was found at ${diagnostic.host}, but its authentication does not match this client's key.`;
     if (diagnostic.type === "version mismatch")

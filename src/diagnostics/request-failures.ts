@@ -52,7 +52,7 @@ export interface RetainingStateMachine {
 export function formatRetainerRemedy({ isIncomplete }: RetainingStateMachine): string {
   return isIncomplete
     ? "The state machine is incomplete, so no replica can start and write a snapshot. The log cannot be trimmed until the state machine is deleted."
-    : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes snapshots automatically, so check that one is running.";
+    : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes a snapshot once the log has grown enough, or when its program calls snapshot().";
 }
 
 /** Suggests the command that deletes a state machine. */

@@ -140,7 +140,11 @@ describe("a new replica", () => {
   });
 
   it("fails with SNAPSHOT_FAILED if restore() throws", async () => {
-    const { replica } = await fixture.replicate({ ...JOURNAL, snapshot: () => [], restore: JOURNAL.initial });
+    const { replica } = await fixture.replicate({
+      ...JOURNAL,
+      snapshot: () => [],
+      restore: JOURNAL.initial,
+    });
     await fixture.propose(replica, "a");
     await fixture.wait(replica.snapshot());
     const cause = new Error("unknown layout");

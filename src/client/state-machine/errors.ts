@@ -13,7 +13,7 @@ const UNKNOWN_OUTCOME_ADVICE =
 export function applyFailedError(name: string, index: LogIndex, cause: unknown): RaftError {
   const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}`;
   const advice =
-    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica.";
+    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica. To reject a command, apply() must return a result that says so, instead of throwing.";
   return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
 }
 
