@@ -6,6 +6,8 @@ import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.
 import type { StateMachine } from "../../src/client/state-machine/types.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import { lastIncludedIndexOf } from "../../src/protocol/state-machines.ts";
+import { INVARIANTS } from "../support/simulator/invariants/index.ts";
+import { replicaCanStart } from "../support/simulator/invariants/state-machines.ts";
 import {
   CHUNK_BYTES,
   JOURNAL,
@@ -127,6 +129,9 @@ describe("a new replica", () => {
   });
 
   it("refuses to start if a chunk of the snapshot is missing", async () => {
+    // The test forges a snapshot that violates this invariant.
+    const invariants = INVARIANTS.filter((invariant) => invariant !== replicaCanStart);
+    fixture = await JournalFixture.start({}, invariants);
     const { replica } = await fixture.replicate();
     await fixture.propose(replica, ...longLines(1, 5));
     const attempt = { id: replica.id, attemptId: 1, lastIncludedIndex: replica.appliedIndex };

@@ -100,8 +100,11 @@ export class ScenarioFixture {
    * Creates a cluster, starts all initial members, and waits until they have bootstrapped and
    * elected a leader.
    */
-  static async bootstrapped(overrides: Partial<RunPlan> = {}): Promise<ScenarioFixture> {
-    const fixture = new ScenarioFixture(overrides);
+  static async bootstrapped(
+    overrides: Partial<RunPlan> = {},
+    invariants: readonly Invariant[] = INVARIANTS,
+  ): Promise<ScenarioFixture> {
+    const fixture = new ScenarioFixture(overrides, invariants);
     for (const machine of fixture.cluster.machines.values()) machine.start();
     await fixture.runUntil("a leader", () => fixture.leader() !== null);
     await fixture.runUntil(
