@@ -108,7 +108,7 @@ export const stateMachineCampaign = defineClusterCampaign({
   },
 });
 
-/** The replicas of one round, each with a client of its own, and the outcomes of their proposals. */
+/** The replicas of one round, each with its own client, and the outcomes of their proposals. */
 class Tellers {
   readonly #context: RoundContext;
   readonly #stats: BankStats;
