@@ -31,6 +31,9 @@ export function isDetected({ suiteResults }: BugResult): boolean {
   return suiteResults.every(({ failedCheck }) => failedCheck !== null);
 }
 
+const BUILD_SCRIPT = "build/build.ts";
+/** The files and folders that the tests and the build need. */
+const COPIED_PATHS = ["src", "test", "build", "package.json", "package-lock.json", "tsconfig.json"];
 /** The number of bugs tested concurrently. Most suites keep one CPU core busy. */
 const CONCURRENCY = 2;
 /** The number of seeds within which the simulator must detect a bug. */
@@ -88,7 +91,7 @@ export async function testBugs(
 async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
   const directory = mkdtempSync(join(tmpdir(), "raft-mutation-"));
   try {
-    for (const name of ["src", "test", "build", "package.json", "tsconfig.json"]) {
+    for (const name of COPIED_PATHS) {
       const shouldCopy = (path: string) => path !== join(root, "build", "out");
       cpSync(join(root, name), join(directory, name), { recursive: true, filter: shouldCopy });
     }
@@ -147,6 +150,9 @@ async function runSuite(directory: string, suite: string): Promise<SuiteResult |
       killSignal: "SIGKILL",
     });
     output += await new Response(child.stdout).text();
+    // Without an executable, a campaign fails and would seem to have detected the bug.
+    if (command[0] === BUILD_SCRIPT && (await child.exited) !== 0)
+      throw new Error(`cannot build the patched copy for campaign ${suite}`);
   }
   if (SKIPPED_OUTPUT.test(output)) return null;
   const failedCheck = FAILURE_OUTPUT.exec(output)?.[1] ?? null;
@@ -163,7 +169,7 @@ function commandsOf(suite: string): readonly (readonly string[])[] {
     const flags = ["--first", "--seeds", String(MAX_SIMULATOR_SEEDS), "--elections", "25"];
     return [["test/support/simulator/run.ts", ...flags, ...SIMULATOR_FLAGS[suite]!]];
   }
-  return [["build/build.ts"], ["test/chaos/run.ts", "--only", suite, "--ci"]];
+  return [[BUILD_SCRIPT], ["test/chaos/run.ts", "--only", suite, "--ci"]];
 }
 
 function isSimulator(suite: string): boolean {
