@@ -247,7 +247,12 @@ export class Bootstrapper {
       return id !== self.id && nowMs - contactMs >= ACTIVE_PEER_TIMEOUT_MS;
     });
     const others = votersOf(configuration).filter(({ id }) => id !== self.id);
-    if (others.length > 0 && others.every((voter) => missing.includes(voter)))
+    // A joining member may already be a voter in a configuration that this node has not received,
+    // and may then need this node's vote (thesis §4.1).
+    const joining = configuration.members.filter(
+      ({ id, role }) => id !== self.id && role === "joining",
+    );
+    if (others.length > 0 && [...others, ...joining].every((member) => missing.includes(member)))
       this.#abstainUntilMs = nowMs + SUCCESSOR_WAIT_MS;
     // Wait for missing learners too, because a successor cluster can be created from a learner's
     // log.
