@@ -86,8 +86,8 @@ describe("a backup with state machines", () => {
     await counter.propose(2);
     await (await startCounter(client, undefined, "later")).propose(3);
     expect(JSON.parse(await fixture.mustRun(["backup", backup, "--json"])).stateMachines).toEqual([
-      { name: "counter", complete: true },
-      { name: "later", complete: true },
+      { name: "counter", incomplete: false },
+      { name: "later", incomplete: false },
     ]);
     const both = 'The log has the complete state of state machines "counter" and "later".';
     expect(await fixture.mustRun(["verify", backup])).toContain(both);
@@ -155,7 +155,7 @@ describe("a backup with state machines", () => {
     const quiet = await fixture.run(["backup", "-q", backup]);
     expect(quiet).toMatchObject({ code: 0, stdout: "", stderr: expect.stringMatching(INCOMPLETE) });
     expect(JSON.parse(await fixture.mustRun(["backup", backup, "--json"])).stateMachines).toEqual([
-      { name: "counter", complete: false },
+      { name: "counter", incomplete: true },
     ]);
     await counter.snapshot();
     expect(await fixture.run(["backup", "-q", backup])).toMatchObject({ code: 0, stderr: "" });

@@ -76,7 +76,7 @@ export const backupCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, stateMachines: [{name, complete}]}",
+      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, stateMachines: [{name, incomplete}]}",
     fields: [
       ["first, last", "Indexes of the oldest and newest entry in the backup"],
       [
@@ -86,7 +86,7 @@ export const backupCommand: RaftCommand = {
       ["tookMs", "Duration of this run in milliseconds"],
       [
         "stateMachines",
-        "List of {name, complete}; complete is false if the backup cannot bring back that state machine",
+        "List of {name, incomplete}; incomplete is true if the backup cannot bring back that state machine",
       ],
     ],
   },
@@ -152,7 +152,7 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
   const incomplete = incompleteRows(stored);
   const stateMachines = stored.stateMachines.map((row) => ({
     name: row.name,
-    complete: !incomplete.includes(row),
+    incomplete: incomplete.includes(row),
   }));
   return JSON.stringify({
     cluster,
