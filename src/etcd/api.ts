@@ -1,0 +1,91 @@
+/**
+ * Defines the boundary between the transports, which speak gRPC and JSON, and the server, which
+ * implements etcd's methods.
+ */
+
+import type {
+  AlarmRequest,
+  CompactionRequest,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  EmptyResponse,
+  LeaseGrantRequest,
+  LeaseIdRequest,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+  LeaseTtlResponse,
+  MemberListResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  StatusResponse,
+  TxnRequest,
+  TxnResponse,
+  WatchRequest,
+  WatchResponse,
+} from "./messages.ts";
+
+/** The release of etcd whose behavior the server follows, and which it reports to clients. */
+export const ETCD_VERSION = "3.5.13";
+
+/** What a transport knows about a call, apart from its messages. */
+export interface EtcdCall {
+  /** True if the client wants the call to fail, instead of waiting, while there is no leader. */
+  readonly requiresLeader: boolean;
+  /** The time that the client is willing to wait, in milliseconds. Null if it has set no limit. */
+  readonly timeoutMs: number | null;
+}
+
+/** The server's side of a streaming call. Its methods do nothing once the call has ended. */
+export interface ResponseStream<Response> {
+  /** Sends a message. Returns false if the server should send no more until `handleDrain`. */
+  send(response: Response): boolean;
+  /** Ends the call, successfully or with an `EtcdError`. */
+  end(error?: Error): void;
+  /** Stops or resumes the delivery of requests, so that a client cannot queue unlimited work. */
+  setPaused(isPaused: boolean): void;
+}
+
+/** Receives the events of a streaming call. No method throws. */
+export interface StreamHandler<Request> {
+  handleRequest(request: Request): void;
+  /** Called when the client has sent its last request. It may still be receiving. */
+  handleRequestsEnd(): void;
+  /** Called when the stream can take messages again, after `send` has returned false. */
+  handleDrain(): void;
+  /** Called once when the call has ended, for any reason. */
+  handleClose(): void;
+}
+
+/**
+ * The methods of etcd that this server supports. A method fails with an `EtcdError`, and any other
+ * error is a bug. The byte arrays of a request must stay unchanged until the method has ended.
+ */
+export interface EtcdApi {
+  range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse>;
+  put(request: PutRequest, call: EtcdCall): Promise<PutResponse>;
+  deleteRange(request: DeleteRangeRequest, call: EtcdCall): Promise<DeleteRangeResponse>;
+  txn(request: TxnRequest, call: EtcdCall): Promise<TxnResponse>;
+  compact(request: CompactionRequest, call: EtcdCall): Promise<EmptyResponse>;
+  watch(stream: ResponseStream<WatchResponse>, call: EtcdCall): StreamHandler<WatchRequest>;
+  leaseGrant(request: LeaseGrantRequest, call: EtcdCall): Promise<LeaseTtlResponse>;
+  leaseRevoke(request: LeaseIdRequest, call: EtcdCall): Promise<EmptyResponse>;
+  leaseKeepAlive(
+    stream: ResponseStream<LeaseTtlResponse>,
+    call: EtcdCall,
+  ): StreamHandler<LeaseIdRequest>;
+  leaseTimeToLive(
+    request: LeaseTimeToLiveRequest,
+    call: EtcdCall,
+  ): Promise<LeaseTimeToLiveResponse>;
+  leaseLeases(request: object, call: EtcdCall): Promise<LeaseLeasesResponse>;
+  memberList(request: object, call: EtcdCall): Promise<MemberListResponse>;
+  status(request: object, call: EtcdCall): Promise<StatusResponse>;
+  alarm(request: AlarmRequest, call: EtcdCall): Promise<EmptyResponse>;
+  /** Writes a snapshot, which lets the cluster trim its log. */
+  defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;
+  /** Resolves with null if the server can serve a read, and otherwise with the reason. */
+  health(options: { readonly serializable: boolean }): Promise<string | null>;
+}
