@@ -20,6 +20,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   bench: FOUNDATION,
   // The examples import the package by its name, as a user's program does.
   examples: [],
+  // The etcd server also imports src/index.ts, so that it uses only what any program can use.
+  etcd: ["os", "base"],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
   lookup: ["storage", "transport", ...FOUNDATION],
@@ -30,8 +32,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
-    ...["storage", "state", ...NETWORK, ...FOUNDATION],
+    ...["etcd", "storage", "state", ...NETWORK, ...FOUNDATION],
   ],
+};
+
+/** The other subfolders of src/etcd that each of its subfolders may import. */
+const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  store: [],
+  server: ["store"],
+  transport: [],
 };
 
 const RUNTIME_GLOBALS = [
@@ -62,16 +71,24 @@ export const LAYER_RULES: readonly Rule[] = [
       { "src/transport/a.ts": 'import {\n  a,\n  b,\n} from "../node/b.ts";' },
       { "src/cli/a.ts": 'import { b } from "../../test/b.ts";' },
       { "src/cli/a.ts": 'import { b } from "./b";' },
+      { "src/etcd/server/a.ts": 'import { b } from "../../client/b.ts";' },
+      { "src/etcd/server/a.ts": 'import { b } from "../transport/b.ts";' },
+      { "src/etcd/transport/a.ts": 'import { b } from "../store/b.ts";' },
+      { "src/etcd/store/a.ts": 'import { b } from "../../os/b.ts";' },
+      { "src/http/a.ts": 'import { b } from "../index.ts";' },
     ],
     valid: [
       { "src/raft/a.ts": 'import { assert } from "../base/assert.ts";' },
       { "src/cli/commands/a.ts": 'import { b } from "../../node/b.ts";' },
       { "src/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
+      { "src/etcd/server/a.ts": 'import { b } from "../../index.ts";' },
+      { "src/etcd/server/a.ts": 'import { b } from "../store/b.ts";' },
+      { "src/etcd/a.ts": 'import { b } from "./transport/b.ts";' },
     ],
   },
   {
-    title: "src/raft and src/base do not use the runtime",
-    check: forEachFile(/^src\/(raft|base)\/.*\.ts$/, (text) =>
+    title: "src/raft, src/base and src/etcd/store do not use the runtime",
+    check: forEachFile(/^src\/(raft|base|etcd\/store)\/.*\.ts$/, (text) =>
       findAll(stripCommentsAndStrings(text), RUNTIME_USE),
     ),
     invalid: [
@@ -80,6 +97,7 @@ export const LAYER_RULES: readonly Rule[] = [
       { "src/base/a.ts": "const b = Buffer.alloc(1);" },
       { "src/base/a.ts": 'import { crc32 } from "node:zlib";' },
       { "src/raft/a.ts": "const r = Math.random();" },
+      { "src/etcd/store/a.ts": "const now = Date.now();" },
     ],
     valid: [
       { "src/raft/a.ts": "// A comment may mention Date.now().\nconst process1 = 1;" },
@@ -88,11 +106,13 @@ export const LAYER_RULES: readonly Rule[] = [
   },
   {
     title: "code that the simulator runs uses no function that Node 20 lacks",
-    check: forEachFile(/^src\/(?!(cli|http|bench|supervisor|os\/posix)\/).*\.ts$/, (text) =>
-      findAll(
-        stripCommentsAndStrings(text),
-        /\b(Map|Object)\.groupBy|\.withResolvers|Array\.fromAsync/g,
-      ),
+    check: forEachFile(
+      /^src\/(?!(cli|http|bench|supervisor|os\/posix|etcd\/transport)\/).*\.ts$/,
+      (text) =>
+        findAll(
+          stripCommentsAndStrings(text),
+          /\b(Map|Object)\.groupBy|\.withResolvers|Array\.fromAsync/g,
+        ),
     ),
     invalid: [{ "src/client/a.ts": "const groups = Map.groupBy(items, keyOf);" }],
     valid: [{ "src/cli/a.ts": "const groups = Map.groupBy(items, keyOf);" }],
@@ -105,10 +125,20 @@ function checkImport(path: string, specifier: string): string[] {
   if (!/\.(ts|json|md|yml)$/.test(specifier)) return [`${specifier} has no file extension`];
   const target = join(dirname(path), specifier);
   const to = topFolderOf(target);
+  if (from === "etcd" && !isAllowedInEtcd(path, target))
+    return [`${dirname(path)} must not import ${specifier}`];
   if (from === undefined || to === from) return [];
+  if (target === "src/index.ts" && from === "etcd") return [];
   if (target === "package.json" && (from === "cli" || from === "library")) return [];
   if (to === undefined) return [`${specifier} is not in a folder of src`];
   return ALLOWED_IMPORTS[from]?.includes(to) ? [] : [`${from} must not import ${specifier}`];
+}
+
+function isAllowedInEtcd(path: string, target: string): boolean {
+  const [from, to] = [path, target].map((file) => /^src\/etcd\/(\w+)\//.exec(file)?.[1]);
+  if (from === "store" && topFolderOf(target) === "os") return false;
+  if (from === undefined || to === undefined || to === from) return true;
+  return ALLOWED_ETCD_IMPORTS[from]?.includes(to) ?? false;
 }
 
 function checkPackageImport(from: string | undefined, specifier: string): string[] {
