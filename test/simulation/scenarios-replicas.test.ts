@@ -232,6 +232,29 @@ describe("StateMachineReplica.read", () => {
 });
 
 describe("an idle replica", () => {
+  it("reports the term of a new leader", async () => {
+    const { scenario } = fixture;
+    const { replica } = await fixture.replicate();
+    await scenario.replaceLeader();
+    const { term } = scenario.replica(scenario.leader()!.id).core;
+    expect(term).toBeGreaterThan(1);
+    await fixture.until("the term", () => replica.appliedTerm === term);
+  });
+
+  it("reports a growing time since the last contact only while the leader lacks a quorum", async () => {
+    const { scenario } = fixture;
+    const { replica } = await fixture.replicate();
+    await fixture.runFor(5_000);
+    expect(replica.msSinceContact).toBeLessThan(1_100);
+    const leader = scenario.leader()!;
+    const others = scenario.cluster.others(leader);
+    for (const machine of others) machine.kill();
+    await fixture.runFor(5_000);
+    expect(replica.msSinceContact).toBeGreaterThan(3_900);
+    for (const machine of others) machine.start();
+    await fixture.until("contact", () => replica.msSinceContact < 100);
+  });
+
   it("finds the new leader by itself if the node that it polls has been deposed", async () => {
     const { scenario } = fixture;
     const writer = await fixture.replicate();

@@ -10,7 +10,7 @@
  * E is the index of the snapshot record. The README of this folder explains S and E.
  */
 
-import type { LogIndex, WallMs } from "../../base/types.ts";
+import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
 import { forEachPayload, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
 import {
@@ -59,6 +59,8 @@ export class Applier<State extends object, Command, Result> {
   row: StateMachineRow;
   /** The index of the last entry that has been processed, whatever its kind. */
   appliedIndex: LogIndex;
+  /** The term of that entry, or 0 if no entry has been processed. */
+  appliedTerm: Term = 0;
   /** The size of the records after the latest snapshot record, not counting chunks. */
   bytesSinceSnapshot = 0;
   readonly #definition: StateMachine<State, Command, Result>;
@@ -103,6 +105,7 @@ export class Applier<State extends object, Command, Result> {
       this.#handleTableChange(header, bytes, offset);
     if (this.#state === null && header.lastIndex >= loadedIndexOf(this.row)) this.#restore(header);
     this.appliedIndex = header.lastIndex;
+    this.appliedTerm = header.term;
   }
 
   #handlePayloads(header: RecordHeader, bytes: Uint8Array, offset: number): void {

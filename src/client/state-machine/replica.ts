@@ -6,7 +6,7 @@
  *         +------------------------------- result -------------------------------+
  */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { emitWarning } from "../../os/warning.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { RaftError } from "../errors.ts";
@@ -88,6 +88,8 @@ export class StateMachineReplica<State extends object, Command, Result> {
   /** The error for further calls, or null while the replica accepts calls. */
   #refusal: RaftError | null = null;
   #settleClosed: (failure: RaftError | null) => void = () => {};
+  /** The time at which a node last responded to a read of the log. */
+  #lastContactMs: MonotonicMs;
 
   /**
    * Creates a replica that has not read anything yet. Programs call `RaftClient.replicate` instead.
@@ -99,6 +101,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     this.name = row.name;
     this.id = row.id;
     this.#group = group;
+    this.#lastContactMs = group.rpc.clock.monotonicMs();
     this.closed = new Promise((resolve, reject) => {
       this.#settleClosed = (failure) => (failure === null ? resolve() : reject(failure));
     });
@@ -127,6 +130,30 @@ export class StateMachineReplica<State extends object, Command, Result> {
   /** The index of the last log entry that the replica has processed, whatever its kind. */
   get appliedIndex(): LogIndex {
     return this.#applier.appliedIndex;
+  }
+
+  /**
+   * The term of the entry at `appliedIndex`, or 0 if the replica of a new state machine has not
+   * processed an entry yet. It never decreases, and is the same on all replicas at the same index.
+   * A restored or recovered cluster continues with a higher term.
+   *
+   * @example
+   * console.log(`applied up to index ${bank.appliedIndex} of term ${bank.appliedTerm}`);
+   */
+  get appliedTerm(): Term {
+    return this.#applier.appliedTerm;
+  }
+
+  /**
+   * The time since the cluster last sent this replica new entries or reported that there are none,
+   * in milliseconds. An idle replica gets such a report every second, so a much higher value means
+   * that no leader with a quorum is reachable, or that this process was blocked.
+   *
+   * @example
+   * if (bank.msSinceContact > 3_000) console.log("stale reads may be out of date");
+   */
+  get msSinceContact(): number {
+    return this.#group.rpc.clock.monotonicMs() - this.#lastContactMs;
   }
 
   /**
@@ -255,6 +282,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     const options = { timeoutMs, signal, shouldRetry: isReady };
     for await (const page of followLog(this.#group.rpc, applier.appliedIndex + 1, options)) {
       if (signal.aborted) return;
+      this.#lastContactMs = this.#group.rpc.clock.monotonicMs();
       const wasReady = isReady();
       try {
         for (const { header, offset } of page.records)
