@@ -1,0 +1,114 @@
+/**
+ * Writes and reads the integers and byte arrays of which commands and snapshots consist. README.md
+ * describes the encoding.
+ */
+
+import type { LeaseId } from "../messages.ts";
+import { NO_BYTES } from "./keys.ts";
+
+/** The length of the longest integer, which has a sign and 53 bits. */
+const MAX_INTEGER_BYTES = 8;
+const CONTINUES = 0x80;
+const NEGATIVE = 0x40;
+
+/** Appends values to a buffer that grows as needed. */
+export class BinaryWriter {
+  #buffer = new Uint8Array(256);
+  #length = 0;
+
+  /** The number of bytes that have been written since the last `take`. */
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Writes a safe integer. */
+  integer(value: number): void {
+    this.#reserve(MAX_INTEGER_BYTES);
+    const magnitude = Math.abs(value);
+    // The operator & uses the low 32 bits, which are exact for every safe integer.
+    let byte = (magnitude & 0x3f) | (value < 0 ? NEGATIVE : 0);
+    for (let rest = Math.floor(magnitude / 0x40); rest > 0; rest = Math.floor(rest / 0x80)) {
+      this.#buffer[this.#length++] = byte | CONTINUES;
+      byte = rest & 0x7f;
+    }
+    this.#buffer[this.#length++] = byte;
+  }
+
+  /** Writes a signed 64-bit integer. */
+  leaseId(id: LeaseId): void {
+    this.integer(id === 0n ? 0 : Number(id >> 32n));
+    this.integer(id === 0n ? 0 : Number(id & 0xffff_ffffn));
+  }
+
+  /** Writes a byte array and its length. */
+  bytes(bytes: Uint8Array): void {
+    this.integer(bytes.length);
+    this.#reserve(bytes.length);
+    this.#buffer.set(bytes, this.#length);
+    this.#length += bytes.length;
+  }
+
+  /** Returns a copy of the written bytes, and empties the writer. */
+  take(): Uint8Array {
+    const bytes = this.#buffer.slice(0, this.#length);
+    this.#length = 0;
+    return bytes;
+  }
+
+  #reserve(count: number): void {
+    if (this.#length + count <= this.#buffer.length) return;
+    const larger = new Uint8Array(2 * this.#length + count + 256);
+    larger.set(this.#buffer);
+    this.#buffer = larger;
+  }
+}
+
+/** Reads what a `BinaryWriter` has written. Each method throws a `RangeError` for invalid bytes. */
+export class BinaryReader {
+  readonly #bytes: Uint8Array;
+  #offset = 0;
+
+  constructor(bytes: Uint8Array) {
+    // The `slice` of a subclass such as `Buffer` may return a view instead of a copy.
+    this.#bytes = bytes.constructor === Uint8Array ? bytes : new Uint8Array(bytes);
+  }
+
+  /** True if all bytes have been read. */
+  get isAtEnd(): boolean {
+    return this.#offset === this.#bytes.length;
+  }
+
+  /** Reads a safe integer. */
+  integer(): number {
+    const first = this.#byte();
+    let magnitude = first & 0x3f;
+    for (let byte = first, weight = 0x40; byte & CONTINUES; weight *= 0x80) {
+      byte = this.#byte();
+      magnitude += (byte & 0x7f) * weight;
+    }
+    if (!Number.isSafeInteger(magnitude)) throw new RangeError("an integer is too large");
+    return first & NEGATIVE ? -magnitude : magnitude;
+  }
+
+  /** Reads a signed 64-bit integer. */
+  leaseId(): LeaseId {
+    const high = this.integer();
+    const low = this.integer();
+    return high === 0 && low === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low);
+  }
+
+  /** Reads a byte array. It is a copy, so retaining it does not keep the input alive. */
+  bytes(): Uint8Array {
+    const length = this.integer();
+    if (length === 0) return NO_BYTES;
+    if (length < 0 || this.#offset + length > this.#bytes.length)
+      throw new RangeError("a byte array is truncated");
+    this.#offset += length;
+    return this.#bytes.slice(this.#offset - length, this.#offset);
+  }
+
+  #byte(): number {
+    if (this.isAtEnd) throw new RangeError("an integer is truncated");
+    return this.#bytes[this.#offset++]!;
+  }
+}

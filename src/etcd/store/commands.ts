@@ -1,0 +1,300 @@
+/**
+ * Defines the commands of the state machine `etcd`, and their encoding.
+ *
+ * Commands stay in users' logs, so the codes and the order of the fields in this file must never
+ * change. README.md describes the format.
+ */
+
+import type { LogIndex } from "../../base/types.ts";
+import type { EtcdErrorName } from "../errors.ts";
+import type {
+  Compare,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  EmptyResponse,
+  LeaseId,
+  LeaseTtlResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RequestOp,
+  Revision,
+  TxnRequest,
+  TxnResponse,
+} from "../messages.ts";
+import { BinaryReader, BinaryWriter } from "./binary.ts";
+import { NO_BYTES } from "./keys.ts";
+
+/** A change to the store. A request must have passed the checks in validation.ts. */
+export type StoreCommand =
+  | { readonly type: "put"; readonly request: PutRequest }
+  | { readonly type: "deleteRange"; readonly request: DeleteRangeRequest }
+  | { readonly type: "txn"; readonly request: TxnRequest }
+  | { readonly type: "compact"; readonly revision: Revision }
+  /** Creates a lease with a TTL in seconds. If `id` is 0, the store chooses the ID. */
+  | { readonly type: "grant"; readonly id: LeaseId; readonly ttl: number }
+  /** Renews a lease. If the lease does not exist, the response has a TTL of 0. */
+  | { readonly type: "renew"; readonly id: LeaseId }
+  | { readonly type: "revoke"; readonly id: LeaseId }
+  /** Revokes a lease if it exists and still has this `renewalIndex`, and otherwise does nothing. */
+  | { readonly type: "expire"; readonly id: LeaseId; readonly renewalIndex: LogIndex }
+  /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
+  | { readonly type: "setClusterId"; readonly clusterId: string };
+
+/** The response to each type of command. Of each header, the store sets only the revision. */
+export interface StoreResponses {
+  readonly put: PutResponse;
+  readonly deleteRange: DeleteRangeResponse;
+  readonly txn: TxnResponse;
+  readonly compact: EmptyResponse;
+  readonly grant: LeaseTtlResponse;
+  readonly renew: LeaseTtlResponse;
+  readonly revoke: EmptyResponse;
+  readonly expire: EmptyResponse;
+  readonly setClusterId: EmptyResponse;
+}
+
+/** The result of a command: its response, or the name of an error if it has had no effect. */
+export type StoreResult<Type extends StoreCommand["type"] = StoreCommand["type"]> =
+  | StoreResponses[Type]
+  | EtcdErrorName;
+
+const CODE = {
+  put: 1,
+  deleteRange: 2,
+  txn: 3,
+  /** Occurs only inside a transaction. */
+  range: 4,
+  compact: 5,
+  grant: 6,
+  renew: 7,
+  revoke: 8,
+  expire: 9,
+  setClusterId: 10,
+} as const;
+
+type FieldValue = Uint8Array | number | bigint | boolean;
+
+/** Encodes a message as a bit mask of the fields that are set, followed by those fields. */
+class MessageCodec<Message extends Record<keyof Message, FieldValue>> {
+  readonly #zero: Message;
+  readonly #names: (keyof Message)[];
+
+  /** @param zero - The message in which no field is set. Its order is the order of the encoding. */
+  constructor(zero: Message) {
+    this.#zero = zero;
+    this.#names = Object.keys(zero) as (keyof Message)[];
+  }
+
+  write(writer: BinaryWriter, message: Message): void {
+    let mask = 0;
+    for (const [bit, name] of this.#names.entries()) if (isSet(message[name])) mask |= 1 << bit;
+    writer.integer(mask);
+    for (const name of this.#names) {
+      const value: FieldValue = message[name];
+      if (!isSet(value)) continue;
+      if (typeof value === "object") writer.bytes(value);
+      else if (typeof value === "number") writer.integer(value);
+      else if (typeof value === "bigint") writer.leaseId(value);
+    }
+  }
+
+  read(reader: BinaryReader): Message {
+    const mask = reader.integer();
+    if (mask < 0 || mask >= 1 << this.#names.length) throw new RangeError("a field is unknown");
+    const message: Record<keyof Message, FieldValue> = { ...this.#zero };
+    for (const [bit, name] of this.#names.entries()) {
+      if ((mask & (1 << bit)) === 0) continue;
+      const zero = message[name];
+      if (typeof zero === "object") message[name] = reader.bytes();
+      else if (typeof zero === "number") message[name] = reader.integer();
+      else message[name] = typeof zero === "bigint" ? reader.leaseId() : true;
+    }
+    return message as Message;
+  }
+}
+
+function isSet(value: FieldValue): boolean {
+  return typeof value === "object" ? value.length > 0 : Boolean(value);
+}
+
+const PUT = new MessageCodec<PutRequest>({
+  key: NO_BYTES,
+  value: NO_BYTES,
+  lease: 0n,
+  prevKv: false,
+  ignoreValue: false,
+  ignoreLease: false,
+});
+
+const DELETE_RANGE = new MessageCodec<DeleteRangeRequest>({
+  key: NO_BYTES,
+  rangeEnd: NO_BYTES,
+  prevKv: false,
+});
+
+const RANGE = new MessageCodec<RangeRequest>({
+  key: NO_BYTES,
+  rangeEnd: NO_BYTES,
+  limit: 0,
+  revision: 0,
+  sortOrder: 0,
+  sortTarget: 0,
+  serializable: false,
+  keysOnly: false,
+  countOnly: false,
+  minModRevision: 0,
+  maxModRevision: 0,
+  minCreateRevision: 0,
+  maxCreateRevision: 0,
+});
+
+const COMPARE = new MessageCodec<Compare>({
+  key: NO_BYTES,
+  rangeEnd: NO_BYTES,
+  result: 0,
+  target: 0,
+  version: 0,
+  createRevision: 0,
+  modRevision: 0,
+  value: NO_BYTES,
+  lease: 0n,
+});
+
+/** Encodes a command for `propose`. The result shares no memory with the command. */
+export function encodeCommand(command: StoreCommand): Uint8Array {
+  const writer = new BinaryWriter();
+  writer.integer(CODE[command.type]);
+  switch (command.type) {
+    case "put":
+      PUT.write(writer, command.request);
+      break;
+    case "deleteRange":
+      DELETE_RANGE.write(writer, command.request);
+      break;
+    case "txn":
+      writeTxn(writer, command.request);
+      break;
+    case "compact":
+      writer.integer(command.revision);
+      break;
+    case "grant":
+      writer.leaseId(command.id);
+      writer.integer(command.ttl);
+      break;
+    case "renew":
+    case "revoke":
+      writer.leaseId(command.id);
+      break;
+    case "expire":
+      writer.leaseId(command.id);
+      writer.integer(command.renewalIndex);
+      break;
+    case "setClusterId":
+      writer.bytes(new TextEncoder().encode(command.clusterId));
+      break;
+  }
+  return writer.take();
+}
+
+/**
+ * Decodes the result of `encodeCommand`. Each byte array in the command has its own memory.
+ *
+ * @throws {Error} If the value is not a command that this release knows.
+ */
+export function decodeCommand(encoded: unknown): StoreCommand {
+  try {
+    if (!(encoded instanceof Uint8Array)) throw new TypeError("it is not a byte array");
+    const reader = new BinaryReader(encoded);
+    const command = readCommand(reader);
+    if (!reader.isAtEnd) throw new RangeError("it has extra bytes");
+    return command;
+  } catch (cause) {
+    throw new Error(
+      `Cannot decode a command of the key-value store: ${(cause as Error).message}. ` +
+        "If a newer release of raft wrote the command, upgrade this server.",
+      { cause },
+    );
+  }
+}
+
+function readCommand(reader: BinaryReader): StoreCommand {
+  const code = reader.integer();
+  switch (code) {
+    case CODE.put:
+      return { type: "put", request: PUT.read(reader) };
+    case CODE.deleteRange:
+      return { type: "deleteRange", request: DELETE_RANGE.read(reader) };
+    case CODE.txn:
+      return { type: "txn", request: readTxn(reader) };
+    case CODE.compact:
+      return { type: "compact", revision: reader.integer() };
+    case CODE.grant:
+      return { type: "grant", id: reader.leaseId(), ttl: reader.integer() };
+    case CODE.renew:
+      return { type: "renew", id: reader.leaseId() };
+    case CODE.revoke:
+      return { type: "revoke", id: reader.leaseId() };
+    case CODE.expire:
+      return { type: "expire", id: reader.leaseId(), renewalIndex: reader.integer() };
+    case CODE.setClusterId:
+      return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
+    default:
+      throw new RangeError(`the command code ${code} is unknown`);
+  }
+}
+
+function writeTxn(writer: BinaryWriter, { compare, success, failure }: TxnRequest): void {
+  writer.integer(compare.length);
+  for (const condition of compare) COMPARE.write(writer, condition);
+  for (const operations of [success, failure]) {
+    writer.integer(operations.length);
+    for (const operation of operations) writeOperation(writer, operation);
+  }
+}
+
+function readTxn(reader: BinaryReader): TxnRequest {
+  return {
+    compare: readList(reader, () => COMPARE.read(reader)),
+    success: readList(reader, readOperation),
+    failure: readList(reader, readOperation),
+  };
+}
+
+function readList<Item>(reader: BinaryReader, readItem: (reader: BinaryReader) => Item): Item[] {
+  const items: Item[] = [];
+  for (let count = reader.integer(); count > 0; count--) items.push(readItem(reader));
+  return items;
+}
+
+function writeOperation(writer: BinaryWriter, operation: RequestOp): void {
+  if (operation.requestRange) {
+    writer.integer(CODE.range);
+    RANGE.write(writer, operation.requestRange);
+  } else if (operation.requestPut) {
+    writer.integer(CODE.put);
+    PUT.write(writer, operation.requestPut);
+  } else if (operation.requestDeleteRange) {
+    writer.integer(CODE.deleteRange);
+    DELETE_RANGE.write(writer, operation.requestDeleteRange);
+  } else {
+    writer.integer(CODE.txn);
+    writeTxn(writer, operation.requestTxn!);
+  }
+}
+
+function readOperation(reader: BinaryReader): RequestOp {
+  const code = reader.integer();
+  switch (code) {
+    case CODE.range:
+      return { requestRange: RANGE.read(reader) };
+    case CODE.put:
+      return { requestPut: PUT.read(reader) };
+    case CODE.deleteRange:
+      return { requestDeleteRange: DELETE_RANGE.read(reader) };
+    case CODE.txn:
+      return { requestTxn: readTxn(reader) };
+    default:
+      throw new RangeError(`the operation code ${code} is unknown`);
+  }
+}

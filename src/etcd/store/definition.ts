@@ -1,0 +1,39 @@
+/** Defines the state machine `etcd`, whose state is a `Store`. */
+
+import type { StateMachine } from "../../index.ts";
+import { decodeCommand, type StoreResult } from "./commands.ts";
+import { SIZE_LIMITS, type SizeLimits } from "./limits.ts";
+import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
+import { Store, type StoreChange } from "./store.ts";
+
+/** The name of the state machine in the cluster. */
+export const STATE_MACHINE_NAME = "etcd";
+
+/** The definition of the state machine. Its commands are the results of `encodeCommand`. */
+export type StoreDefinition = Required<StateMachine<Store, Uint8Array, StoreResult>>;
+
+/** The options of {@link createStoreDefinition}. */
+export interface StoreDefinitionOptions {
+  /**
+   * Called at the end of each command, including those that a starting replica replays. It is not
+   * called for the contents of a snapshot. It may read the store. If it throws, the replica stops.
+   */
+  readonly onApplied?: (change: StoreChange, store: Store) => void;
+  /** Smaller limits for a test. All replicas must have the same limits. */
+  readonly limits?: SizeLimits;
+}
+
+/** Returns the definition to pass to `RaftClient.replicate`. */
+export function createStoreDefinition(options: StoreDefinitionOptions = {}): StoreDefinition {
+  const { onApplied, limits = SIZE_LIMITS } = options;
+  return {
+    initial: () => new Store(limits),
+    apply(store, command, context) {
+      const { result, change } = store.apply(decodeCommand(command), context);
+      onApplied?.(change, store);
+      return result;
+    },
+    snapshot: (store) => encodeSnapshot(store.contents()),
+    restore: (values) => new Store(limits, decodeSnapshot(values)),
+  };
+}

@@ -1,0 +1,58 @@
+/** Compares keys and values in byte order, and interprets key ranges. */
+
+import type { KeyRange } from "../messages.ts";
+
+/** The byte array of length 0. */
+export const NO_BYTES: Uint8Array = new Uint8Array(0);
+
+/**
+ * A key as a string with one character per byte. Such strings sort in byte order, the runtime
+ * compares them faster than byte arrays, and a `Map` compares them by value.
+ */
+export type KeyString = string;
+
+/** A string that sorts after every key, because its character is not a byte. */
+const AFTER_ALL_KEYS = "\u0100";
+/** The most arguments that are passed to a function at once. More could overflow the stack. */
+const MAX_ARGUMENTS = 4_096;
+
+/** The keys from `start` up to, but not including, `end`. It is empty unless `start < end`. */
+export interface KeyInterval {
+  readonly start: KeyString;
+  readonly end: KeyString;
+}
+
+/** Converts a key to its {@link KeyString}. */
+export function toKeyString(key: Uint8Array): KeyString {
+  if (key.length <= MAX_ARGUMENTS) return Reflect.apply(String.fromCharCode, null, key) as string;
+  let text = "";
+  for (let offset = 0; offset < key.length; offset += MAX_ARGUMENTS)
+    text += toKeyString(key.subarray(offset, offset + MAX_ARGUMENTS));
+  return text;
+}
+
+/** Returns the interval of the keys that a range selects. */
+export function toInterval({ key, rangeEnd }: KeyRange): KeyInterval {
+  const start = toKeyString(key);
+  if (rangeEnd.length === 0) return { start, end: `${start}\0` };
+  return { start, end: isUnbounded(rangeEnd) ? AFTER_ALL_KEYS : toKeyString(rangeEnd) };
+}
+
+/** Returns true if a range selects `key`. */
+export function rangeContains(range: KeyRange, key: Uint8Array): boolean {
+  const order = compareBytes(key, range.key);
+  if (range.rangeEnd.length === 0) return order === 0;
+  return order >= 0 && (isUnbounded(range.rangeEnd) || compareBytes(key, range.rangeEnd) < 0);
+}
+
+/** Returns true if `rangeEnd` is the single zero byte that stands for no upper bound. */
+export function isUnbounded(rangeEnd: Uint8Array): boolean {
+  return rangeEnd.length === 1 && rangeEnd[0] === 0;
+}
+
+/** Returns a negative number if `a` sorts before `b`, 0 if they are equal, or a positive number. */
+export function compareBytes(a: Uint8Array, b: Uint8Array): number {
+  const length = Math.min(a.length, b.length);
+  for (let i = 0; i < length; i++) if (a[i] !== b[i]) return a[i]! - b[i]!;
+  return a.length - b.length;
+}

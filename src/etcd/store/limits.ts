@@ -1,0 +1,39 @@
+/**
+ * Defines the limits of the store. They decide the results of commands, so every replica must use
+ * the same values, and a later release must not change them for existing commands.
+ */
+
+/** The largest request, in bytes. The command for a request is never larger than the request. */
+export const MAX_REQUEST_BYTES = 1_000_000;
+
+/**
+ * The number of operations that a transaction may have. As in etcd, a transaction uses the length of
+ * its longest list, and each nested transaction may use the rest.
+ */
+export const MAX_TXN_OPERATIONS = 128;
+
+/** The shortest TTL of a lease, in seconds. A shorter one is raised to this value. */
+export const MIN_LEASE_TTL_SECONDS = 2;
+
+/** The longest TTL of a lease, in seconds. A longer one is rejected, as in etcd. */
+export const MAX_LEASE_TTL_SECONDS = 9_000_000_000;
+
+/** The size that each version and each lease counts in addition to its key and value, in bytes. */
+export const OVERHEAD_BYTES = 100;
+
+/** The limits on the size of a store, in bytes. */
+export interface SizeLimits {
+  /** The size of the current versions and the leases beyond which growth is rejected. */
+  readonly maxDataBytes: number;
+  /** The size of the superseded versions and tombstones beyond which a write compacts them. */
+  readonly maxHistoryBytes: number;
+  /** The most history that an automatic compaction retains. */
+  readonly retainedHistoryBytes: number;
+}
+
+/** The limits of the state machine `etcd`. Only tests use other values. */
+export const SIZE_LIMITS: SizeLimits = {
+  maxDataBytes: 48_000_000,
+  maxHistoryBytes: 16_000_000,
+  retainedHistoryBytes: 8_000_000,
+};

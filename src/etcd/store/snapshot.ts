@@ -1,0 +1,83 @@
+/**
+ * Converts between the contents of a store and the values of its snapshot. Snapshots stay in users'
+ * logs and backups, so a change to the format needs a new version. README.md describes the format.
+ */
+
+import type { KeyValue, Revision } from "../messages.ts";
+import { BinaryReader, BinaryWriter } from "./binary.ts";
+import type { StoreLease } from "./lease-table.ts";
+import type { StoreContents } from "./store.ts";
+
+const FORMAT_VERSION = 1;
+/** The size at which a block ends, in bytes. The replica encodes one block at a time. */
+const BLOCK_BYTES = 256 * 1_024;
+
+type SnapshotHeader = readonly [
+  formatVersion: number,
+  clusterId: string | null,
+  revision: Revision,
+  compactRevision: Revision,
+  leaseCount: number,
+];
+
+/** Returns the values of a snapshot: a header, and blocks of leases and versions. */
+export function encodeSnapshot(contents: StoreContents): unknown[] {
+  const { clusterId, revision, compactRevision, leases, versions } = contents;
+  const header: SnapshotHeader = [
+    FORMAT_VERSION,
+    clusterId,
+    revision,
+    compactRevision,
+    leases.length,
+  ];
+  const values: unknown[] = [header];
+  const writer = new BinaryWriter();
+  for (const lease of leases) {
+    writer.leaseId(lease.id);
+    writer.integer(lease.ttl);
+    writer.integer(lease.renewalIndex);
+    if (writer.length >= BLOCK_BYTES) values.push(writer.take());
+  }
+  for (const kv of versions) {
+    writer.bytes(kv.key);
+    writer.integer(kv.createRevision);
+    writer.integer(kv.modRevision);
+    writer.integer(kv.version);
+    writer.bytes(kv.value);
+    writer.leaseId(kv.lease);
+    if (writer.length >= BLOCK_BYTES) values.push(writer.take());
+  }
+  if (writer.length > 0) values.push(writer.take());
+  return values;
+}
+
+/**
+ * Decodes the result of `encodeSnapshot`. The contents share no memory with the values.
+ *
+ * @throws {Error} If the values are not a snapshot that this release knows.
+ */
+export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreContents {
+  if (!Array.isArray(header) || header[0] !== FORMAT_VERSION)
+    throw new Error(
+      "Cannot load the snapshot of the key-value store: its format is unknown. " +
+        "If a newer release of raft wrote the snapshot, upgrade this server.",
+    );
+  const [, clusterId, revision, compactRevision, leaseCount] = header as unknown as SnapshotHeader;
+  const leases: StoreLease[] = [];
+  const versions: KeyValue[] = [];
+  for (const block of blocks) {
+    const reader = new BinaryReader(block as Uint8Array);
+    while (!reader.isAtEnd && leases.length < leaseCount)
+      leases.push({ id: reader.leaseId(), ttl: reader.integer(), renewalIndex: reader.integer() });
+    while (!reader.isAtEnd)
+      versions.push({
+        key: reader.bytes(),
+        createRevision: reader.integer(),
+        modRevision: reader.integer(),
+        version: reader.integer(),
+        value: reader.bytes(),
+        lease: reader.leaseId(),
+      });
+  }
+  return { clusterId, revision, compactRevision, leases, versions };
+}

@@ -1,0 +1,326 @@
+/** Implements the key-value store: the reads, and the effect of each command. */
+
+import { assert } from "../../base/assert.ts";
+import type { ApplyContext } from "../../index.ts";
+import type { EtcdErrorName } from "../errors.ts";
+import type {
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  KeyValue,
+  LeaseId,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  ResponseHeader,
+  ResponseOp,
+  Revision,
+  TxnRequest,
+  TxnResponse,
+  WatchEvent,
+} from "../messages.ts";
+import type { StoreCommand, StoreResult } from "./commands.ts";
+import { KeySpace, type KeySpaceContents } from "./key-space.ts";
+import { toKeyString } from "./keys.ts";
+import { LeaseTable, type StoreLease } from "./lease-table.ts";
+import {
+  MAX_LEASE_TTL_SECONDS,
+  MIN_LEASE_TTL_SECONDS,
+  OVERHEAD_BYTES,
+  type SizeLimits,
+} from "./limits.ts";
+import { readRange } from "./range.ts";
+import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
+
+/** Everything that is needed to rebuild a `Store`. */
+export interface StoreContents extends KeySpaceContents {
+  readonly clusterId: string | null;
+  readonly leases: readonly StoreLease[];
+}
+
+/** The effects of one command. Later commands do not change this object. */
+export interface StoreChange {
+  /** The events of the revision that the command has created, if any, in order. */
+  readonly events: readonly WatchEvent[];
+  /** The lease that the command has granted or renewed, or null. */
+  readonly renewedLease: StoreLease | null;
+  /** The ID of the lease that was revoked or has expired, or null. */
+  readonly removedLeaseId: LeaseId | null;
+  /** True if the command has raised `compactRevision`. */
+  readonly isCompacted: boolean;
+}
+
+const ALL_KEYS = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+
+/**
+ * The state of the state machine `etcd`. Only `apply` changes it. Later commands do not change
+ * anything that a method has returned, and the caller must not change it either.
+ *
+ * Of each response header, the store sets only the revision. The server fills in the outermost
+ * header, and leaves those inside a transaction as they are, as etcd does.
+ */
+export class Store {
+  readonly #limits: SizeLimits;
+  readonly #keys: KeySpace;
+  readonly #leases = new LeaseTable();
+  #clusterId: string | null;
+  /** The revision that the writes of the current command get. */
+  #writeRevision: Revision = 0;
+  /** The lease that the current command has granted or renewed. */
+  #renewedLease: StoreLease | null = null;
+  /** The lease that the current command has removed. */
+  #removedLeaseId: LeaseId | null = null;
+
+  /** @param contents - The result of `contents`. By default, the store is empty. */
+  constructor(limits: SizeLimits, contents?: StoreContents) {
+    this.#limits = limits;
+    this.#keys = new KeySpace(contents);
+    this.#clusterId = contents?.clusterId ?? null;
+    for (const lease of contents?.leases ?? []) this.#leases.set(lease);
+    for (const kv of this.#keys.scan(ALL_KEYS)) this.#leases.attach(kv);
+  }
+
+  /** The current revision. */
+  get revision(): Revision {
+    return this.#keys.revision;
+  }
+
+  /** The oldest revision that can be read or watched, or -1 before the first compaction. */
+  get compactRevision(): Revision {
+    return this.#keys.compactRevision;
+  }
+
+  /** The ID from the latest `setClusterId` command, or null before the first. */
+  get clusterId(): string | null {
+    return this.#clusterId;
+  }
+
+  /** The size of the current versions and the leases, in bytes. */
+  get dataBytes(): number {
+    return this.#keys.currentBytes + this.#leases.size * OVERHEAD_BYTES;
+  }
+
+  /** The size of the superseded versions and tombstones after `compactRevision`, in bytes. */
+  get historyBytes(): number {
+    return this.#keys.historyBytes;
+  }
+
+  /** Evaluates a Range request that has passed `validateRange`. */
+  range(request: RangeRequest): RangeResponse | EtcdErrorName {
+    if (request.revision > this.revision) return "futureRevision";
+    if (request.revision > 0 && request.revision < this.compactRevision) return "compacted";
+    return this.#range(request);
+  }
+
+  /** Evaluates a transaction that has passed `validateTxn` and `isReadOnlyTxn`. */
+  readTxn(request: TxnRequest): TxnResponse | EtcdErrorName {
+    const plan = planTxn(this.#keys, request);
+    assert(
+      plan.operations.every(({ requestRange }) => requestRange),
+      "a transaction that writes must be proposed as a command",
+    );
+    return this.#txn(request, plan);
+  }
+
+  /**
+   * Iterates over the events of all keys from `revision` on, oldest first. The iterator is valid
+   * until the next command. The events at `compactRevision` have no `prevKv`, as in etcd.
+   *
+   * @param revision - The first revision. The caller must check that it is at least
+   *   `compactRevision`, because earlier events are silently missing.
+   */
+  eventsFrom(revision: Revision): Iterable<WatchEvent> {
+    return this.#keys.eventsFrom(revision);
+  }
+
+  /** Returns a lease, or null if it does not exist. */
+  lease(id: LeaseId): StoreLease | null {
+    return this.#leases.get(id);
+  }
+
+  /** Returns all leases, in the order in which they were granted. */
+  leases(): StoreLease[] {
+    return this.#leases.list();
+  }
+
+  /** Returns the keys that are attached to a lease, in byte order. */
+  leaseKeys(id: LeaseId): Uint8Array[] {
+    return this.#attachedVersions(id).map(({ key }) => key);
+  }
+
+  /** Returns the contents as they are now, for a snapshot. */
+  contents(): StoreContents {
+    return { ...this.#keys.contents(), clusterId: this.#clusterId, leases: this.leases() };
+  }
+
+  /** Applies a command, and retains its byte arrays. A command that fails changes nothing. */
+  apply(
+    command: StoreCommand,
+    context: ApplyContext,
+  ): { readonly result: StoreResult; readonly change: StoreChange } {
+    const { revision, compactRevision, historyBytes } = this;
+    this.#writeRevision = revision + 1;
+    this.#renewedLease = null;
+    this.#removedLeaseId = null;
+    const result = this.#execute(command, context);
+    const events = this.revision === revision ? [] : [...this.eventsFrom(revision + 1)];
+    // Only the history from before the command counts, so the new revision is never compacted, even
+    // if it is a huge deletion. A watch that was up to date therefore misses nothing.
+    if (events.length > 0 && historyBytes > this.#limits.maxHistoryBytes) {
+      const excessBytes = historyBytes - this.#limits.retainedHistoryBytes;
+      this.#keys.compact(this.#keys.revisionThatFrees(excessBytes));
+    }
+    const change = {
+      events,
+      renewedLease: this.#renewedLease,
+      removedLeaseId: this.#removedLeaseId,
+      isCompacted: this.compactRevision !== compactRevision,
+    };
+    return { result, change };
+  }
+
+  #execute(command: StoreCommand, context: ApplyContext): StoreResult {
+    switch (command.type) {
+      case "put": {
+        const { request } = command;
+        // Outside a transaction, etcd reports a missing lease before a missing key.
+        if (request.lease !== 0n && this.lease(request.lease) === null) return "leaseNotFound";
+        return this.#check([{ requestPut: request }]) ?? this.#put(request);
+      }
+      case "deleteRange":
+        return this.#deleteRange(command.request);
+      case "txn":
+        return this.#txn(command.request, planTxn(this.#keys, command.request));
+      case "compact":
+        return this.#compact(command.revision);
+      case "grant":
+        return this.#grant(command.id, command.ttl, context);
+      case "renew": {
+        const { id } = command;
+        const lease = this.lease(id);
+        if (lease === null) return { header: this.#header(), id, ttl: 0 };
+        return this.#setLease({ id, ttl: lease.ttl, renewalIndex: context.index });
+      }
+      case "revoke":
+        if (this.lease(command.id) === null) return "leaseNotFound";
+        this.#removeLease(command.id);
+        return { header: this.#header() };
+      case "expire":
+        if (this.lease(command.id)?.renewalIndex === command.renewalIndex)
+          this.#removeLease(command.id);
+        return { header: this.#header() };
+      case "setClusterId":
+        // The old cluster may have used revisions that this log lacks. Each took a command, and the
+        // indexes of a restored or recovered log continue after a gap, so the index exceeds them.
+        if (this.#clusterId !== null && this.#clusterId !== command.clusterId)
+          this.#keys.compact(Math.max(context.index, this.#writeRevision));
+        this.#clusterId = command.clusterId;
+        return { header: this.#header() };
+    }
+  }
+
+  #header(revision = this.revision): ResponseHeader {
+    return { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
+  }
+
+  /** The number of bytes by which the data may grow. */
+  get #freeBytes(): number {
+    return Math.max(0, this.#limits.maxDataBytes - this.dataBytes);
+  }
+
+  #check(operations: readonly RequestOp[]): EtcdErrorName | null {
+    return (
+      checkOperations(this.#keys, this.#leases, operations) ??
+      (growsByMoreThan(this.#keys, operations, this.#freeBytes) ? "noSpace" : null)
+    );
+  }
+
+  #range(request: RangeRequest): RangeResponse {
+    return { header: this.#header(), ...readRange(this.#keys, request) };
+  }
+
+  #put(request: PutRequest): PutResponse {
+    const { key } = request;
+    const previous = this.#keys.get(toKeyString(key));
+    const value = request.ignoreValue ? previous!.value : request.value;
+    const lease = request.ignoreLease ? previous!.lease : request.lease;
+    if (previous !== null) this.#leases.detach(previous);
+    this.#leases.attach({ key, lease });
+    this.#keys.put(this.#writeRevision, key, value, lease);
+    return { header: this.#header(), prevKv: request.prevKv ? previous : null };
+  }
+
+  #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
+    const kvs = [...this.#keys.scan(request)];
+    for (const kv of kvs) {
+      this.#leases.detach(kv);
+      this.#keys.delete(this.#writeRevision, kv.key);
+    }
+    return { header: this.#header(), deleted: kvs.length, prevKvs: request.prevKv ? kvs : [] };
+  }
+
+  #txn(request: TxnRequest, plan: TxnPlan): TxnResponse | EtcdErrorName {
+    const error = this.#check(plan.operations);
+    if (error !== null) return error;
+    return { ...this.#runBranch(request, plan), header: this.#header() };
+  }
+
+  #runBranch(request: TxnRequest, plan: TxnPlan): TxnResponse {
+    const succeeded = plan.succeeded.has(request);
+    const operations = succeeded ? request.success : request.failure;
+    const responses = operations.map((operation): ResponseOp => {
+      if (operation.requestRange) return { responseRange: this.#range(operation.requestRange) };
+      if (operation.requestPut) return { responsePut: this.#put(operation.requestPut) };
+      if (operation.requestDeleteRange)
+        return { responseDeleteRange: this.#deleteRange(operation.requestDeleteRange) };
+      return { responseTxn: this.#runBranch(operation.requestTxn!, plan) };
+    });
+    // etcd leaves the header of a nested transaction empty.
+    return { header: this.#header(0), succeeded, responses };
+  }
+
+  #compact(revision: Revision): StoreResult<"compact"> {
+    if (revision <= this.compactRevision) return "compacted";
+    if (revision > this.revision) return "futureRevision";
+    this.#keys.compact(revision);
+    return { header: this.#header() };
+  }
+
+  #grant(id: LeaseId, ttl: number, context: ApplyContext): StoreResult<"grant"> {
+    if (ttl > MAX_LEASE_TTL_SECONDS) return "leaseTtlTooLarge";
+    if (this.lease(id) !== null) return "leaseExists";
+    if (this.#freeBytes < OVERHEAD_BYTES) return "noSpace";
+    return this.#setLease({
+      id: id === 0n ? this.#chooseLeaseId(context) : id,
+      ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS),
+      renewalIndex: context.index,
+    });
+  }
+
+  /**
+   * Returns a positive ID that no lease has. It includes the time, so that a client that outlives a
+   * cluster does not renew another client's lease in the next cluster.
+   */
+  #chooseLeaseId({ index, timeMs }: ApplyContext): LeaseId {
+    let id = (BigInt.asUintN(42, BigInt(Math.trunc(timeMs))) << 20n) + BigInt(index % 2 ** 20);
+    while (id === 0n || this.lease(id) !== null) id++;
+    return id;
+  }
+
+  #setLease(lease: StoreLease): StoreResult<"grant"> {
+    this.#leases.set(lease);
+    this.#renewedLease = lease;
+    return { header: this.#header(), id: lease.id, ttl: lease.ttl };
+  }
+
+  #removeLease(id: LeaseId): void {
+    for (const { key } of this.#attachedVersions(id)) this.#keys.delete(this.#writeRevision, key);
+    this.#leases.delete(id);
+    this.#removedLeaseId = id;
+  }
+
+  #attachedVersions(id: LeaseId): KeyValue[] {
+    return this.#leases.keysOf(id).map((name) => this.#keys.get(name)!);
+  }
+}
