@@ -4,17 +4,9 @@
  */
 import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import type { LogIndex } from "../../../src/index.ts";
-import { until } from "../../support/e2e/wait.ts";
-import { freePorts } from "../free-ports.ts";
-import {
-  type Servers,
-  type ComparedSystem,
-  startServers,
-  versionOf,
-  checkInstalled,
-} from "./system.ts";
+import { noEtcdReason, realEtcdVersion, startRealEtcd } from "../../support/etcd/real-etcd.ts";
+import type { ComparedSystem, Servers } from "./system.ts";
 
-const READY_TIMEOUT_MS = 30_000;
 /**
  * The maximum number of entries to read per request. The response is a single JSON document, so its
  * size is limited too.
@@ -28,8 +20,8 @@ const SEQUENCE_DIGITS = 10;
 export const etcd: ComparedSystem = {
   name: "etcd",
   description: "default settings: fdatasync before each acknowledgment, no encryption",
-  unavailableReason: () => checkInstalled("etcd", "etcd-server"),
-  version: () => versionOf("etcd", /etcd Version: (\S+)/),
+  unavailableReason: noEtcdReason,
+  version: realEtcdVersion,
   start: (directory) => startEtcd(directory, false),
 };
 
@@ -40,21 +32,8 @@ export const etcdOverHttp: ComparedSystem = {
 };
 
 async function startEtcd(directory: string, isHttp: boolean): Promise<Servers> {
-  const ports = await freePorts(6);
-  const client = (id: number) => `http://127.0.0.1:${ports[id - 1]}`;
-  const peer = (id: number) => `http://127.0.0.1:${ports[id + 2]}`;
-  const members = [1, 2, 3].map((id) => `m${id}=${peer(id)}`).join(",");
-  const argumentsOf = (id: number, dataDir: string) => [
-    ...["--name", `m${id}`, "--data-dir", dataDir, "--initial-cluster", members],
-    ...["--listen-client-urls", client(id), "--advertise-client-urls", client(id)],
-    ...["--listen-peer-urls", peer(id), "--initial-advertise-peer-urls", peer(id)],
-  ];
-  return startServers("etcd", directory, argumentsOf, async () => {
-    const callGateway = () => leaderOf([1, 2, 3].map(client));
-    const leader = await until("etcd elects a leader", callGateway, READY_TIMEOUT_MS);
-    const port = Number(new URL(leader).port);
-    return { system: isHttp ? "etcd over HTTP" : "etcd", port };
-  });
+  const { pids, leaderPort, stop } = await startRealEtcd({ directory, members: 3 });
+  return { pids, stop, target: { system: isHttp ? "etcd over HTTP" : "etcd", port: leaderPort } };
 }
 
 /**
@@ -94,26 +73,6 @@ export async function* readEtcd(port: number, entry: string) {
 interface Page {
   readonly kvs?: readonly { readonly key: string; readonly value: string }[];
   readonly more?: boolean;
-}
-
-/**
- * Returns the client address of the leader, or null if the members do not yet agree on a leader.
- */
-async function leaderOf(addresses: readonly string[]): Promise<string | null> {
-  const statuses = await Promise.all(
-    addresses.map(async (address) => {
-      const status = (await callGateway(address, "maintenance/status", {})) as Status | null;
-      return { address, id: status?.header?.member_id, leader: status?.leader };
-    }),
-  );
-  const leader = statuses[0]?.leader;
-  if (leader === undefined || statuses.some((status) => status.leader !== leader)) return null;
-  return statuses.find(({ id }) => id === leader)?.address ?? null;
-}
-
-interface Status {
-  readonly header?: { readonly member_id?: string };
-  readonly leader?: string;
 }
 
 /** Sends a request to etcd's JSON gateway. Returns the parsed response, or null on any error. */

@@ -7,15 +7,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../../support/e2e/wait.ts";
+import { checkInstalled, versionOf } from "../../support/programs.ts";
 import { freePorts } from "../free-ports.ts";
 import { NatsClient } from "./nats-client.ts";
-import {
-  type Servers,
-  type ComparedSystem,
-  startServers,
-  versionOf,
-  checkInstalled,
-} from "./system.ts";
+import { type Servers, type ComparedSystem, startServers } from "./system.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /**

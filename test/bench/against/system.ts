@@ -2,10 +2,11 @@
  * Defines the interface of a system in a comparison, and helpers that start third-party servers.
  * Each system runs as three servers on this machine with its default settings.
  */
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
+import { findCommand } from "../../support/programs.ts";
 
 /** A system that the benchmark can start and measure, such as raft or etcd. */
 export interface ComparedSystem {
@@ -77,29 +78,4 @@ export async function startServers(
     const lastLines = servers[0]?.lines.slice(-5).join("\n");
     throw new Error(`${command} did not start:\n${lastLines}`, { cause: error });
   }
-}
-
-/**
- * Returns a message that names the Debian package to install, or null if `command` is installed.
- */
-export function checkInstalled(command: string, debianPackage: string): string | null {
-  return findCommand(command) === null
-    ? `${command} is not installed; run 'apt-get install ${debianPackage}'`
-    : null;
-}
-
-/** Runs `command --version` and returns the first capture group of `pattern` in the output. */
-export function versionOf(command: string, pattern: RegExp): string {
-  const output = execFileSync(findCommand(command) ?? command, ["--version"], { encoding: "utf8" });
-  return pattern.exec(output)?.[1] ?? "unknown";
-}
-
-/**
- * Returns the path of a command, or null if it is not installed. Also searches the `sbin` directory
- * next to each `bin` in PATH, because a regular user's PATH omits them.
- */
-function findCommand(command: string): string | null {
-  const folders = (process.env["PATH"] ?? "").split(delimiter);
-  const all = folders.flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")]);
-  return Bun.which(command, { PATH: all.join(delimiter) });
 }
