@@ -44,6 +44,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
   },
   Tools: {
     http: async () => (await import("./commands/http.ts")).httpCommand,
+    etcd: async () => (await import("./commands/etcd.ts")).etcdCommand,
     bench: async () => (await import("./commands/bench.ts")).benchCommand,
     simulate: async () => (await import("./commands/simulate.ts")).simulateCommand,
     completion: async () =>

@@ -52,6 +52,9 @@ export const DEFAULT_VOTER_COUNT = 3;
 /** The default timeout of client commands that do not append entries. */
 export const CLIENT_TIMEOUT_MS = 2_000;
 
+/** The TCP port on which etcd clients expect a server. */
+export const DEFAULT_ETCD_PORT = 2_379;
+
 /** The defaults and limits of `raft simulate`. */
 export const SIMULATE = {
   maxSeed: 0xffff_ffff,
@@ -116,7 +119,7 @@ export const FLAGS = {
   verbose: booleanFlag("Print a stack trace after an internal error", "v"),
   json: booleanFlag("Print the result, or the error, as one JSON object"),
   yes: booleanFlag("Do not ask for confirmation"),
-  // Options of `raft up` and `raft http`.
+  // Options of `raft up`, `raft http` and `raft etcd`.
   "log-level": valueFlag("LEVEL", "Minimum level to log: error, warn, info or debug", "info"),
   "log-format": valueFlag("FORMAT", "Log format: text, or json for one object per line", "text"),
   // Options of `raft up`.
@@ -155,6 +158,11 @@ export const FLAGS = {
     "FILE",
     "File with a bearer token that HTTP clients must send to access the log. Without a token, only this machine can access the log over HTTP",
     "none",
+  ),
+  etcd: valueFlag(
+    "PORT",
+    `Serve a key-value store to the etcd clients of this machine on this port, usually ${DEFAULT_ETCD_PORT}; 0 means any free port`,
+    "none; with --local and without a key, a free port",
   ),
   detach: booleanFlag(
     "Run the node in the background, print its process ID, and write its output to a file next to the data directory",
@@ -341,6 +349,7 @@ export const FLAG_VARIABLES: Readonly<Record<string, string>> = {
   peers: PEERS_VARIABLE,
   timeout: "RAFT_TIMEOUT",
   "data-dir": "RAFT_DATA_DIR",
+  etcd: "RAFT_ETCD_PORT",
   "log-level": "RAFT_LOG_LEVEL",
   "log-format": "RAFT_LOG_FORMAT",
 };

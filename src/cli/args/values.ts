@@ -83,3 +83,12 @@ export function parseHttpAddress(text: string): Parsed<Address> {
     );
   return parseFailure("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
 }
+
+/** Parses the port of the etcd server. 0 stands for any free port. */
+export function parseEtcdPort(text: string): Parsed<number> {
+  if (text.includes(":"))
+    return parseFailure(
+      "expected only a port, such as 2379\nThe etcd server has no authentication, so it listens only on this machine's loopback address. Run one on each machine that has clients.",
+    );
+  return parseInteger(text, "a port", 0, 65_535);
+}

@@ -18,7 +18,7 @@ import type { ExitCode } from "../exit-codes.ts";
 import { listDefaultNodes } from "../host/local-nodes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { explainClientError } from "./client-failure.ts";
-import { readTarget } from "./target.ts";
+import { type ClusterTarget, readTarget } from "./target.ts";
 
 /** The time after which a command tells the user why it is still waiting for the cluster. */
 const WAIT_NOTICE_DELAY_MS = 1_200;
@@ -76,39 +76,12 @@ export async function withClient<Code extends number = ExitCode>(
   args: ArgumentReader,
   context: CommandContext,
   task: (commandClient: CommandClient) => Promise<Code>,
-  {
-    defaultTimeoutMs = CLIENT_TIMEOUT_MS,
-    targetNodeId = null,
-    isForAllClusters = false,
-    candidateClusters,
-    reportsLongWait = !isForAllClusters,
-    clusterId,
-  }: WithClientOptions = {},
+  options: WithClientOptions = {},
 ): Promise<Code> {
-  const timeoutMs = args.read("timeout", parseTimeout, defaultTimeoutMs);
-  const peers = args.read("peers", parsePeers, []);
-  const multicastPort = args.multicastPort();
-  const target = readTarget(
-    args,
-    context,
-    candidateClusters ?? (isForAllClusters ? [] : undefined),
-    isForAllClusters,
-  );
+  const { targetNodeId = null, reportsLongWait = options.isForAllClusters !== true } = options;
+  const { target, timeoutMs, connect } = readClientSettings(args, context, options);
   const { cluster, key, keyPath } = target;
-  const client = await RaftClient.connect({
-    key,
-    reloadKey: target.reloadKey,
-    clusterId: clusterId ?? inheritedClusterId(cluster, context.machine.environment),
-    peers,
-    knownAddresses: savedPeerAddresses(
-      listDefaultNodes(context.machine),
-      isForAllClusters ? null : cluster,
-    ),
-    timeoutMs,
-    multicastPort,
-    loopbackOnly: args.loopbackOnly(),
-    userHost: userAtHost(),
-  });
+  const client = await connect(options.clusterId);
   const suggestions = target.suggestions.with({
     timingFlags: () => formatTimingFlags(client.timings ?? DEFAULT_TIMINGS),
   });
@@ -136,6 +109,62 @@ export async function withClient<Code extends number = ExitCode>(
     cancelWaitNotice();
     await client.close();
   }
+}
+
+/** The cluster that a command's options select, and the means to connect to it. */
+export interface ClientSettings {
+  readonly target: ClusterTarget;
+  /** The timeout for one request, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Opens a client, which the caller must close. For `clusterId`, see {@link WithClientOptions}. */
+  readonly connect: (clusterId?: string) => Promise<RaftClient>;
+}
+
+/**
+ * Reads the options in {@link CLIENT_FLAGS}, for a command that opens its clients by itself.
+ *
+ * @throws {UsageError} If any option that the command has read is invalid.
+ */
+export function readClientSettings(
+  args: ArgumentReader,
+  context: CommandContext,
+  {
+    defaultTimeoutMs = CLIENT_TIMEOUT_MS,
+    isForAllClusters = false,
+    candidateClusters,
+  }: WithClientOptions,
+): ClientSettings {
+  const timeoutMs = args.read("timeout", parseTimeout, defaultTimeoutMs);
+  const peers = args.read("peers", parsePeers, []);
+  const multicastPort = args.multicastPort();
+  const target = readTarget(
+    args,
+    context,
+    candidateClusters ?? (isForAllClusters ? [] : undefined),
+    isForAllClusters,
+  );
+  const { cluster, key, reloadKey } = target;
+  let isFirst = true;
+  const connect = (clusterId?: string): Promise<RaftClient> => {
+    // The key may have been rotated since the first client was opened.
+    const currentKey = isFirst ? key : (reloadKey() ?? key);
+    isFirst = false;
+    return RaftClient.connect({
+      key: currentKey,
+      reloadKey,
+      clusterId: clusterId ?? inheritedClusterId(cluster, context.machine.environment),
+      peers,
+      knownAddresses: savedPeerAddresses(
+        listDefaultNodes(context.machine),
+        isForAllClusters ? null : cluster,
+      ),
+      timeoutMs,
+      multicastPort,
+      loopbackOnly: args.loopbackOnly(),
+      userHost: userAtHost(),
+    });
+  };
+  return { target, timeoutMs, connect };
 }
 
 /**

@@ -1,5 +1,5 @@
 /** `raft http PORT`: serves the log over HTTP. `raft up --http` runs this command as a child
- *  process (see gateway-process.ts). */
+ *  process (see server-process.ts). */
 
 import { once } from "node:events";
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
@@ -19,7 +19,7 @@ import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
 import { dropLinesIfBlocked, openLogger, readLogSettings } from "../output/logger.ts";
-import { connectToParent } from "../up/gateway-process.ts";
+import { connectToParent } from "../up/server-process.ts";
 
 /** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {

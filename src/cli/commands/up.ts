@@ -52,9 +52,9 @@ import {
   readLogSettings,
   shortenPlainLine,
 } from "../output/logger.ts";
-import { GatewayProcess } from "../up/gateway-process.ts";
 import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
+import { type Servers, startServers } from "../up/server-process.ts";
 import { printUnit } from "../up/service-setup.ts";
 
 /** The declaration of `raft up`. */
@@ -77,6 +77,10 @@ export const upCommand: RaftCommand = {
   examples: [
     ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
+    [
+      "up --id 1 --etcd 2379",
+      "Start the node, and a key-value store for etcd clients on this machine",
+    ],
     ["up --id 1 -d", "Start the node in the background"],
     [
       "up --id 1 --print-systemd-unit",
@@ -186,13 +190,14 @@ function warnOfOtherClusters(
   }
 }
 
-/** Starts the node and its optional HTTP gateway, logs its events, and waits until it stops. */
+/** Starts the node and its optional servers, logs its events, and waits until it stops. */
 async function runNode(
   settings: UpSettings,
   log: Logger,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { nodes, suggestions, gatewayArgs, isChild, logLevel } = settings;
+  const { nodes, suggestions, isChild, logLevel } = settings;
+  const hasServers = settings.servers.length > 0;
   if (suggestions.localSize === null) {
     warnOfOtherData(settings, log, context);
     warnOfOtherClusters(settings, log, context);
@@ -217,20 +222,20 @@ async function runNode(
     isReported = true;
     void terminal.writeOutput(`${event.type}\n`);
   };
-  let gateway: GatewayProcess | null = null;
+  let servers: Servers | null = null;
   const onEvent: NodeEventListener = (event, wallMs) => {
-    if (event.type !== "ready" || gateway === null) return logEvent(event, wallMs);
-    // Delay the "ready" message until the gateway has started, because scripts send their first
-    // HTTP request when they see that message.
-    void gateway.started.then(() => logEvent(event, clock.wallMs()));
+    if (event.type !== "ready" || servers === null) return logEvent(event, wallMs);
+    // Delay the "ready" message until the servers have started, because scripts send their first
+    // request when they see that message.
+    void servers.started.then(() => logEvent(event, clock.wallMs()));
   };
-  const beforeStop = gatewayArgs === null ? undefined : async () => gateway?.stop();
+  const beforeStop = hasServers ? async () => servers?.stop() : undefined;
   const node = await startNodeOrThrow({ ...options, onEvent, beforeStop }, context);
-  if (gatewayArgs !== null) {
+  if (hasServers) {
     const { peers, listen, loopbackOnly } = options;
     const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
-    const args = [...gatewayArgs, `--peers=${[ownAddress, ...peers].join(",")}`];
-    gateway = new GatewayProcess({ args, loopbackOnly, logLevel }, node, context, log);
+    const inherited = { peers: [ownAddress, ...peers], loopbackOnly, logLevel };
+    servers = startServers(settings.servers, inherited, node, context, log);
   }
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
@@ -239,7 +244,7 @@ async function runNode(
   // process exits.
   if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
   const end = await node.ended;
-  if (end.type !== "killed") await gateway?.stop();
+  if (end.type !== "killed") await servers?.stop();
   return exitCodeAfterShutdown(end);
 }
 

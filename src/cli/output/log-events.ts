@@ -1,4 +1,4 @@
-/** The name and level of everything that a node or an HTTP gateway logs. Operators filter and alert
+/** The name and level of everything that a node or one of its servers logs. Operators filter and alert
  *  on these names, so never rename one. src/docs/logging.md lists them with their meanings. */
 
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
@@ -122,6 +122,19 @@ export const EVENT_LEVELS = {
   "http.cluster_unavailable": "warn",
   "http.failed": "error",
   "http.restarting": "warn",
+
+  "etcd.listening": "info",
+  "etcd.serving": "info",
+  "etcd.insecure": "warn",
+  "etcd.retention_unset": "warn",
+  "etcd.cluster_unavailable": "warn",
+  "etcd.start_blocked": "error",
+  "etcd.replica_stopped": "warn",
+  "etcd.snapshot_failed": "warn",
+  "etcd.request_failed": "error",
+  "etcd.deleted": "warn",
+  "etcd.failed": "error",
+  "etcd.restarting": "warn",
 
   "diagnostic.cleared": "info",
   "raft.message": "debug",

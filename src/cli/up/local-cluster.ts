@@ -15,8 +15,8 @@ import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters, readLockState } from "../host/local-nodes.ts";
 import { type Logger, parseChildLine } from "../output/logger.ts";
-import { GatewayProcess } from "./gateway-process.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
+import { startServers } from "./server-process.ts";
 
 /** The time within which identical log messages from different nodes are printed only once. */
 const DUPLICATE_WINDOW_MS = 5_000;
@@ -37,7 +37,7 @@ export async function runLocalCluster(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { signal, clock } = context;
-  const { nodes, suggestions, gatewayArgs, logLevel } = settings;
+  const { nodes, suggestions, logLevel } = settings;
   const [{ key }] = nodes;
   checkClusterSize(settings);
   const missing = nodes.filter(({ dataDir }) => readLockState(dataDir) === null);
@@ -50,15 +50,14 @@ export async function runLocalCluster(
     log({ event: "node.already_running", message });
     return 0;
   }
-  const gateway =
-    gatewayArgs &&
-    new GatewayProcess({ args: gatewayArgs, loopbackOnly: true, logLevel }, null, context, log);
-  // The gateway must be listening when the nodes report that they are ready.
-  await gateway?.started;
+  const inherited = { peers: [], loopbackOnly: true, logLevel };
+  const servers = startServers(settings.servers, inherited, null, context, log);
+  // The servers must be listening when the nodes report that they are ready.
+  await servers.started;
   const children = missing.map(({ id }) => startChild(id, context, log));
   const exits = Promise.all(children.map(({ exit }) => exit));
   const stop = async (): Promise<void> => {
-    await gateway?.stop();
+    await servers.stop();
     for (const { process: child } of children) child.stdin?.end();
     clock.after(STOP_TIMEOUT_MS, () => {
       for (const { process: child } of children) child.kill("SIGKILL");
@@ -67,7 +66,7 @@ export async function runLocalCluster(
   if (signal.aborted) void stop();
   signal.addEventListener("abort", () => void stop(), { once: true });
   const codes = await exits;
-  await gateway?.stop();
+  await servers.stop();
   const failureCode = codes.find((code) => code !== 0);
   if (failureCode === undefined || signal.aborted) return 0;
   // The error message is empty because the failed node has already logged the cause.

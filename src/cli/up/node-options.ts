@@ -21,7 +21,7 @@ import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_VOTER_COUNT, customFlag, pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
-import { parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
+import { parseEtcdPort, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
@@ -29,6 +29,7 @@ import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
+import type { ServerSettings } from "./server-process.ts";
 
 /** The command-line options of `raft up`, in the order of its help. */
 export const UP_FLAGS = {
@@ -43,7 +44,7 @@ export const UP_FLAGS = {
     "data-dir",
     "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
   ),
-  ...pickFlags("key-file", "listen", "port", "http", "http-token-file", "detach"),
+  ...pickFlags("key-file", "listen", "port", "http", "http-token-file", "etcd", "detach"),
   ...pickFlags("print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
@@ -91,8 +92,8 @@ export interface UpSettings {
   readonly keyPath: string | null;
   readonly suggestions: CommandSuggestions;
   readonly logLevel: LogLevel;
-  /** The arguments of `raft http` for the gateway, except `--peers`; null without `--http`. */
-  readonly gatewayArgs: readonly string[] | null;
+  /** The servers that this process runs as child processes. */
+  readonly servers: readonly ServerSettings[];
 }
 
 /** Reports whether `raft up --local` started this process as one of its nodes. */
@@ -123,6 +124,9 @@ export function readUpSettings(
   const http = reader.read("http", parseHttpAddress, null);
   if (reader.isSpecified("http-token-file") && !reader.isSpecified("http"))
     reader.problems.push("--http-token-file has no effect without --http");
+  const etcdPort = reader.read("etcd", parseEtcdPort, null);
+  if (etcdPort !== null && etcdPort === http?.port)
+    reader.problems.push(`--http and --etcd cannot both use port ${etcdPort}`);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
   const { cluster, key, keyPath, suggestions } = readTarget(
@@ -175,10 +179,9 @@ export function readUpSettings(
       usesCustomDirectories: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
     }),
-    gatewayArgs:
-      isChild || http === null
-        ? null
-        : readGatewayArgs(reader, machine, http, { cluster, keyPath }),
+    servers: isChild
+      ? []
+      : readServers(reader, machine, { http, etcdPort, isLocal }, { cluster, keyPath }),
   };
 }
 
@@ -196,24 +199,41 @@ function checkNodeSelection(reader: ArgumentReader, isLocal: boolean, isParent: 
   }
 }
 
-/** Returns the arguments of `raft http`. Also reads the token file, so that an invalid one prevents
- *  the node from starting. */
-function readGatewayArgs(
+/** Returns the servers to start. Also reads the token file, so that an invalid one prevents the
+ *  node from starting. */
+function readServers(
   reader: ArgumentReader,
   machine: HostEnvironment,
-  address: Address,
+  wanted: {
+    readonly http: Address | null;
+    readonly etcdPort: number | null;
+    readonly isLocal: boolean;
+  },
   { cluster, keyPath }: Pick<ClusterTarget, "cluster" | "keyPath">,
-): readonly string[] {
-  const tokenFile = readTokenFile(reader, machine);
-  return [
-    formatAddress(address),
+): readonly ServerSettings[] {
+  const { http, etcdPort, isLocal } = wanted;
+  const clientArgs = [
     `--cluster=${cluster}`,
-    // The explicit timeout keeps the gateway from inheriting RAFT_TIMEOUT, which does not apply to
+    // The explicit timeout keeps a server from inheriting RAFT_TIMEOUT, which does not apply to
     // `raft up`.
     `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
     ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
-    ...(tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`]),
   ];
+  const servers: ServerSettings[] = [];
+  if (http !== null) {
+    const tokenFile = readTokenFile(reader, machine);
+    const tokenArgs = tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`];
+    const args = [formatAddress(http), ...clientArgs, ...tokenArgs];
+    servers.push({ command: "http", args, isOnDemand: false });
+  }
+  // A local cluster has an etcd server by default, so that `raft kv` works. That server takes a free
+  // port, because the clients of a real etcd would otherwise reach it by accident. A cluster with a
+  // key has none, because the server would give every local user access.
+  if (etcdPort !== null || (isLocal && keyPath === null)) {
+    const args = [String(etcdPort ?? 0), ...clientArgs];
+    servers.push({ command: "etcd", args, isOnDemand: etcdPort === null });
+  }
+  return servers;
 }
 
 /** Reads the node settings that depend only on command-line options, and not on any file. */

@@ -23,7 +23,7 @@ import { openRealDisk } from "../../os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FlagDefinition, FLAGS } from "../args/options.ts";
-import { parseHttpAddress } from "../args/values.ts";
+import { parseEtcdPort, parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
@@ -100,9 +100,11 @@ export async function printUnit(
       return value === "" ? [] : `${name}=${value}`;
     }),
     closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : inaccessibleParentOf(dataDirectory),
-    hasPrivilegedPort: [node.port, args.read("http", parseHttpAddress, null)?.port].some(
-      (port) => (port ?? Infinity) < MIN_UNPRIVILEGED_PORT,
-    ),
+    hasPrivilegedPort: [
+      node.port,
+      args.read("http", parseHttpAddress, null)?.port,
+      args.read("etcd", parseEtcdPort, null),
+    ].some((port) => (port || Infinity) < MIN_UNPRIVILEGED_PORT),
   };
   const copies = specifiedSecrets.filter(({ from, to }) => !isSameFile(from, to));
   const isInstalled = fileIdentity(stateDirectory) !== null;

@@ -1,8 +1,10 @@
 /**
- * Runs the gateway of `raft up --http` as a child process, so that no HTTP request reaches the
- * node's event loop. The child is an ordinary `raft http`, connected to its parent by three pipes:
+ * Runs the servers of `raft up --http` and `raft up --etcd` as child processes, so that no request
+ * of their clients reaches the node's event loop. A child is an ordinary `raft http` or `raft
+ * etcd`, connected to its parent by three pipes:
  *
- *     stdout   "listening" once, and "snapshot" or "metrics" to request the node's state
+ *     stdout   "listening" once, "snapshot" or "metrics" to request the node's state, and
+ *              "finished" before an exit after which it must not be restarted
  *     stdin    one line of JSON for each request; end of file tells the child to drain and exit
  *     stderr   its log in JSON, which the parent adds to its own log
  *
@@ -23,53 +25,95 @@ import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot-json.ts";
 
-/** The environment variable in which the gateway process receives its `ParentInfo` as JSON. */
+/** The environment variable in which a child process receives its `ParentInfo` as JSON. */
 const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
 
-/** The delay before restarting the gateway starts at this minimum and doubles after each exit. */
+/** The servers by their command, which is also the prefix of their log events. */
+const SERVERS = {
+  http: { title: "the HTTP gateway", maxRestartDelayMs: 10_000 },
+  // Leases expire while their holders cannot reach the server.
+  etcd: { title: "the etcd server", maxRestartDelayMs: 2_000 },
+} as const;
+
+/** The delay before restarting a server starts at this minimum and doubles after each exit. */
 const MIN_RESTART_DELAY_MS = 100;
-const MAX_RESTART_DELAY_MS = 10_000;
 /**
- * The time after which a stopping gateway is killed. The gateway needs up to 1.25 s to finish its
+ * The time after which a stopping server is killed. A server needs up to 1.25 s to finish its
  * requests, and `raft stop` waits 2 s for the node to exit.
  */
 const STOP_TIMEOUT_MS = 1_750;
-/** The maximum time for which the node delays its "ready" message while the gateway starts. */
+/** The maximum time for which the node delays its "ready" message while a server starts. */
 const START_TIMEOUT_MS = 5_000;
 
 /**
- * What the gateway process knows about the node in its parent process. Both IDs are null for
+ * What a child process knows about the node in its parent process. Both IDs are null for
  * `up --local`, whose parent process runs no node.
  */
 interface ParentInfo {
   readonly nodeId: NodeId | null;
-  /** The only cluster that the gateway may serve. Null if the parent has no bootstrapped node. */
+  /** The cluster that the child must serve. Null if the parent has no bootstrapped node. */
   readonly clusterId: ClusterId | null;
   /**
    * True if the parent process responds to "metrics" requests. An older parent may not, and the
    * gateway can be newer than its parent if the executable was replaced while the node was running.
    */
   readonly hasMetrics?: boolean;
+  /** See {@link ServerSettings.isOnDemand}. */
+  readonly isOnDemand?: boolean;
 }
 
-/** The settings with which `raft up --http` starts its gateway process. */
-export interface GatewaySettings {
-  /** The arguments of `raft http`. */
+/** One server that `raft up` runs beside its nodes. */
+export interface ServerSettings {
+  readonly command: keyof typeof SERVERS;
+  /** The arguments of the command. */
   readonly args: readonly string[];
+  /** True if the user has not asked for the server, which must then change nothing until used. */
+  readonly isOnDemand: boolean;
+}
+
+/** The settings that `raft up` passes on to each of its servers. */
+interface InheritedSettings {
+  /** The nodes to contact directly. If there are none, the server's environment decides. */
+  readonly peers: readonly string[];
   readonly loopbackOnly: boolean;
   readonly logLevel: LogLevel;
 }
 
+/** The running servers of one `raft up`. */
+export interface Servers {
+  /** A promise that resolves when each server is listening or has failed, or after 5 s. */
+  readonly started: Promise<unknown>;
+  /** Lets the servers respond to their pending requests, and resolves when they have exited. */
+  stop(): Promise<void>;
+}
+
 type MonitoredNode = Pick<RunningNode, "report" | "stats" | "metrics">;
 
-/** Starts the HTTP gateway as a child process, and restarts it after each exit until `stop`. */
-export class GatewayProcess {
-  /**
-   * A promise that resolves when the first gateway process is listening or has failed, or after 5
-   * s.
-   */
+/**
+ * Starts each server as a child process, and restarts it after each exit until `stop`.
+ *
+ * @param node - The node that runs in this process, or null for `up --local`.
+ */
+export function startServers(
+  servers: readonly ServerSettings[],
+  inherited: InheritedSettings,
+  node: MonitoredNode | null,
+  context: CommandContext,
+  log: Logger,
+): Servers {
+  const children = servers.map(
+    (server) => new ServerProcess({ ...server, ...inherited }, node, context, log),
+  );
+  return {
+    started: Promise.all(children.map(({ started }) => started)),
+    stop: async () => void (await Promise.all(children.map((child) => child.stop()))),
+  };
+}
+
+/** Supervises the child process of one server. */
+class ServerProcess {
   readonly started: Promise<void>;
-  readonly #settings: GatewaySettings;
+  readonly #settings: ServerSettings & InheritedSettings;
   readonly #node: MonitoredNode | null;
   readonly #context: CommandContext;
   readonly #log: Logger;
@@ -77,14 +121,16 @@ export class GatewayProcess {
   readonly #stopping = new AbortController();
   readonly #supervising: Promise<void>;
   #child: ChildProcessWithoutNullStreams | null = null;
+  /** True if the child has reported that it must not be restarted. */
+  #isFinished = false;
   /**
-   * The messages logged since a gateway process was last listening. They are remembered so that a
+   * The messages logged since a child process was last listening. They are remembered so that a
    * start that keeps failing is logged only once.
    */
   readonly #logged = new Set<string>();
 
   constructor(
-    settings: GatewaySettings,
+    settings: ServerSettings & InheritedSettings,
     node: MonitoredNode | null,
     context: CommandContext,
     log: Logger,
@@ -98,7 +144,6 @@ export class GatewayProcess {
     this.#supervising = this.#supervise();
   }
 
-  /** Lets the gateway respond to its pending requests, and resolves when it has exited. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#child?.stdin.end();
@@ -110,22 +155,24 @@ export class GatewayProcess {
   async #supervise(): Promise<void> {
     const { clock } = this.#context;
     const { signal } = this.#stopping;
+    const { command } = this.#settings;
+    const { title, maxRestartDelayMs } = SERVERS[command];
     for (let delayMs = MIN_RESTART_DELAY_MS; !signal.aborted; delayMs *= 2) {
       const startedMs = clock.monotonicMs();
       const outcome = await this.#runChild().catch((error: unknown) => `failed to start: ${error}`);
       this.#child = null;
-      if (signal.aborted) return;
-      const message = `the HTTP gateway ${outcome}; it will be restarted automatically`;
-      this.#logOnce({ event: "http.restarting", message });
+      if (signal.aborted || this.#isFinished) return;
+      const message = `${title} ${outcome}; it will be restarted automatically`;
+      this.#logOnce({ event: `${command}.restarting`, message });
       this.#firstAttempt.resolve();
-      const wasStable = clock.monotonicMs() - startedMs > MAX_RESTART_DELAY_MS;
-      delayMs = wasStable ? MIN_RESTART_DELAY_MS : Math.min(delayMs, MAX_RESTART_DELAY_MS);
+      const wasStable = clock.monotonicMs() - startedMs > maxRestartDelayMs;
+      delayMs = wasStable ? MIN_RESTART_DELAY_MS : Math.min(delayMs, maxRestartDelayMs);
       await sleep(clock, delayMs, signal);
     }
   }
 
   /**
-   * Runs one gateway process and resolves to a description of how it exited. Rejects if the process
+   * Runs one child process and resolves to a description of how it exited. Rejects if the process
    * cannot be started.
    */
   #runChild(): Promise<string> {
@@ -137,10 +184,11 @@ export class GatewayProcess {
       let isListening = false;
       createInterface({ input: child.stderr }).on("line", (line) => {
         const parsed = parseChildLine(line);
-        // Log the child's `process.failed` event as `http.failed`, because only the gateway has
-        // failed and the parent process keeps running.
+        // Log the child's `process.failed` event under the server's name, because only the server
+        // has failed and the parent process keeps running.
+        const event = `${this.#settings.command}.failed` as const;
         const record: LogMessage =
-          parsed.event === "process.failed" ? { ...parsed, event: "http.failed" } : parsed;
+          parsed.event === "process.failed" ? { ...parsed, event } : parsed;
         if (isListening) this.#log(record);
         else this.#logOnce(record);
       });
@@ -148,6 +196,8 @@ export class GatewayProcess {
         if (line === "listening") {
           isListening = true;
           this.#firstAttempt.resolve();
+        } else if (line === "finished") {
+          this.#isFinished = true;
         } else if ((line === "snapshot" || line === "metrics") && this.#node !== null) {
           void createSnapshot(this.#node, line).then((snapshot) =>
             child.stdin.write(`${encodeSnapshot(snapshot)}\n`),
@@ -163,15 +213,17 @@ export class GatewayProcess {
 
   #spawn(): ChildProcessWithoutNullStreams {
     const { selfCommand, machine } = this.#context;
-    const { args, loopbackOnly, logLevel } = this.#settings;
-    const [command = "", ...selfArgs] = selfCommand;
+    const { command, args, isOnDemand, peers, loopbackOnly, logLevel } = this.#settings;
+    const peerArgs = peers.length === 0 ? [] : [`--peers=${peers.join(",")}`];
+    const [program = "", ...selfArgs] = selfCommand;
     const report = this.#node?.report();
     const parent: ParentInfo = {
       nodeId: report?.id ?? null,
       clusterId: report?.clusterId ?? null,
       hasMetrics: true,
+      isOnDemand,
     };
-    return spawn(command, [...selfArgs, "http", ...args], {
+    return spawn(program, [...selfArgs, command, ...args, ...peerArgs], {
       argv0: process.argv0,
       windowsHide: true,
       env: {
@@ -183,7 +235,7 @@ export class GatewayProcess {
         RAFT_LOG_LEVEL: logLevel,
         ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
       },
-      // Ctrl-C reaches only the parent, which stops the gateway first and the node second.
+      // Ctrl-C reaches only the parent, which stops the servers first and the node second.
       detached: true,
     });
   }
@@ -203,17 +255,19 @@ async function createSnapshot(node: MonitoredNode, kind: SnapshotKind): Promise<
   return { report: node.report(), measures: node.stats(), metrics, processMetrics };
 }
 
-/** The gateway process's connection to its parent, `raft up --http`. */
+/** A server's connection to its parent process, `raft up`. */
 export interface ParentLink extends ParentInfo {
-  /** A promise that resolves when the parent tells the gateway to stop, or exits. */
+  /** A promise that resolves when the parent tells the server to stop, or exits. */
   readonly closed: Promise<void>;
-  /** Tells the parent that the gateway accepts connections. */
+  /** Tells the parent that the server accepts connections. */
   readonly reportListening: () => void;
+  /** Tells the parent not to restart the server after it exits. */
+  readonly reportFinished: () => void;
   /** Requests the state of the parent's node. Stays pending while the node is frozen. */
   readonly requestSnapshot: (kind: SnapshotKind) => Promise<ParentStatus>;
 }
 
-/** Connects to the parent. Returns null unless a `GatewayProcess` started this process. */
+/** Connects to the parent. Returns null unless `startServers` started this process. */
 export function connectToParent({ machine, terminal }: CommandContext): ParentLink | null {
   const info = machine.environment[PARENT_VARIABLE];
   if (info === undefined) return null;
@@ -233,6 +287,7 @@ export function connectToParent({ machine, terminal }: CommandContext): ParentLi
     ...parent,
     closed: new Promise((resolve) => void lines.on("close", resolve).on("error", resolve)),
     reportListening: () => void terminal.writeOutput("listening\n"),
+    reportFinished: () => void terminal.writeOutput("finished\n"),
     requestSnapshot(requestedKind) {
       const kind = parent.hasMetrics === true ? requestedKind : "snapshot";
       if (!pending.has(kind)) {

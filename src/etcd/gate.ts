@@ -1,0 +1,140 @@
+/**
+ * Defines `ApiGate`, which stands between the port and the server, because the port stays open
+ * while servers come and go: before the cluster is bootstrapped, and after a replica has stopped.
+ */
+
+import type { Clock } from "../os/clock.ts";
+import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "./api.ts";
+import { type EtcdError, etcdError } from "./errors.ts";
+
+/** The longest time for which a call waits for a server. */
+export const MAX_GATE_WAIT_MS = 3_000;
+/** The maximum number of calls that wait for a server. Further calls fail immediately. */
+const MAX_WAITING_CALLS = 1_024;
+
+/**
+ * Forwards each call to the current server. Without a server, a call waits for one, and then fails
+ * without any effect. A stream that does not require a leader waits without a limit, as in etcd.
+ */
+export class ApiGate {
+  /** The methods for the transports. */
+  readonly api: EtcdApi;
+  /** A promise that resolves when the first call has to wait for a server. */
+  readonly demanded: Promise<void>;
+  readonly #clock: Clock;
+  readonly #waiting = new Set<(server: EtcdApi) => void>();
+  #server: EtcdApi | null = null;
+  #refusal = etcdError("noLeader");
+  #demand = (): void => {};
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.demanded = new Promise((resolve) => (this.#demand = resolve));
+    const forward = this.#forward.bind(this);
+    this.api = {
+      range: (request, call) => forward(call, (server) => server.range(request, call)),
+      put: (request, call) => forward(call, (server) => server.put(request, call)),
+      deleteRange: (request, call) => forward(call, (server) => server.deleteRange(request, call)),
+      txn: (request, call) => forward(call, (server) => server.txn(request, call)),
+      compact: (request, call) => forward(call, (server) => server.compact(request, call)),
+      leaseGrant: (request, call) => forward(call, (server) => server.leaseGrant(request, call)),
+      leaseRevoke: (request, call) => forward(call, (server) => server.leaseRevoke(request, call)),
+      leaseTimeToLive: (request, call) =>
+        forward(call, (server) => server.leaseTimeToLive(request, call)),
+      leaseLeases: (request, call) => forward(call, (server) => server.leaseLeases(request, call)),
+      memberList: (request, call) => forward(call, (server) => server.memberList(request, call)),
+      status: (request, call) => forward(call, (server) => server.status(request, call)),
+      alarm: (request, call) => forward(call, (server) => server.alarm(request, call)),
+      defragment: (request, call) => forward(call, (server) => server.defragment(request, call)),
+      watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),
+      leaseKeepAlive: (stream, call) =>
+        this.#forwardStream(stream, call, (to) => to.leaseKeepAlive(stream, call)),
+      health: (options) => {
+        if (this.#server !== null) return this.#server.health(options);
+        this.#demand();
+        return Promise.resolve(this.#refusal.message);
+      },
+    };
+  }
+
+  /** Forwards the waiting calls and all later ones to `server`. */
+  open(server: EtcdApi): void {
+    this.#server = server;
+    for (const proceed of this.#waiting) proceed(server);
+  }
+
+  /** Makes calls wait, and fail with `refusal` if no server starts in time. */
+  shut(refusal: EtcdError = etcdError("noLeader")): void {
+    this.#server = null;
+    this.#refusal = refusal;
+  }
+
+  #forward<T>(call: EtcdCall, invoke: (server: EtcdApi) => Promise<T>): Promise<T> {
+    if (this.#server !== null) return invoke(this.#server);
+    return new Promise((resolve, reject) => {
+      // Fail before the client gives up, so that it learns the reason and that nothing was changed.
+      const waitMs = Math.min(MAX_GATE_WAIT_MS, (call.timeoutMs ?? Infinity) * 0.9);
+      this.#wait(waitMs, (server) => resolve(invoke(server)), reject);
+    });
+  }
+
+  #forwardStream<Request>(
+    stream: ResponseStream<never>,
+    call: EtcdCall,
+    invoke: (server: EtcdApi) => StreamHandler<Request>,
+  ): StreamHandler<Request> {
+    if (this.#server !== null) return invoke(this.#server);
+    let handler: StreamHandler<Request> | null = null;
+    const held: ((to: StreamHandler<Request>) => void)[] = [];
+    const deliver = (event: (to: StreamHandler<Request>) => void): void =>
+      void (handler === null ? held.push(event) : event(handler));
+    stream.setPaused(true);
+    const cancel = this.#wait(
+      call.requiresLeader ? MAX_GATE_WAIT_MS : null,
+      (server) => {
+        // Resume first, because the server may pause the stream again.
+        stream.setPaused(false);
+        const started = invoke(server);
+        for (const event of held) event(started);
+        held.length = 0;
+        handler = started;
+      },
+      (error) => stream.end(error),
+    );
+    return {
+      handleRequest: (request) => deliver((to) => to.handleRequest(request)),
+      handleRequestsEnd: () => deliver((to) => to.handleRequestsEnd()),
+      handleDrain: () => deliver((to) => to.handleDrain()),
+      handleClose() {
+        cancel();
+        deliver((to) => to.handleClose());
+      },
+    };
+  }
+
+  /** Calls `onOpen` or `onFailure` later. Returns a function that cancels the wait. */
+  #wait(
+    waitMs: number | null,
+    onOpen: (server: EtcdApi) => void,
+    onFailure: (error: EtcdError) => void,
+  ): () => void {
+    this.#demand();
+    if (this.#waiting.size >= MAX_WAITING_CALLS)
+      return this.#clock.after(0, () => onFailure(this.#refusal));
+    const cancel = (): void => {
+      this.#waiting.delete(proceed);
+      cancelTimer?.();
+    };
+    const proceed = (server: EtcdApi): void => {
+      cancel();
+      onOpen(server);
+    };
+    const fail = (): void => {
+      cancel();
+      onFailure(this.#refusal);
+    };
+    const cancelTimer = waitMs === null ? null : this.#clock.after(waitMs, fail);
+    this.#waiting.add(proceed);
+    return cancel;
+  }
+}
