@@ -4,7 +4,7 @@
  */
 
 import { createHash, timingSafeEqual } from "node:crypto";
-import { isIpv4, isLoopback } from "../base/hosts.ts";
+import { isCrossOrigin, isLoopback, namesThisMachine } from "../base/hosts.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
@@ -48,7 +48,7 @@ export function checkAccess(
       `Access is denied, because the Host header does not name the gateway's machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL, or ${TOKEN_ADVICE}.`,
     );
   }
-  if (origin !== null && origin !== `http://${host}`) {
+  if (isCrossOrigin(origin, host)) {
     return new Problem(
       403,
       "Access is denied, because the Origin header shows that the request comes from a web page on another site. Cross-origin requests are not allowed.",
@@ -89,25 +89,4 @@ function isForwardedForRemoteClient(headers: Headers): boolean {
   );
   const loopback = /^\s*"?\[?((::ffff:)?127\.|::1(\]|"|\s*$))/i;
   return [...forwarded, ...proxied].some((client) => !loopback.test(client));
-}
-
-/**
- * Reports whether the Host header of a request names this machine.
- *
- * The check prevents DNS rebinding, in which a malicious web page makes its own domain resolve to
- * this machine so that the browser lets the page read the response. The attack cannot use an IP
- * address or this machine's own names, because the attacker's name server does not resolve those.
- *
- * @param host - The Host header, or null if the client omitted it, which is accepted.
- * @param hostname - The host name of this machine.
- */
-export function namesThisMachine(host: string | null, hostname: string): boolean {
-  const name = (host ?? "localhost").replace(/:\d*$/, "").toLowerCase();
-  const fullName = hostname.toLowerCase();
-  const shortName = fullName.split(".")[0] ?? fullName;
-  return (
-    isIpv4(name) ||
-    name.startsWith("[") ||
-    ["localhost", fullName, shortName, `${shortName}.local`].includes(name)
-  );
 }

@@ -1,7 +1,8 @@
 /** Tests which requests the HTTP gateway accepts, with and without a bearer token. */
 
 import { describe, expect, it } from "vitest";
-import { checkAccess, namesThisMachine } from "../../../src/http/access.ts";
+import { namesThisMachine } from "../../../src/base/hosts.ts";
+import { checkAccess } from "../../../src/http/access.ts";
 
 describe("namesThisMachine", () => {
   it.each([

@@ -1,0 +1,373 @@
+/**
+ * Runs one call from its first byte to its last, in the same way for gRPC and JSON, and limits the
+ * memory and time that all calls together can use.
+ */
+
+import type { Readable, Writable } from "node:stream";
+import type { Clock } from "../../os/clock.ts";
+import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
+import type { MessageReader } from "./framing.ts";
+import type { Method, UnaryMethod } from "./methods.ts";
+import type { Schema } from "./schema.ts";
+
+/** The limits that all clients of a listener share. */
+export interface Limits {
+  readonly maxConnections: number;
+  /** The maximum number of open calls, including streams. */
+  readonly maxCalls: number;
+  /** The total size of unfinished requests and unread responses above which large ones fail. */
+  readonly maxBufferedBytes: number;
+}
+
+/** The size up to which a message is accepted even if the buffers are full. */
+const SMALL_MESSAGE_BYTES = 16 << 10;
+/** The time within which a client must finish a request that it has started. */
+export const REQUEST_TIMEOUT_MS = 20_000;
+/** The time for which a call may occupy memory without progress while the buffers are full. */
+const STALL_TIMEOUT_MS = 5_000;
+
+const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1_000,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+};
+
+/** The parts of a call that differ between gRPC and JSON. */
+export interface Channel {
+  readonly input: Readable;
+  /** The destination of the responses. Its `close` event marks the end of the call. */
+  readonly output: Writable;
+  readonly reader: MessageReader;
+  /**
+   * True if an empty body is an empty request, and if malformed input after a request is ignored.
+   * etcd's JSON gateway does both.
+   */
+  readonly isLenient: boolean;
+  /** Returns the error for a body that ends in the middle of a request. */
+  truncationError(): EtcdError;
+  encode(schema: Schema, response: unknown): Uint8Array;
+  /** Sends the headers of a successful response, unless they have been sent. */
+  start(): void;
+  /** Ends the call successfully, with a last message unless that is null. */
+  succeed(bytes: Uint8Array | null): void;
+  fail(error: EtcdError): void;
+  /** Ends the call without waiting for the client to read, and frees its buffers. */
+  abort(): void;
+}
+
+/**
+ * Creates the description of a call from the values of its headers `hasleader` and `grpc-timeout`.
+ * A malformed timeout is ignored.
+ */
+export function parseCallHeaders(hasLeader: unknown, timeout: unknown): EtcdCall {
+  const match = typeof timeout === "string" ? /^(\d{1,8})([HMSmun])$/.exec(timeout) : null;
+  return {
+    requiresLeader: hasLeader === "true",
+    timeoutMs: match === null ? null : Math.ceil(Number(match[1]) * TIMEOUT_UNITS_MS[match[2]!]!),
+  };
+}
+
+/** The open calls of a listener, and what they share. */
+export class CallRegistry {
+  readonly api: EtcdApi;
+  readonly clock: Clock;
+  readonly calls = new Set<Call>();
+  /** The total size of the unfinished requests and unread responses. */
+  bufferedBytes = 0;
+  readonly #limits: Limits;
+  readonly #onInternalError: (error: unknown) => void;
+  /** True if a message has been refused for lack of memory since the last `expireCalls`. */
+  #hasRefused = false;
+  #isStopping = false;
+
+  constructor(
+    api: EtcdApi,
+    clock: Clock,
+    limits: Limits,
+    onInternalError: (error: unknown) => void,
+  ) {
+    this.api = api;
+    this.clock = clock;
+    this.#limits = limits;
+    this.#onInternalError = onInternalError;
+  }
+
+  /** Starts a call, or rejects it if too many are open. */
+  start(method: Method, channel: Channel, options: EtcdCall): void {
+    if (this.#isStopping) channel.fail(etcdError("stopped"));
+    else if (this.calls.size >= this.#limits.maxCalls) channel.fail(etcdError("tooManyRequests"));
+    else new Call(this, method, channel, options).start();
+  }
+
+  /**
+   * Reports whether a message may be buffered. A response of any size is accepted while at least
+   * half of the space is free, because it could otherwise never be sent.
+   *
+   * @param countedBytes - The part of the message that `bufferedBytes` already includes.
+   */
+  admit(messageBytes: number, countedBytes = 0): boolean {
+    const { maxBufferedBytes } = this.#limits;
+    const otherBytes = this.bufferedBytes - countedBytes;
+    const isAdmitted =
+      messageBytes <= SMALL_MESSAGE_BYTES ||
+      otherBytes + Math.min(messageBytes, maxBufferedBytes / 2) <= maxBufferedBytes;
+    this.#hasRefused ||= !isAdmitted;
+    return isAdmitted;
+  }
+
+  /** Ends the calls whose clients have stalled. Call this method about once per second. */
+  expireCalls(): void {
+    const nowMs = this.clock.monotonicMs();
+    const isFull = this.#hasRefused || this.bufferedBytes > this.#limits.maxBufferedBytes;
+    this.#hasRefused = false;
+    for (const call of this.calls) call.maybeExpire(nowMs, isFull);
+  }
+
+  /** Rejects new calls and ends the streams. Pending unary calls continue. */
+  stop(): void {
+    this.#isStopping = true;
+    for (const call of this.calls) if (call.isStreaming) call.end(etcdError("stopped"));
+  }
+
+  /** Returns the error that the client receives, and reports `error` if it is a bug. */
+  toEtcdError(error: unknown): EtcdError {
+    if (error instanceof EtcdError) return error;
+    this.#onInternalError(error);
+    return new EtcdError(GRPC_STATUS.internal, `internal error: ${String(error)}`);
+  }
+}
+
+/** One call of a supported method. */
+class Call implements ResponseStream<unknown> {
+  readonly #registry: CallRegistry;
+  readonly #method: Method;
+  readonly #channel: Channel;
+  readonly #options: EtcdCall;
+  #handler: StreamHandler<unknown> | null = null;
+  /** The request of a unary call, which runs only when the body is complete. */
+  #request: object | null = null;
+  #hasReadRequest = false;
+  /** "ended" means that the body is complete, and "done" that all of it has been handled. */
+  #inputState: "open" | "ended" | "done" = "open";
+  #isPaused = false;
+  #isReading = false;
+  #hasEnded = false;
+  #requestBytes = 0;
+  #responseBytes = 0;
+  /** The time at which `maybeExpire` first saw the current unfinished request. */
+  #requestSinceMs: number | null = null;
+  /** The time at which `maybeExpire` first saw the oldest unread response. */
+  #responseSinceMs: number | null = null;
+  #cancelDeadline: (() => void) | null = null;
+
+  constructor(registry: CallRegistry, method: Method, channel: Channel, options: EtcdCall) {
+    this.#registry = registry;
+    this.#method = method;
+    this.#channel = channel;
+    this.#options = options;
+  }
+
+  get isStreaming(): boolean {
+    return this.#method.kind === "streaming";
+  }
+
+  start(): void {
+    const { input, output } = this.#channel;
+    const { api, calls, clock } = this.#registry;
+    calls.add(this);
+    output.on("close", () => this.#handleClose());
+    input.on("data", (chunk: Buffer) => this.#handleData(chunk));
+    input.on("end", () => {
+      if (this.#inputState === "open") this.#inputState = "ended";
+      this.#readRequests();
+    });
+    if (this.#method.kind === "unary") return;
+    const { timeoutMs } = this.#options;
+    if (timeoutMs !== null) {
+      this.#cancelDeadline = clock.after(timeoutMs, () =>
+        this.end(new EtcdError(GRPC_STATUS.deadlineExceeded, "context deadline exceeded")),
+      );
+    }
+    output.on("drain", () => this.#handler?.handleDrain());
+    try {
+      const handler = this.#method.open(api, this, this.#options);
+      if (this.#hasEnded) handler.handleClose();
+      else this.#handler = handler;
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  send(response: unknown): boolean {
+    const bytes = this.#encode(response);
+    if (bytes === null) return false;
+    const { length } = bytes;
+    this.#channel.start();
+    return this.#channel.output.write(bytes, () => {
+      this.#responseSinceMs = null;
+      this.#setResponseBytes(Math.max(0, this.#responseBytes - length));
+    });
+  }
+
+  end(error?: Error): void {
+    if (error !== undefined) this.#fail(error);
+    else if (this.#markEnded()) this.#channel.succeed(null);
+  }
+
+  setPaused(isPaused: boolean): void {
+    if (this.#hasEnded || isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.#channel.input.pause();
+    else {
+      this.#channel.input.resume();
+      // The handler does not expect to be called from within this method.
+      queueMicrotask(() => this.#readRequests());
+    }
+  }
+
+  /** Ends the call if its client has stalled. `isFull` is true if the buffers are full. */
+  maybeExpire(nowMs: number, isFull: boolean): void {
+    const isReceiving =
+      this.#inputState === "open" &&
+      !this.#isPaused &&
+      (this.#requestBytes > 0 || !this.isStreaming);
+    this.#requestSinceMs = isReceiving ? (this.#requestSinceMs ?? nowMs) : null;
+    this.#responseSinceMs = this.#responseBytes > 0 ? (this.#responseSinceMs ?? nowMs) : null;
+    const requestAgeMs = nowMs - (this.#requestSinceMs ?? nowMs);
+    const responseAgeMs = nowMs - (this.#responseSinceMs ?? nowMs);
+    const isStalled = isFull && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
+    if (isStalled || requestAgeMs >= REQUEST_TIMEOUT_MS) {
+      this.#handleClose();
+      this.#channel.abort();
+    }
+  }
+
+  #handleData(chunk: Buffer): void {
+    if (this.#inputState === "done") return;
+    if (this.#request !== null) {
+      if (!this.#channel.isLenient)
+        this.#fail(new EtcdError(GRPC_STATUS.internal, "grpc: the method takes only one request"));
+      return;
+    }
+    if (!this.#registry.admit(this.#requestBytes + chunk.length, this.#requestBytes))
+      return this.#fail(etcdError("tooManyRequests"));
+    this.#setRequestBytes(this.#requestBytes + chunk.length);
+    this.#channel.reader.push(chunk);
+    this.#readRequests();
+  }
+
+  #readRequests(): void {
+    if (this.#isReading || this.#inputState === "done") return;
+    this.#isReading = true;
+    try {
+      if (this.#method.kind === "unary") this.#readUnaryRequest(this.#method);
+      else this.#readStreamRequests();
+    } catch (error) {
+      if (error instanceof EtcdError && this.#channel.isLenient && this.#hasReadRequest) {
+        this.#stopReading();
+        this.#handler?.handleRequestsEnd();
+      } else this.#fail(error);
+    }
+    this.#isReading = false;
+  }
+
+  #readUnaryRequest(method: UnaryMethod): void {
+    const { reader, isLenient } = this.#channel;
+    this.#request ??= reader.read(method.request);
+    if (this.#inputState === "open") return;
+    const isEmptyRequest = isLenient && reader.pendingBytes === 0;
+    const request = this.#request ?? (isEmptyRequest ? method.request.empty : null);
+    if (request === null) throw this.#channel.truncationError();
+    this.#stopReading();
+    method.invoke(this.#registry.api, request, this.#options).then(
+      (response) => {
+        const bytes = this.#encode(response);
+        if (bytes !== null && this.#markEnded()) this.#channel.succeed(bytes);
+      },
+      (error) => this.#fail(error),
+    );
+  }
+
+  #readStreamRequests(): void {
+    const { reader } = this.#channel;
+    while (!this.#isPaused && !this.#hasEnded) {
+      const request = reader.read(this.#method.request);
+      this.#setRequestBytes(reader.pendingBytes);
+      if (request === null) {
+        if (this.#inputState === "open") return;
+        if (reader.pendingBytes > 0) throw this.#channel.truncationError();
+        this.#stopReading();
+        return this.#handler?.handleRequestsEnd();
+      }
+      this.#hasReadRequest = true;
+      this.#requestSinceMs = null;
+      this.#handler?.handleRequest(request);
+    }
+  }
+
+  /** Encodes a response and counts it as unread. Returns null if the call has ended. */
+  #encode(response: unknown): Uint8Array | null {
+    if (this.#hasEnded) return null;
+    try {
+      const bytes = this.#channel.encode(this.#method.response, response);
+      if (!this.#registry.admit(bytes.length)) {
+        throw new EtcdError(
+          GRPC_STATUS.unavailable,
+          "the server dropped the response, because clients have not read too many other large responses. If the request was a write, it has taken effect.",
+        );
+      }
+      this.#setResponseBytes(this.#responseBytes + bytes.length);
+      return bytes;
+    } catch (error) {
+      this.#fail(error);
+      return null;
+    }
+  }
+
+  #fail(error: unknown): void {
+    const failure = this.#registry.toEtcdError(error);
+    if (this.#markEnded()) this.#channel.fail(failure);
+  }
+
+  #handleClose(): void {
+    this.#markEnded();
+    this.#setResponseBytes(0);
+    this.#registry.calls.delete(this);
+  }
+
+  /** Stops all work for the call. Returns false if the call had already ended. */
+  #markEnded(): boolean {
+    if (this.#hasEnded) return false;
+    this.#hasEnded = true;
+    this.#stopReading();
+    this.#cancelDeadline?.();
+    const handler = this.#handler;
+    this.#handler = null;
+    // The handler may be in the middle of `send`, and does not expect to be closed from within it.
+    if (handler !== null) queueMicrotask(() => handler.handleClose());
+    return true;
+  }
+
+  /** Frees the unfinished request, and discards any further input. */
+  #stopReading(): void {
+    this.#inputState = "done";
+    this.#request = null;
+    this.#channel.reader.clear();
+    this.#setRequestBytes(0);
+    if (this.#isPaused) this.#channel.input.resume();
+  }
+
+  #setRequestBytes(bytes: number): void {
+    this.#registry.bufferedBytes += bytes - this.#requestBytes;
+    this.#requestBytes = bytes;
+  }
+
+  #setResponseBytes(bytes: number): void {
+    this.#registry.bufferedBytes += bytes - this.#responseBytes;
+    this.#responseBytes = bytes;
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Serves gRPC on HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md).
+ *
+ * The `:authority` of a call is not checked. Browsers speak HTTP/2 only over TLS, so a web page
+ * cannot reach this code, and gRPC clients send names that need not be those of this machine.
+ */
+
+import {
+  constants,
+  createServer,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
+import { EtcdError, GRPC_STATUS } from "../errors.ts";
+import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
+import { encodeGrpcMessage, GrpcReader } from "./framing.ts";
+import { findMethod } from "./methods.ts";
+import type { Schema } from "./schema.ts";
+
+/** The maximum number of open streams on one connection. Clients queue further calls. */
+const MAX_STREAMS_PER_CONNECTION = 10_000;
+/** The flow-control window of a connection. Each stream has HTTP/2's default of 64 KiB. */
+const CONNECTION_WINDOW_BYTES = 16 << 20;
+/** The value that turns off one of the runtime's limits. */
+const UNLIMITED = 2 ** 31 - 1;
+
+const CONTENT_TYPE = /^application\/grpc(\+proto)?(;|$)/;
+const RESPONSE_HEADERS = { ":status": 200, "content-type": "application/grpc" };
+const RESPONSE_OPTIONS = { waitForTrailers: true, sendDate: false };
+const SUCCESS_TRAILERS = { "grpc-status": "0" };
+
+/** Creates a server that does not listen. Pass it sockets with its `connection` event. */
+export function createGrpcServer(registry: CallRegistry): Http2Server {
+  const options = {
+    settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
+    // These limits would close a connection because of large responses or many canceled calls, and
+    // so end all of its watches. The registry limits memory and calls instead.
+    maxSessionMemory: UNLIMITED,
+    maxSessionRejectedStreams: UNLIMITED,
+    streamResetBurst: UNLIMITED,
+    streamResetRate: UNLIMITED,
+  };
+  const server = createServer(options);
+  server.on("session", (session) => session.setLocalWindowSize(CONNECTION_WINDOW_BYTES));
+  server.on("stream", (stream: ServerHttp2Stream, headers) => {
+    // A failed stream also emits `close`, which ends its call.
+    stream.on("error", ignore);
+    if (!stream.destroyed) handleStream(registry, stream, headers);
+  });
+  return server;
+}
+
+function handleStream(
+  registry: CallRegistry,
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+): void {
+  const path = headers[":path"] ?? "";
+  const encoding = headers["grpc-encoding"] ?? "identity";
+  const method = path.startsWith("/") ? findMethod(path) : null;
+  if (headers[":method"] !== "POST" || !CONTENT_TYPE.test(headers["content-type"] ?? "")) {
+    const message = "HTTP/2 on this port carries only gRPC. Use HTTP/1.1 for JSON.";
+    reject(stream, new EtcdError(GRPC_STATUS.invalidArgument, message), { ":status": 415 });
+  } else if (headers.origin !== undefined) {
+    const message = "requests from web pages are not allowed";
+    reject(stream, new EtcdError(GRPC_STATUS.permissionDenied, message));
+  } else if (encoding !== "identity" && encoding !== "gzip") {
+    const message = `grpc: Decompressor is not installed for grpc-encoding "${encoding}"`;
+    const error = new EtcdError(GRPC_STATUS.unimplemented, message);
+    reject(stream, error, { "grpc-accept-encoding": "identity,gzip" });
+  } else if (method === null) {
+    reject(stream, new EtcdError(GRPC_STATUS.unimplemented, `unknown method ${path}`));
+  } else if (method instanceof EtcdError) {
+    reject(stream, method);
+  } else {
+    const options = parseCallHeaders(headers["hasleader"], headers["grpc-timeout"]);
+    registry.start(method, new GrpcChannel(stream, encoding === "gzip"), options);
+  }
+}
+
+class GrpcChannel implements Channel {
+  readonly input: ServerHttp2Stream;
+  readonly output: ServerHttp2Stream;
+  readonly reader: GrpcReader;
+  readonly isLenient = false;
+  #trailers: OutgoingHttpHeaders = SUCCESS_TRAILERS;
+
+  constructor(stream: ServerHttp2Stream, isGzipAllowed: boolean) {
+    this.input = stream;
+    this.output = stream;
+    this.reader = new GrpcReader(isGzipAllowed);
+  }
+
+  truncationError(): EtcdError {
+    return new EtcdError(GRPC_STATUS.internal, "grpc: the request is missing or truncated");
+  }
+
+  encode(schema: Schema, response: unknown): Uint8Array {
+    return encodeGrpcMessage(schema, response);
+  }
+
+  start(): void {
+    const stream = this.output;
+    if (stream.headersSent || isClosed(stream)) return;
+    stream.respond(RESPONSE_HEADERS, RESPONSE_OPTIONS);
+    stream.on("wantTrailers", () => {
+      if (isClosed(stream)) return;
+      stream.sendTrailers(this.#trailers);
+      stopRequests(stream);
+    });
+  }
+
+  succeed(bytes: Uint8Array | null): void {
+    if (isClosed(this.output)) return;
+    this.start();
+    if (bytes === null) this.output.end();
+    else this.output.end(bytes);
+  }
+
+  fail(error: EtcdError): void {
+    if (!this.output.headersSent) return reject(this.output, error);
+    this.#trailers = formatStatus(error);
+    this.succeed(null);
+  }
+
+  abort(): void {
+    this.output.close(constants.NGHTTP2_CANCEL);
+  }
+}
+
+/** Sends a "trailers-only" response, which has the status in its only block of headers. */
+function reject(stream: ServerHttp2Stream, error: EtcdError, extra?: OutgoingHttpHeaders): void {
+  if (isClosed(stream)) return;
+  stream.respond({ ...RESPONSE_HEADERS, ...formatStatus(error), ...extra }, { endStream: true });
+  stopRequests(stream);
+}
+
+/** Tells a client that is still sending to stop, after a complete response (RFC 9113 §8.1). */
+function stopRequests(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded) return;
+  stream.resume();
+  // Closing the stream now would discard the trailers, which have only been queued.
+  setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR));
+}
+
+function formatStatus({ status, message }: EtcdError): OutgoingHttpHeaders {
+  const encoded = message
+    .toWellFormed()
+    .replace(/[^ -$&-~]+/g, (characters) => encodeURIComponent(characters));
+  return { "grpc-status": String(status), "grpc-message": encoded };
+}
+
+function isClosed(stream: ServerHttp2Stream): boolean {
+  return stream.destroyed || stream.closed;
+}
+
+function ignore(): void {}

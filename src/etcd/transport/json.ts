@@ -1,0 +1,184 @@
+/** Serves etcd's JSON gateway on HTTP/1.1, together with `/version` and the health checks. */
+
+import {
+  createServer,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+  STATUS_CODES,
+} from "node:http";
+import type { Socket } from "node:net";
+import { hostname } from "node:os";
+import { isCrossOrigin, namesThisMachine } from "../../base/hosts.ts";
+import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../errors.ts";
+import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
+import { JsonReader } from "./framing.ts";
+import { invalidJson, toJson } from "./json-codec.ts";
+import { findMethod } from "./methods.ts";
+import { MONITORING_PATH, serveMonitoring } from "./monitoring.ts";
+import type { Schema } from "./schema.ts";
+
+/** The maximum number of requests on one connection that wait for an earlier response. */
+const MAX_PIPELINED_REQUESTS = 128;
+
+const API_PATH = /^\/v3(?:alpha|beta)?\/([^/].*)$/;
+const JSON_HEADERS = { "content-type": "application/json" };
+
+const HTTP_STATUS: Readonly<Record<GrpcStatus, number>> = {
+  [GRPC_STATUS.canceled]: 408,
+  [GRPC_STATUS.unknown]: 500,
+  [GRPC_STATUS.invalidArgument]: 400,
+  [GRPC_STATUS.deadlineExceeded]: 504,
+  [GRPC_STATUS.notFound]: 404,
+  [GRPC_STATUS.permissionDenied]: 403,
+  [GRPC_STATUS.resourceExhausted]: 429,
+  [GRPC_STATUS.failedPrecondition]: 400,
+  [GRPC_STATUS.outOfRange]: 400,
+  [GRPC_STATUS.unimplemented]: 501,
+  [GRPC_STATUS.internal]: 500,
+  [GRPC_STATUS.unavailable]: 503,
+};
+
+/** Creates a server that does not listen. Pass it sockets with its `connection` event. */
+export function createJsonServer(registry: CallRegistry): Server {
+  const machineName = hostname();
+  const pipelined = new WeakMap<Socket, number>();
+  // Like etcd, the server never closes an idle connection, because a client that is about to reuse
+  // it could not tell whether its write has been applied.
+  const options = { requireHostHeader: false, keepAliveTimeout: 0, requestTimeout: 0 };
+  return createServer(options, (request, response) => {
+    // A failed request or response also emits `close`, which ends its call.
+    request.on("error", ignore);
+    response.on("error", ignore);
+    const handle = (): void => handleRequest(registry, machineName, request, response);
+    if (response.socket !== null) return handle();
+    // Pipelined requests run one after the other, so that a read sees the write before it.
+    const { socket } = request;
+    const count = (pipelined.get(socket) ?? 0) + 1;
+    pipelined.set(socket, count);
+    if (count > MAX_PIPELINED_REQUESTS) return void socket.destroy();
+    response.once("socket", () => {
+      pipelined.set(socket, pipelined.get(socket)! - 1);
+      // The runtime is still switching the connection to this response.
+      queueMicrotask(() => socket.destroyed || handle());
+    });
+  });
+}
+
+function handleRequest(
+  registry: CallRegistry,
+  machineName: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  const { headers, url = "" } = request;
+  const [path = "", query = ""] = url.split("?", 2);
+  if (MONITORING_PATH.test(path))
+    return void serveMonitoring(registry, request.method, path, query, response);
+  const denial = checkAccess(headers.host ?? null, headers.origin ?? null, machineName);
+  if (denial !== null) return sendError(response, denial);
+  const method = findMethod(API_PATH.exec(path)?.[1] ?? "");
+  if (method === null) {
+    const message = /^\/v2(\/|$)/.test(path)
+      ? "raft's etcd server does not support the v2 API. Configure the client to use v3, or use 'raft kv'."
+      : "Not Found";
+    sendError(response, new EtcdError(GRPC_STATUS.notFound, message));
+  } else if (request.method !== "POST") {
+    response.setHeader("allow", "POST");
+    sendError(response, new EtcdError(GRPC_STATUS.unimplemented, "Method Not Allowed"), 405);
+  } else if (method instanceof EtcdError) {
+    sendError(response, method);
+  } else {
+    const options = parseCallHeaders(headers["grpc-metadata-hasleader"], headers["grpc-timeout"]);
+    const channel = new JsonChannel(request, response, method.kind === "streaming");
+    registry.start(method, channel, options);
+  }
+}
+
+/** Returns an error if a web page on another site may have sent the request. */
+function checkAccess(
+  host: string | null,
+  origin: string | null,
+  machineName: string,
+): EtcdError | null {
+  if (!namesThisMachine(host, machineName)) {
+    return new EtcdError(
+      GRPC_STATUS.permissionDenied,
+      "Access is denied, because the Host header does not name this machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL.",
+    );
+  }
+  if (!isCrossOrigin(origin, host)) return null;
+  return new EtcdError(
+    GRPC_STATUS.permissionDenied,
+    "Access is denied, because the Origin header shows that the request comes from a web page on another site. Cross-origin requests are not allowed.",
+  );
+}
+
+class JsonChannel implements Channel {
+  readonly input: IncomingMessage;
+  readonly output: ServerResponse;
+  readonly reader = new JsonReader();
+  readonly isLenient = true;
+  readonly #isStreaming: boolean;
+
+  constructor(request: IncomingMessage, response: ServerResponse, isStreaming: boolean) {
+    this.input = request;
+    this.output = response;
+    this.#isStreaming = isStreaming;
+  }
+
+  truncationError(): EtcdError {
+    return invalidJson("unexpected EOF");
+  }
+
+  /** A line of a stream is written as one chunk, because some clients parse each chunk by itself. */
+  encode(schema: Schema, response: unknown): Uint8Array {
+    const text = JSON.stringify(toJson(schema, response));
+    return Buffer.from(this.#isStreaming ? `{"result":${text}}\n` : text);
+  }
+
+  start(): void {
+    if (!this.output.headersSent) this.output.writeHead(200, JSON_HEADERS);
+  }
+
+  succeed(bytes: Uint8Array | null): void {
+    if (bytes !== null) return sendJson(this.output, 200, bytes);
+    this.start();
+    this.output.end();
+  }
+
+  fail(error: EtcdError): void {
+    if (!this.#isStreaming) return sendError(this.output, error);
+    const { status, message } = error;
+    const httpStatus = HTTP_STATUS[status];
+    // Clients of etcd 3.5 read `grpc_code`, and clients of later versions read `code`.
+    const details = {
+      grpc_code: status,
+      http_code: httpStatus,
+      message,
+      http_status: STATUS_CODES[httpStatus],
+      code: status,
+    };
+    if (!this.output.headersSent) this.output.writeHead(httpStatus, JSON_HEADERS);
+    this.output.end(`${JSON.stringify({ error: details })}\n`);
+  }
+
+  abort(): void {
+    this.input.socket.destroy();
+  }
+}
+
+function sendError(
+  response: ServerResponse,
+  { status, message }: EtcdError,
+  httpStatus = HTTP_STATUS[status],
+): void {
+  const body = JSON.stringify({ error: message, code: status, message });
+  sendJson(response, httpStatus, Buffer.from(body));
+}
+
+function sendJson(response: ServerResponse, httpStatus: number, body: Uint8Array): void {
+  response.writeHead(httpStatus, { ...JSON_HEADERS, "content-length": body.length }).end(body);
+}
+
+function ignore(): void {}

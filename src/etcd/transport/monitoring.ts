@@ -1,0 +1,80 @@
+/**
+ * Serves `/version`, `/health`, `/livez` and `/readyz` in etcd's formats
+ * (https://etcd.io/docs/v3.5/op-guide/monitoring/). They reveal no data, so any `Host` may use them.
+ */
+
+import type { ServerResponse } from "node:http";
+import { ETCD_VERSION, type EtcdApi } from "../api.ts";
+import type { CallRegistry } from "./call.ts";
+
+/** Matches the paths that {@link serveMonitoring} serves. */
+export const MONITORING_PATH = /^\/(version|health|(livez|readyz)(\/\w+)?)$/;
+
+/** A check resolves with null if it passes, and otherwise with the reason. */
+type Check = (api: EtcdApi) => Promise<string | null>;
+
+const serializableRead: Check = (api) => api.health({ serializable: true });
+const linearizableRead: Check = (api) => api.health({ serializable: false });
+
+const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
+  livez: { serializable_read: serializableRead },
+  readyz: {
+    // In etcd this check reports an alarm, and this server has no alarms.
+    data_corruption: () => Promise.resolve(null),
+    serializable_read: serializableRead,
+    linearizable_read: linearizableRead,
+  },
+};
+
+interface Reply {
+  readonly status: number;
+  /** Plain text, or a value to send as JSON. */
+  readonly body: string | object;
+}
+
+/** Responds to a request whose path matches {@link MONITORING_PATH}. Never rejects. */
+export async function serveMonitoring(
+  registry: CallRegistry,
+  method: string | undefined,
+  path: string,
+  query: string,
+  response: ServerResponse,
+): Promise<void> {
+  const { status, body } =
+    method === "GET" || method === "HEAD"
+      ? await createReply(registry.api, path, new URLSearchParams(query)).catch((error) => ({
+          status: 503,
+          body: `${registry.toEtcdError(error).message}\n`,
+        }))
+      : { status: 405, body: "Method Not Allowed\n" };
+  const isText = typeof body === "string";
+  response.statusCode = status;
+  response.setHeader("content-type", isText ? "text/plain; charset=utf-8" : "application/json");
+  if (status === 405) response.setHeader("allow", "GET, HEAD");
+  response.end(isText ? body : JSON.stringify(body));
+}
+
+async function createReply(api: EtcdApi, path: string, query: URLSearchParams): Promise<Reply> {
+  const [, group = "", selected] = path.split("/");
+  if (group === "version") {
+    const etcdcluster = ETCD_VERSION.replace(/\d+$/, "0");
+    return { status: 200, body: { etcdserver: ETCD_VERSION, etcdcluster } };
+  }
+  if (group === "health") {
+    const reason = await api.health({ serializable: query.get("serializable") === "true" });
+    const body = { health: String(reason === null), reason: reason ?? "" };
+    return { status: reason === null ? 200 : 503, body };
+  }
+  const checks = Object.entries(CHECKS[group]!).filter(([name]) => name === (selected ?? name));
+  if (checks.length === 0) return { status: 404, body: "404 page not found\n" };
+  let report = "";
+  let hasFailed = false;
+  for (const [name, check] of checks) {
+    if (query.getAll("exclude").includes(name)) continue;
+    const reason = await check(api);
+    report += reason === null ? `[+]${name} ok\n` : `[-]${name} failed: ${reason}\n`;
+    hasFailed ||= reason !== null;
+  }
+  if (hasFailed) return { status: 503, body: report };
+  return { status: 200, body: `${query.has("verbose") ? report : ""}ok\n` };
+}
