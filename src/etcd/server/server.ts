@@ -1,8 +1,83 @@
 /** Defines `EtcdServer`, which implements etcd's methods on one replica of the store. */
 
+import { createHash } from "node:crypto";
 import type { RaftClient, ReplicateOptions } from "../../index.ts";
 import type { Clock } from "../../os/clock.ts";
-import type { EtcdApi } from "../api.ts";
+import {
+  ETCD_VERSION,
+  type EtcdApi,
+  type EtcdCall,
+  type ResponseStream,
+  type StreamHandler,
+} from "../api.ts";
+import { EtcdError, etcdError, type EtcdErrorName, GRPC_STATUS } from "../errors.ts";
+import type {
+  AlarmRequest,
+  CompactionRequest,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  EmptyResponse,
+  EtcdMember,
+  LeaseGrantRequest,
+  LeaseIdRequest,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+  LeaseTtlResponse,
+  MemberListResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  ResponseHeader,
+  Revision,
+  StatusResponse,
+  TxnRequest,
+  TxnResponse,
+  WatchRequest,
+  WatchResponse,
+} from "../messages.ts";
+import {
+  encodeCommand,
+  type StoreCommand,
+  type StoreResponses,
+  type StoreResult,
+} from "../store/commands.ts";
+import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
+import { MAX_REQUEST_BYTES, SIZE_LIMITS, type SizeLimits } from "../store/limits.ts";
+import type { Store, StoreChange } from "../store/store.ts";
+import {
+  isReadOnlyTxn,
+  isSerializableTxn,
+  validateDeleteRange,
+  validatePut,
+  validateRange,
+  validateTxn,
+} from "../store/validation.ts";
+import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
+import { KeepAliveStream } from "./keep-alive-stream.ts";
+import { LeaderMonitor } from "./leader-monitor.ts";
+import { LeaseTimers } from "./lease-timers.ts";
+import { catchUp, expireLeases, type StoreReplica, storeClusterId } from "./replica.ts";
+import { WatchHub } from "./watch-hub.ts";
+import { WatchStream } from "./watch-stream.ts";
+
+/** The number of reads and writes in flight at which the server rejects further ones. */
+export const MAX_PENDING_CALLS = 10_000;
+/** The size of the writes in flight. The rest of the client's queue is for leases and snapshots. */
+const MAX_PENDING_BYTES = 60_000_000;
+/** The time within which a healthy server completes a linearizable read. */
+const HEALTH_TIMEOUT_MS = 2_000;
+/** The value of `AlarmRequest.action` that raises an alarm. */
+const RAISE_ALARM = 1;
+
+/** The handler of a stream that the server has rejected. */
+const IGNORING_HANDLER: StreamHandler<unknown> = {
+  handleRequest: () => {},
+  handleRequestsEnd: () => {},
+  handleDrain: () => {},
+  handleClose: () => {},
+};
 
 /** The options of {@link EtcdServer.start}. The library's options apply to the replica. */
 export interface EtcdServerOptions extends ReplicateOptions {
@@ -13,18 +88,336 @@ export interface EtcdServerOptions extends ReplicateOptions {
   readonly clientUrl: string;
   /** The name in the member list, such as the host name. With the URL, it determines the ID. */
   readonly name: string;
+  /** Smaller limits for a test. All servers of a cluster must have the same limits. */
+  readonly limits?: SizeLimits;
 }
 
-/** A running server. */
-export interface EtcdServer extends EtcdApi {
+/** A streaming call that has not ended. */
+interface OpenStream {
+  readonly requiresLeader: boolean;
+  readonly end: (error: EtcdError) => void;
+}
+
+/** Serves etcd's API from one replica, until it is closed or the replica stops. */
+export class EtcdServer implements EtcdApi {
   /** Resolves after `close`, and rejects with a `RaftError` if the replica stops by itself. */
   readonly stopped: Promise<void>;
-  /** Ends all streams and closes the replica. Never rejects. */
-  close(): Promise<void>;
+  readonly #replica: StoreReplica;
+  readonly #store: Store;
+  readonly #clusterId: bigint;
+  readonly #member: EtcdMember;
+  readonly #watches: WatchHub;
+  readonly #leaseTimers: LeaseTimers;
+  readonly #leaderMonitor: LeaderMonitor;
+  readonly #streams = new Set<OpenStream>();
+  #pendingCalls = 0;
+  #pendingBytes = 0;
+  #isStopped = false;
+
+  private constructor(replica: StoreReplica, store: Store, options: EtcdServerOptions) {
+    const { clock, name, clientUrl } = options;
+    this.#replica = replica;
+    this.#store = store;
+    this.#clusterId = hashToId(`${store.clusterId} ${replica.id}`);
+    // A server has no address for peers, but clients expect every member to list one.
+    const urls = { clientUrls: [clientUrl], peerUrls: [clientUrl] };
+    this.#member = { id: hashToId(`${name} ${clientUrl}`), name, ...urls, isLearner: false };
+    this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
+    this.#leaseTimers = new LeaseTimers(clock, (leases) => expireLeases(replica, leases));
+    for (const lease of store.leases()) this.#leaseTimers.restart(lease);
+    this.#leaderMonitor = new LeaderMonitor(replica, clock, () => {
+      for (const stream of this.#streams)
+        if (stream.requiresLeader) stream.end(etcdError("noLeader"));
+    });
+    this.stopped = replica.closed.finally(() => this.#stop());
+    this.stopped.catch(() => {});
+  }
+
+  /**
+   * Starts a replica, and resolves once it has caught up and the store has the cluster's ID.
+   *
+   * @throws {RaftError} The errors of `RaftClient.replicate` and `StateMachineReplica.propose`. The
+   *   caller may call this method again after any of them.
+   */
+  static async start(options: EtcdServerOptions): Promise<EtcdServer> {
+    const { client, clock: _clock, clientUrl: _url, name: _name, ...rest } = options;
+    const { limits = SIZE_LIMITS, ...replicateOptions } = rest;
+    let server: EtcdServer | null = null;
+    const onApplied = (change: StoreChange): void => {
+      if (server !== null) server.#handleChange(change);
+    };
+    const definition = createStoreDefinition({ onApplied, limits });
+    const replica = await client.replicate(STATE_MACHINE_NAME, definition, replicateOptions);
+    try {
+      await storeClusterId(replica, client.clusterId!, replicateOptions);
+      // Create the server inside the read, so that it misses no command after those it has seen.
+      const create = (store: Store) => (server = new EtcdServer(replica, store, options));
+      return await replica.read(create, { stale: true });
+    } catch (error) {
+      await replica.close();
+      options.signal?.throwIfAborted();
+      throw error;
+    }
+  }
+
+  /** Ends all streams and closes the replica, which may first write a snapshot. Never rejects. */
+  close(): Promise<void> {
+    this.#stop();
+    return this.#replica.close();
+  }
+
+  range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {
+    const defect = validateRange(request);
+    if (defect !== null) return Promise.reject(etcdError(defect));
+    return this.#read((store) => store.range(request), call, request.serializable);
+  }
+
+  put(request: PutRequest, call: EtcdCall): Promise<PutResponse> {
+    const defect = validatePut(request);
+    if (defect !== null) return Promise.reject(etcdError(defect));
+    return this.#write({ type: "put", request }, call);
+  }
+
+  deleteRange(request: DeleteRangeRequest, call: EtcdCall): Promise<DeleteRangeResponse> {
+    const defect = validateDeleteRange(request);
+    if (defect !== null) return Promise.reject(etcdError(defect));
+    return this.#write({ type: "deleteRange", request }, call);
+  }
+
+  txn(request: TxnRequest, call: EtcdCall): Promise<TxnResponse> {
+    const defect = validateTxn(request);
+    if (defect !== null) return Promise.reject(etcdError(defect));
+    if (!isReadOnlyTxn(request)) return this.#write({ type: "txn", request }, call);
+    return this.#read((store) => store.readTxn(request), call, isSerializableTxn(request));
+  }
+
+  compact({ revision }: CompactionRequest, call: EtcdCall): Promise<EmptyResponse> {
+    return this.#write({ type: "compact", revision }, call);
+  }
+
+  watch(stream: ResponseStream<WatchResponse>, call: EtcdCall): StreamHandler<WatchRequest> {
+    return this.#open(stream, call, () => new WatchStream(this.#watches, stream));
+  }
+
+  leaseGrant({ id, ttl }: LeaseGrantRequest, call: EtcdCall): Promise<LeaseTtlResponse> {
+    return this.#write({ type: "grant", id, ttl }, call);
+  }
+
+  leaseRevoke({ id }: LeaseIdRequest, call: EtcdCall): Promise<EmptyResponse> {
+    return this.#write({ type: "revoke", id }, call);
+  }
+
+  leaseKeepAlive(
+    stream: ResponseStream<LeaseTtlResponse>,
+    call: EtcdCall,
+  ): StreamHandler<LeaseIdRequest> {
+    // The client's timeout is for the whole stream. Renewals bypass the limit on pending calls,
+    // because an overloaded server must not let leases expire, and each stream has its own limit.
+    const renewalCall = { ...call, timeoutMs: null };
+    const renew = (id: bigint): Promise<LeaseTtlResponse> =>
+      this.#propose<"renew">(encodeCommand({ type: "renew", id }), renewalCall);
+    return this.#open(stream, call, () => new KeepAliveStream(stream, renew));
+  }
+
+  leaseTimeToLive(
+    { id, keys }: LeaseTimeToLiveRequest,
+    call: EtcdCall,
+  ): Promise<LeaseTimeToLiveResponse> {
+    return this.#read((store) => {
+      const header = this.#header();
+      const lease = store.lease(id);
+      if (lease === null) return { header, id, ttl: -1, grantedTtl: 0, keys: [] };
+      const ttl = Math.floor(this.#leaseTimers.remainingMs(id) / 1_000);
+      return { header, id, ttl, grantedTtl: lease.ttl, keys: keys ? store.leaseKeys(id) : [] };
+    }, call);
+  }
+
+  leaseLeases(_request: object, call: EtcdCall): Promise<LeaseLeasesResponse> {
+    return this.#read((store) => {
+      // As in etcd, the lease that expires first comes first.
+      const leases = store
+        .leases()
+        .map(({ id }) => ({ id, remainingMs: this.#leaseTimers.remainingMs(id) }))
+        .sort((a, b) => a.remainingMs - b.remainingMs)
+        .map(({ id }) => ({ id }));
+      return { header: this.#header(), leases };
+    }, call);
+  }
+
+  memberList(_request: object, call: EtcdCall): Promise<MemberListResponse> {
+    // As in etcd, the header has no revision.
+    return this.#read(() => ({ header: this.#header(0), members: [this.#member] }), call, true);
+  }
+
+  status(_request: object, call: EtcdCall): Promise<StatusResponse> {
+    const select = (store: Store): StatusResponse => {
+      const { hasLeader } = this.#leaderMonitor;
+      const { appliedIndex, appliedTerm } = this.#replica;
+      const bytes = store.dataBytes + store.historyBytes;
+      return {
+        header: this.#header(),
+        version: ETCD_VERSION,
+        dbSize: bytes,
+        dbSizeInUse: bytes,
+        // Clients look the leader up in the member list, which has only this server.
+        leader: hasLeader ? this.#member.id : 0n,
+        raftIndex: appliedIndex,
+        raftAppliedIndex: appliedIndex,
+        raftTerm: appliedTerm,
+        errors: hasLeader ? [] : [etcdError("noLeader").message],
+        isLearner: false,
+      };
+    };
+    return this.#read(select, call, true);
+  }
+
+  async alarm({ action }: AlarmRequest, call: EtcdCall): Promise<EmptyResponse> {
+    if (action === RAISE_ALARM)
+      throw new EtcdError(
+        GRPC_STATUS.unimplemented,
+        'cannot raise an alarm, because this server has none. Run "raft status" to check the cluster.',
+      );
+    return this.#read(() => ({ header: this.#header() }), call, true);
+  }
+
+  async defragment(_request: object, call: EtcdCall): Promise<EmptyResponse> {
+    this.#throwIfRefusing(call);
+    try {
+      await this.#replica.snapshot();
+    } catch (error) {
+      throw toEtcdError(error, call);
+    }
+    return { header: this.#header() };
+  }
+
+  async health({ serializable }: { readonly serializable: boolean }): Promise<string | null> {
+    const call = { ...DEFAULT_CALL, requiresLeader: !serializable };
+    try {
+      this.#throwIfRefusing(call);
+      if (!serializable) await catchUp(this.#replica, HEALTH_TIMEOUT_MS);
+      return null;
+    } catch (error) {
+      return toEtcdError(error, call).message;
+    }
+  }
+
+  async #read<Response extends EmptyResponse>(
+    select: (store: Store) => Response | EtcdErrorName,
+    call: EtcdCall,
+    stale = false,
+  ): Promise<Response> {
+    this.#throwIfRefusing(call);
+    // A stale read never waits, so an overloaded server still reports its status.
+    if (!stale && this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
+    this.#pendingCalls++;
+    try {
+      return this.#respond(await this.#replica.read(select, { stale, timeoutMs: timeoutOf(call) }));
+    } catch (error) {
+      throw toEtcdError(error, call);
+    } finally {
+      this.#pendingCalls--;
+    }
+  }
+
+  async #write<Type extends StoreCommand["type"]>(
+    command: StoreCommand & { readonly type: Type },
+    call: EtcdCall,
+  ): Promise<StoreResponses[Type]> {
+    this.#throwIfRefusing(call);
+    const encoded = encodeCommand(command);
+    const { length } = encoded;
+    if (length > MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
+    if (this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES)
+      throw etcdError("tooManyRequests");
+    this.#pendingCalls++;
+    this.#pendingBytes += length;
+    try {
+      return await this.#propose<Type>(encoded, call);
+    } finally {
+      this.#pendingCalls--;
+      this.#pendingBytes -= length;
+    }
+  }
+
+  #propose<Type extends StoreCommand["type"]>(
+    encoded: Uint8Array,
+    call: EtcdCall,
+  ): Promise<StoreResponses[Type]> {
+    return this.#replica.propose(encoded, { timeoutMs: timeoutOf(call) }).then(
+      (result) => this.#respond(result as StoreResult<Type>),
+      (error: unknown) => Promise.reject(toEtcdError(error, call)),
+    );
+  }
+
+  /** Completes the header of a result of the store, or throws the error that the result names. */
+  #respond<Response extends EmptyResponse>(result: Response | EtcdErrorName): Response {
+    if (typeof result === "string") throw etcdError(result);
+    return { ...result, header: this.#header(result.header.revision) };
+  }
+
+  #header(revision: Revision = this.#store.revision): ResponseHeader {
+    const raftTerm = this.#replica.appliedTerm;
+    return { clusterId: this.#clusterId, memberId: this.#member.id, revision, raftTerm };
+  }
+
+  #refusalOf(call: EtcdCall): EtcdError | null {
+    if (this.#isStopped) return etcdError("stopped");
+    return call.requiresLeader && !this.#leaderMonitor.hasLeader ? etcdError("noLeader") : null;
+  }
+
+  #throwIfRefusing(call: EtcdCall): void {
+    const refusal = this.#refusalOf(call);
+    if (refusal !== null) throw refusal;
+  }
+
+  /** Starts a streaming call, and remembers it so that the server can end it. */
+  #open<Request>(
+    stream: Pick<ResponseStream<never>, "end">,
+    call: EtcdCall,
+    createHandler: () => StreamHandler<Request>,
+  ): StreamHandler<Request> {
+    const refusal = this.#refusalOf(call);
+    if (refusal !== null) {
+      stream.end(refusal);
+      return IGNORING_HANDLER;
+    }
+    let handler = createHandler();
+    const handleClose = (): void => {
+      this.#streams.delete(open);
+      handler.handleClose();
+      handler = IGNORING_HANDLER;
+    };
+    const end = (error: EtcdError): void => {
+      handleClose();
+      stream.end(error);
+    };
+    const open = { requiresLeader: call.requiresLeader, end };
+    this.#streams.add(open);
+    return {
+      handleRequest: (request) => handler.handleRequest(request),
+      handleRequestsEnd: () => handler.handleRequestsEnd(),
+      handleDrain: () => handler.handleDrain(),
+      handleClose,
+    };
+  }
+
+  #handleChange({ events, renewedLease, removedLeaseId }: StoreChange): void {
+    if (this.#isStopped) return;
+    if (renewedLease !== null) this.#leaseTimers.restart(renewedLease);
+    if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
+    this.#watches.publish(events);
+  }
+
+  #stop(): void {
+    this.#isStopped = true;
+    for (const stream of this.#streams) stream.end(etcdError("stopped"));
+    this.#watches.close();
+    this.#leaseTimers.close();
+    this.#leaderMonitor.close();
+  }
 }
 
-/** Starts servers. */
-export declare const EtcdServer: {
-  /** Resolves once the server can serve. Fails with the errors of `RaftClient.replicate`. */
-  start(options: EtcdServerOptions): Promise<EtcdServer>;
-};
+/** Derives an ID from a text. It has 63 bits, because some clients parse IDs as signed integers. */
+function hashToId(text: string): bigint {
+  return createHash("sha256").update(text).digest().readBigUInt64BE() >> 1n;
+}

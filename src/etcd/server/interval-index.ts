@@ -1,0 +1,66 @@
+/** Finds the intervals that contain a key, without examining every interval. */
+
+import type { KeyInterval, KeyString } from "../store/keys.ts";
+
+/**
+ * A set of nonempty intervals, grouped by the longest prefix that all keys of an interval share.
+ * Only a group whose prefix is a prefix of a key can contain that key. A search therefore takes one
+ * lookup for each length of prefix in use, and one for the intervals that have a single key.
+ */
+export class IntervalIndex<Item extends KeyInterval> {
+  /** The intervals that contain a single key, by that key. */
+  readonly #byKey = new Map<KeyString, Set<Item>>();
+  /** The other intervals, by the length of their prefix and then by the prefix. */
+  readonly #byPrefix = new Map<number, Map<KeyString, Set<Item>>>();
+
+  /** Adds an item. Several items may have the same interval. */
+  add(item: Item): void {
+    if (isSingleKey(item)) return addTo(this.#byKey, item.start, item);
+    const prefix = sharedPrefixOf(item);
+    const groups = this.#byPrefix.get(prefix.length) ?? new Map<KeyString, Set<Item>>();
+    this.#byPrefix.set(prefix.length, groups);
+    addTo(groups, prefix, item);
+  }
+
+  /** Removes an item that has been added. */
+  delete(item: Item): void {
+    if (isSingleKey(item)) return deleteFrom(this.#byKey, item.start, item);
+    const prefix = sharedPrefixOf(item);
+    const groups = this.#byPrefix.get(prefix.length)!;
+    deleteFrom(groups, prefix, item);
+    if (groups.size === 0) this.#byPrefix.delete(prefix.length);
+  }
+
+  /** Calls `visit` with each item whose interval contains `key`. It must not change the index. */
+  forEachContaining(key: KeyString, visit: (item: Item) => void): void {
+    this.#byKey.get(key)?.forEach((item) => visit(item));
+    for (const [length, groups] of this.#byPrefix) {
+      const group = length <= key.length ? groups.get(key.slice(0, length)) : undefined;
+      if (group === undefined) continue;
+      for (const item of group) if (item.start <= key && key < item.end) visit(item);
+    }
+  }
+}
+
+function isSingleKey({ start, end }: KeyInterval): boolean {
+  return end === `${start}\0`;
+}
+
+function sharedPrefixOf({ start, end }: KeyInterval): KeyString {
+  let length = 0;
+  while (length < start.length && start[length] === end[length]) length++;
+  // The keys from "job1" up to "job2" also share the character in which the two bounds differ.
+  const endsAtNextCharacter =
+    end.length === length + 1 && end.charCodeAt(length) === start.charCodeAt(length) + 1;
+  return start.slice(0, endsAtNextCharacter ? length + 1 : length);
+}
+
+function addTo<Item>(groups: Map<KeyString, Set<Item>>, name: KeyString, item: Item): void {
+  groups.set(name, (groups.get(name) ?? new Set<Item>()).add(item));
+}
+
+function deleteFrom<Item>(groups: Map<KeyString, Set<Item>>, name: KeyString, item: Item): void {
+  const group = groups.get(name)!;
+  group.delete(item);
+  if (group.size === 0) groups.delete(name);
+}

@@ -1,0 +1,133 @@
+/** Holds what the watch streams of one server share: the index of watches, and the timers. */
+
+import type { Clock } from "../../os/clock.ts";
+import type { ResponseHeader, Revision, WatchCreateRequest, WatchEvent } from "../messages.ts";
+import { type KeyInterval, toKeyString } from "../store/keys.ts";
+import type { Store } from "../store/store.ts";
+import { IntervalIndex } from "./interval-index.ts";
+
+/**
+ * The interval between the progress notifications of an idle watch that asks for them. etcd's
+ * default is 10 minutes, but a client that reconnects needs a revision that is not yet compacted.
+ */
+export const PROGRESS_INTERVAL_MS = 5_000;
+/** The number of watches at which a server rejects further ones. */
+export const MAX_WATCHES = 100_000;
+/** The number of past events that all watches together examine before the process does other work. */
+export const CATCH_UP_STEP_EVENTS = 10_000;
+
+/** The part of the store that watches read. */
+export type WatchHistory = Pick<Store, "revision" | "compactRevision" | "eventsFrom">;
+
+/** One watch. It holds no events. */
+export interface Watch extends KeyInterval {
+  readonly id: bigint;
+  readonly request: WatchCreateRequest;
+  readonly owner: WatchOwner;
+  /** True if the watch has sent no events since the last periodic progress check. */
+  isIdle: boolean;
+}
+
+/** The stream of a watch, as the hub sees it. */
+export interface WatchOwner {
+  /** Receives the events of the newest revision that are in the range of a watch. */
+  handleEvents(watch: Watch, events: readonly WatchEvent[]): void;
+  /** Called every {@link PROGRESS_INTERVAL_MS} for each watch that wants progress notifications. */
+  handleProgressDue(watch: Watch): void;
+  /** Sends past events. Examines about `budget` events at most, and returns their number. */
+  catchUp(budget: number): number;
+}
+
+/** Passes each new revision to the watches that it concerns, and lets lagging streams take turns. */
+export class WatchHub {
+  readonly history: WatchHistory;
+  /** Returns the header of a response. */
+  readonly headerAt: (revision: Revision) => ResponseHeader;
+  readonly #clock: Clock;
+  readonly #index = new IntervalIndex<Watch>();
+  readonly #wantingProgress = new Set<Watch>();
+  /** The streams that wait for a turn to catch up, in the order of their turns. */
+  readonly #waiting = new Set<WatchOwner>();
+  #watchCount = 0;
+  #isStepScheduled = false;
+  #cancelProgressTimer: (() => void) | null = null;
+
+  constructor(
+    history: WatchHistory,
+    clock: Clock,
+    headerAt: (revision: Revision) => ResponseHeader,
+  ) {
+    this.history = history;
+    this.#clock = clock;
+    this.headerAt = headerAt;
+  }
+
+  /** True if the server has {@link MAX_WATCHES} watches. */
+  get isFull(): boolean {
+    return this.#watchCount >= MAX_WATCHES;
+  }
+
+  /** Starts to pass new events to a watch. */
+  add(watch: Watch): void {
+    this.#watchCount++;
+    this.#index.add(watch);
+    if (!watch.request.progressNotify) return;
+    this.#wantingProgress.add(watch);
+    if (this.#cancelProgressTimer === null) this.#scheduleProgress();
+  }
+
+  /** Removes a watch that has been added. */
+  delete(watch: Watch): void {
+    this.#watchCount--;
+    this.#index.delete(watch);
+    this.#wantingProgress.delete(watch);
+  }
+
+  /** Delivers the events of one command. Call it before the store applies the next command. */
+  publish(events: readonly WatchEvent[]): void {
+    if (this.#watchCount === 0) return;
+    const matches = new Map<Watch, WatchEvent[]>();
+    for (const event of events) {
+      this.#index.forEachContaining(toKeyString(event.kv.key), (watch) => {
+        const earlier = matches.get(watch);
+        if (earlier === undefined) matches.set(watch, [event]);
+        else earlier.push(event);
+      });
+    }
+    for (const [watch, matching] of matches) watch.owner.handleEvents(watch, matching);
+  }
+
+  /** Calls `owner.catchUp` once, after pending I/O and after the streams that have asked earlier. */
+  requestTurn(owner: WatchOwner): void {
+    this.#waiting.add(owner);
+    this.#scheduleStep();
+  }
+
+  /** Stops the timer. The caller must first close all streams. */
+  close(): void {
+    this.#cancelProgressTimer?.();
+  }
+
+  #scheduleStep(): void {
+    if (this.#isStepScheduled) return;
+    this.#isStepScheduled = true;
+    this.#clock.defer(() => {
+      let budget = CATCH_UP_STEP_EVENTS;
+      for (const owner of this.#waiting) {
+        if (budget <= 0) break;
+        this.#waiting.delete(owner);
+        budget -= owner.catchUp(budget);
+      }
+      this.#isStepScheduled = false;
+      if (this.#waiting.size > 0) this.#scheduleStep();
+    });
+  }
+
+  #scheduleProgress(): void {
+    this.#cancelProgressTimer = this.#clock.after(PROGRESS_INTERVAL_MS, () => {
+      for (const watch of this.#wantingProgress) watch.owner.handleProgressDue(watch);
+      if (this.#wantingProgress.size === 0) this.#cancelProgressTimer = null;
+      else this.#scheduleProgress();
+    });
+  }
+}
