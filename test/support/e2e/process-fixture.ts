@@ -69,6 +69,8 @@ export interface RunOptions {
    * process ID, so that signals reach the executable.
    */
   wrapper?: readonly string[];
+  /** Another program to run on the fixture's machine. The default is the executable under test. */
+  program?: string;
 }
 
 /** Options for the constructor of `ProcessFixture`. */
@@ -276,7 +278,8 @@ export class ProcessFixture {
     const result = await this.run(args, options);
     if (result.code === 0) return result.stdout;
     const outcome = result.timedOut ? "timed out" : `exited with ${result.code}`;
-    throw new Error(`raft ${args.join(" ")} ${outcome}:\n${result.stdout}${result.stderr}`);
+    const command = [options.program ?? "raft", ...args].join(" ");
+    throw new Error(`${command} ${outcome}:\n${result.stdout}${result.stderr}`);
   }
 
   /**
@@ -317,7 +320,11 @@ export class ProcessFixture {
 
   #spawn(args: readonly string[], options: RunOptions): RunningProcess {
     const wrapper = [...this.#wrapper, ...(options.wrapper ?? [])];
-    const [command = "", ...commandArgs] = [...wrapper, this.executable, ...args];
+    const [command = "", ...commandArgs] = [
+      ...wrapper,
+      options.program ?? this.executable,
+      ...args,
+    ];
     const child = spawn(command, commandArgs, {
       cwd: options.cwd ?? join(this.directory, "work"),
       env: { ...this.env, ...options.env },
