@@ -21,8 +21,6 @@ import type { Schema } from "./schema.ts";
 
 /** The maximum number of open streams on one connection. Clients queue further calls. */
 const MAX_STREAMS_PER_CONNECTION = 10_000;
-/** The flow-control window of a connection. Each stream has HTTP/2's default of 64 KiB. */
-const CONNECTION_WINDOW_BYTES = 16 << 20;
 /** The value that turns off one of the runtime's limits. */
 const UNLIMITED = 2 ** 31 - 1;
 
@@ -42,8 +40,9 @@ export function createGrpcServer(registry: CallRegistry): Http2Server {
     streamResetBurst: UNLIMITED,
     streamResetRate: UNLIMITED,
   };
+  // The flow-control windows keep their default of 64 KiB. After `setLocalWindowSize`, Bun stops
+  // updating the windows of the streams, so larger requests would never arrive.
   const server = createServer(options);
-  server.on("session", (session) => session.setLocalWindowSize(CONNECTION_WINDOW_BYTES));
   server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // A failed stream also emits `close`, which ends its call.
     stream.on("error", ignore);
