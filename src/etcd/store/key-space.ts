@@ -1,6 +1,5 @@
 /** Holds the versions of all keys, ordered both by key and by revision. */
 
-import { bulkLoad } from "sorted-btree/extended/bulkLoad.js";
 import {
   EVENT_TYPE,
   type KeyRange,
@@ -9,13 +8,9 @@ import {
   type Revision,
   type WatchEvent,
 } from "../messages.ts";
+import { countKeys, countLeading, createKeyTree, type KeyTree, removeKeys } from "./key-tree.ts";
 import { type KeyString, NO_BYTES, rangeContains, toInterval, toKeyString } from "./keys.ts";
 import { OVERHEAD_BYTES } from "./limits.ts";
-
-/** The number of keys per tree node. Counting a range takes one step per node, so it is large. */
-const TREE_NODE_SIZE = 256;
-
-type Tree<Value> = ReturnType<typeof bulkLoad<KeyString, Value>>;
 
 /** Everything that is needed to rebuild a `KeySpace`. */
 export interface KeySpaceContents {
@@ -31,6 +26,16 @@ export interface KeySpaceContents {
 /** As in etcd, an empty store has revision 1, and can be compacted at revision 0. */
 const EMPTY: KeySpaceContents = { revision: 1, compactRevision: -1, versions: [] };
 
+/** The fields of a key that does not exist. */
+export const MISSING_KEY: KeyValue = {
+  key: NO_BYTES,
+  createRevision: 0,
+  modRevision: 0,
+  version: 0,
+  value: NO_BYTES,
+  lease: 0n,
+};
+
 /** Returns the size that a version or a tombstone counts toward the limits, in bytes. */
 export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number {
   return key.length + value.length + OVERHEAD_BYTES;
@@ -45,10 +50,12 @@ export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number 
 export class KeySpace {
   #revision: Revision;
   #compactRevision: Revision;
-  /** The current version of each key that exists. */
-  readonly #current: Tree<KeyValue>;
-  /** The retained versions and tombstones of each key, oldest first. */
-  readonly #versions: Tree<KeyValue[]>;
+  /** The retained versions and tombstones of each key, oldest first. No list is empty. */
+  readonly #versions = new Map<KeyString, KeyValue[]>();
+  /** The same lists in key order, for ranges at old revisions. */
+  #retained: KeyTree<KeyValue[]>;
+  /** The lists of the keys that exist now, so that a current range skips no deleted keys. */
+  #existing: KeyTree<KeyValue[]>;
   /** The events from the compaction revision on, oldest first. */
   readonly #events: WatchEvent[] = [];
   /** For each event, the bytes that it has added to `historyBytes`. */
@@ -59,21 +66,15 @@ export class KeySpace {
   constructor({ revision, compactRevision, versions }: KeySpaceContents = EMPTY) {
     this.#revision = revision;
     this.#compactRevision = compactRevision;
+    for (const kv of versions) this.#append(toKeyString(kv.key), kv);
     // Sorting the keys once is several times faster than inserting each into the trees.
-    const byKey = new Map<KeyString, KeyValue[]>();
-    for (const kv of versions) {
-      const name = toKeyString(kv.key);
-      const earlier = byKey.get(name);
-      this.#record(kv, earlier ?? []);
-      if (earlier === undefined) byKey.set(name, [kv]);
-      else earlier.push(kv);
-    }
-    const names = [...byKey.keys()].sort();
-    const lists = names.map((name) => byKey.get(name)!);
-    this.#versions = createTree(names, lists);
-    this.#current = createTree(
-      names.filter((_, position) => !isTombstone(lists[position]!.at(-1)!)),
-      lists.map((list) => list.at(-1)!).filter((kv) => !isTombstone(kv)),
+    const names = [...this.#versions.keys()].sort();
+    const lists = names.map((name) => this.#versions.get(name)!);
+    const exists = lists.map((list) => latestOf(list) !== null);
+    this.#retained = createKeyTree(names, lists);
+    this.#existing = createKeyTree(
+      names.filter((_, position) => exists[position]),
+      lists.filter((_, position) => exists[position]),
     );
     this.compact(compactRevision);
   }
@@ -100,36 +101,40 @@ export class KeySpace {
 
   /** Returns the current version of a key, or null if the key does not exist. */
   get(name: KeyString): KeyValue | null {
-    return this.#current.get(name) ?? null;
+    return latestOf(this.#versions.get(name) ?? []);
   }
 
   /** Iterates over the keys in a range as they were at a retained revision, in key order. */
   *scan(range: KeyRange, revision = this.#revision, isDescending = false): Generator<KeyValue> {
+    if (range.rangeEnd.length === 0) {
+      const kv = versionAt(this.#versions.get(toKeyString(range.key)) ?? [], revision);
+      if (kv !== null) yield kv;
+      return;
+    }
     const { start, end } = toInterval(range);
-    const tree = revision === this.#revision ? this.#current : this.#versions;
+    const tree = revision === this.#revision ? this.#existing : this.#retained;
     const entries = isDescending ? tree.entriesReversed(end, undefined, true) : tree.entries(start);
-    for (const [name, found] of entries) {
+    for (const [name, versions] of entries) {
       if (name < start || name >= end) return;
-      const kv = Array.isArray(found) ? versionAt(found, revision) : found;
+      const kv = versionAt(versions, revision);
       if (kv !== null) yield kv;
     }
   }
 
   /** Counts the keys that were in a range at a retained revision. */
   count(range: KeyRange, revision: Revision): number {
-    const { start, end } = toInterval(range);
-    if (start >= end) return 0;
-    const currentCount = this.#current.forRange(start, end, false);
+    const interval = toInterval(range);
+    const currentCount = countKeys(this.#existing, interval);
     if (revision === this.#revision) return currentCount;
     // Either undo the later events or visit the keys, whichever takes fewer steps.
     const laterEventCount = this.#events.length - this.#positionOf(revision + 1);
     let count = 0;
-    if (laterEventCount < currentCount) {
+    if (laterEventCount < countKeys(this.#retained, interval)) {
       for (const { kv } of this.eventsFrom(revision + 1))
         if (kv.version <= 1 && rangeContains(range, kv.key)) count += isTombstone(kv) ? 1 : -1;
       return currentCount + count;
     }
-    this.#versions.forRange(start, end, false, (_, versions) => {
+    this.#retained.forRange(interval.start, interval.end, false, (_, versions) => {
       if (versionAt(versions, revision) !== null) count++;
     });
     return count;
@@ -153,22 +158,20 @@ export class KeySpace {
       value,
       lease,
     };
-    this.#current.set(name, kv);
-    this.#append(name, kv);
+    const versions = this.#append(name, kv);
+    if (versions.length === 1) this.#retained.set(name, versions);
+    if (previous === null) this.#existing.set(name, versions);
+    this.#revision = revision;
   }
 
-  /** Deletes an existing key at `revision`, which is the current revision or the next one. */
-  delete(revision: Revision, key: Uint8Array): void {
-    const name = toKeyString(key);
-    this.#current.delete(name);
-    this.#append(name, {
-      key,
-      createRevision: 0,
-      modRevision: revision,
-      version: 0,
-      value: NO_BYTES,
-      lease: 0n,
-    });
+  /** Deletes current versions at `revision`, which is the current revision or the next one. */
+  delete(revision: Revision, kvs: readonly KeyValue[]): void {
+    if (kvs.length === 0) return;
+    const names = kvs.map(({ key }) => toKeyString(key));
+    for (const [position, { key }] of kvs.entries())
+      this.#append(names[position]!, { ...MISSING_KEY, key, modRevision: revision });
+    this.#existing = removeKeys(this.#existing, names, (list) => latestOf(list) === null);
+    this.#revision = revision;
   }
 
   /** Returns the lowest revision at which a compaction reduces `historyBytes` by at least `bytes`. */
@@ -186,16 +189,20 @@ export class KeySpace {
   compact(revision: Revision): void {
     const start = this.#positionOf(revision);
     const end = this.#positionOf(revision + 1);
+    const removed: KeyString[] = [];
     for (let position = 0; position < end; position++) {
       const bytes = this.#eventBytes[position]!;
       if (bytes === 0) continue;
       const event = this.#events[position]!;
-      this.#discardVersions(toKeyString(event.kv.key), revision);
+      const name = toKeyString(event.kv.key);
+      if (this.#discardVersions(name, revision)) removed.push(name);
       this.#historyBytes -= bytes;
       this.#eventBytes[position] = 0;
       // The events at the compaction revision remain, but the versions before them do not.
-      if (position >= start) this.#events[position] = { ...event, prevKv: null };
+      if (position >= start)
+        this.#events[position] = { type: event.type, kv: event.kv, prevKv: null };
     }
+    this.#retained = removeKeys(this.#retained, removed, (list) => list.length === 0);
     this.#events.splice(0, start);
     this.#eventBytes.splice(0, start);
     this.#compactRevision = revision;
@@ -205,25 +212,26 @@ export class KeySpace {
   /** Returns the contents as they are now. Later writes do not change the result. */
   contents(): KeySpaceContents {
     const versions: KeyValue[] = [];
-    this.#versions.forEachPair((_, list) => {
+    this.#retained.forEachPair((_, list) => {
       if (list[0]!.modRevision < this.#compactRevision) versions.push(list[0]!);
     });
     for (const { kv } of this.#events) versions.push(kv);
     return { revision: this.#revision, compactRevision: this.#compactRevision, versions };
   }
 
-  #append(name: KeyString, kv: KeyValue): void {
-    const earlier = this.#versions.get(name);
-    this.#record(kv, earlier ?? []);
-    if (earlier === undefined) this.#versions.set(name, [kv]);
-    else earlier.push(kv);
-    this.#revision = kv.modRevision;
+  /** Appends a version or tombstone to the list of its key, and returns that list. */
+  #append(name: KeyString, kv: KeyValue): KeyValue[] {
+    let versions = this.#versions.get(name);
+    this.#record(kv, versions ?? []);
+    if (versions === undefined) this.#versions.set(name, (versions = [kv]));
+    else versions.push(kv);
+    return versions;
   }
 
   /** Adds the event for a new version or tombstone, and updates the sizes. */
   #record(kv: KeyValue, earlier: readonly KeyValue[]): void {
-    const last = earlier.at(-1);
-    const supersededBytes = last === undefined || isTombstone(last) ? 0 : sizeOf(last);
+    const superseded = latestOf(earlier);
+    const supersededBytes = superseded === null ? 0 : sizeOf(superseded);
     this.#currentBytes += (isTombstone(kv) ? 0 : sizeOf(kv)) - supersededBytes;
     if (kv.modRevision < this.#compactRevision) return;
     // A transaction can write a key twice. As in etcd, `prevKv` is from before the transaction.
@@ -234,30 +242,27 @@ export class KeySpace {
     this.#historyBytes += bytes;
   }
 
-  /** Discards the versions of a key that no read at `revision` or later can see. */
-  #discardVersions(name: KeyString, revision: Revision): void {
+  /**
+   * Discards the versions of a key that no read at `revision` or later can see. Returns true if it
+   * has discarded the last one.
+   */
+  #discardVersions(name: KeyString, revision: Revision): boolean {
     const versions = this.#versions.get(name);
-    if (versions === undefined) return;
+    if (versions === undefined) return false;
     const end = countLeading(versions, (kv) => kv.modRevision <= revision);
     const count = end === 0 || isTombstone(versions[end - 1]!) ? end : end - 1;
-    if (count === versions.length) this.#versions.delete(name);
-    // Copy the rest, because an array that shrinks in place may retain its capacity.
-    else if (count > 0) this.#versions.set(name, versions.slice(count));
+    if (count < versions.length) {
+      if (count > 0) versions.splice(0, count);
+      return false;
+    }
+    versions.length = 0;
+    return this.#versions.delete(name);
   }
 
   /** Returns the position of the first event at `revision` or later. */
   #positionOf(revision: Revision): number {
     return countLeading(this.#events, ({ kv }) => kv.modRevision < revision);
   }
-}
-
-function createTree<Value>(sortedNames: KeyString[], values: Value[]): Tree<Value> {
-  return bulkLoad(sortedNames, values, TREE_NODE_SIZE, compareKeyStrings);
-}
-
-function compareKeyStrings(a: KeyString, b: KeyString): number {
-  if (a < b) return -1;
-  return a === b ? 0 : 1;
 }
 
 function isTombstone(kv: KeyValue): boolean {
@@ -270,13 +275,9 @@ function versionAt(versions: readonly KeyValue[], revision: Revision): KeyValue 
   return count === 0 || isTombstone(versions[count - 1]!) ? null : versions[count - 1]!;
 }
 
-/** Counts the items that match, by binary search. They must precede all items that do not. */
-function countLeading<Item>(items: readonly Item[], matches: (item: Item) => boolean): number {
-  let low = 0;
-  for (let high = items.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (matches(items[middle]!)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** Returns the current version of a key, or null if there is none. */
+function latestOf(versions: readonly KeyValue[]): KeyValue | null {
+  if (versions.length === 0) return null;
+  const last = versions[versions.length - 1]!;
+  return isTombstone(last) ? null : last;
 }

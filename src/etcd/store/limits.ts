@@ -3,7 +3,7 @@
  * the same values, and a later release must not change them for existing commands.
  */
 
-/** The largest request, in bytes. The command for a request is never larger than the request. */
+/** The largest request, in bytes. Its command is about as large, and so fits into a log entry. */
 export const MAX_REQUEST_BYTES = 1_000_000;
 
 /**

@@ -10,6 +10,8 @@ import {
 import type { KeySpace } from "./key-space.ts";
 import { compareBytes, NO_BYTES } from "./keys.ts";
 
+const SORT_ORDERS: readonly number[] = Object.values(SORT_ORDER);
+
 /** The ascending order for each sort target other than the key. */
 const COMPARATORS: Readonly<Record<number, (a: KeyValue, b: KeyValue) => number>> = {
   [SORT_TARGET.version]: (a, b) => a.version - b.version,
@@ -27,7 +29,10 @@ export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResp
   if (request.countOnly) return { kvs: [], more: false, count: keys.count(request, revision) };
 
   const limit = request.limit > 0 ? request.limit : Infinity;
-  const comparator = COMPARATORS[request.sortTarget];
+  // As in etcd, an unknown sort order leaves the keys in ascending key order.
+  const comparator = SORT_ORDERS.includes(request.sortOrder)
+    ? COMPARATORS[request.sortTarget]
+    : undefined;
   const isDescending = request.sortOrder === SORT_ORDER.descend;
   // Given a sort target but no order and no filter, etcd sorts only the first `limit + 1` keys.
   const needsAllKeys =

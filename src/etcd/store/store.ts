@@ -51,8 +51,6 @@ export interface StoreChange {
   readonly isCompacted: boolean;
 }
 
-const ALL_KEYS = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
-
 /**
  * The state of the state machine `etcd`. Only `apply` changes it. Later commands do not change
  * anything that a method has returned, and the caller must not change it either.
@@ -78,7 +76,8 @@ export class Store {
     this.#keys = new KeySpace(contents);
     this.#clusterId = contents?.clusterId ?? null;
     for (const lease of contents?.leases ?? []) this.#leases.set(lease);
-    for (const kv of this.#keys.scan(ALL_KEYS)) this.#leases.attach(kv);
+    for (const kv of contents?.versions ?? [])
+      if (kv.lease !== 0n && this.#keys.get(toKeyString(kv.key)) === kv) this.#leases.attach(kv);
   }
 
   /** The current revision. */
@@ -253,10 +252,8 @@ export class Store {
 
   #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
     const kvs = [...this.#keys.scan(request)];
-    for (const kv of kvs) {
-      this.#leases.detach(kv);
-      this.#keys.delete(this.#writeRevision, kv.key);
-    }
+    for (const kv of kvs) this.#leases.detach(kv);
+    this.#keys.delete(this.#writeRevision, kvs);
     return { header: this.#header(), deleted: kvs.length, prevKvs: request.prevKv ? kvs : [] };
   }
 
@@ -315,7 +312,7 @@ export class Store {
   }
 
   #removeLease(id: LeaseId): void {
-    for (const { key } of this.#attachedVersions(id)) this.#keys.delete(this.#writeRevision, key);
+    this.#keys.delete(this.#writeRevision, this.#attachedVersions(id));
     this.#leases.delete(id);
     this.#removedLeaseId = id;
   }

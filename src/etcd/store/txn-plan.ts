@@ -12,8 +12,8 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../messages.ts";
-import { type KeySpace, sizeOf } from "./key-space.ts";
-import { compareBytes, type KeyString, NO_BYTES, rangeContains, toKeyString } from "./keys.ts";
+import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
+import { compareBytes, type KeyString, rangeContains, toKeyString } from "./keys.ts";
 import type { LeaseTable } from "./lease-table.ts";
 
 /** The outcome of the conditions of a transaction. */
@@ -23,16 +23,6 @@ export interface TxnPlan {
   /** The ranges, puts and deletions that run, in order. */
   readonly operations: readonly RequestOp[];
 }
-
-/** The version against which a condition is evaluated if its range has no key. */
-const MISSING_KEY: KeyValue = {
-  key: NO_BYTES,
-  createRevision: 0,
-  modRevision: 0,
-  version: 0,
-  value: NO_BYTES,
-  lease: 0n,
-};
 
 /** Evaluates the conditions of a transaction, and of the nested transactions that they select. */
 export function planTxn(keys: KeySpace, request: TxnRequest): TxnPlan {

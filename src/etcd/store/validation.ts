@@ -9,22 +9,19 @@ import {
   type PutRequest,
   type RangeRequest,
   type RequestOp,
-  SORT_ORDER,
   SORT_TARGET,
   type TxnRequest,
 } from "../messages.ts";
 import { isUnbounded, type KeyInterval, type KeyString, toInterval, toKeyString } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";
 
-const SORT_ORDERS: readonly number[] = Object.values(SORT_ORDER);
 const SORT_TARGETS: readonly number[] = Object.values(SORT_TARGET);
 
 /** Returns the error for an invalid Range request, or null if it is valid. */
 export function validateRange(request: RangeRequest): EtcdErrorName | null {
   if (request.key.length === 0) return "emptyKey";
-  return SORT_ORDERS.includes(request.sortOrder) && SORT_TARGETS.includes(request.sortTarget)
-    ? null
-    : "invalidSortOption";
+  // etcd 3.5 ignores an unknown sort order. An unknown sort target crashes it, and 3.6 rejects that.
+  return SORT_TARGETS.includes(request.sortTarget) ? null : "invalidSortOption";
 }
 
 /** Returns the error for an invalid Put request, or null if it is valid. */

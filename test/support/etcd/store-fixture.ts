@@ -1,0 +1,149 @@
+/** Builds requests from strings, and applies commands to a store as a replica would. */
+
+import type {
+  Compare,
+  DeleteRangeRequest,
+  KeyValue,
+  PutRequest,
+  RangeRequest,
+  RequestOp,
+  TxnRequest,
+} from "../../../src/etcd/messages.ts";
+import { decodeValue, encodeValue } from "../../../src/client/state-machine/plain-data.ts";
+import {
+  captureSnapshot,
+  restoreSnapshot,
+} from "../../../src/client/state-machine/snapshot-format.ts";
+import {
+  encodeCommand,
+  type StoreCommand,
+  type StoreResponses,
+  type StoreResult,
+} from "../../../src/etcd/store/commands.ts";
+import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../../src/etcd/store/limits.ts";
+import type { Store, StoreChange } from "../../../src/etcd/store/store.ts";
+
+/** Converts a string with one character per byte to bytes. */
+export function bytes(text: string): Uint8Array {
+  return new Uint8Array(Buffer.from(text, "latin1"));
+}
+
+/** Formats versions as "key=value". */
+export function formatKvs(kvs: readonly KeyValue[]): string[] {
+  const text = (part: Uint8Array) => Buffer.from(part).toString("latin1");
+  return kvs.map(({ key, value }) => `${text(key)}=${text(value)}`);
+}
+
+/** Returns a Put request. */
+export function putRequest(key: string, value = "", fields: Partial<PutRequest> = {}): PutRequest {
+  const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
+  return { key: bytes(key), value: bytes(value), lease: 0n, ...flags, ...fields };
+}
+
+/** Returns a DeleteRange request. */
+export function deleteRequest(key: string, rangeEnd = "", prevKv = false): DeleteRangeRequest {
+  return { key: bytes(key), rangeEnd: bytes(rangeEnd), prevKv };
+}
+
+/** Returns a Range request. */
+export function rangeRequest(
+  key: string,
+  rangeEnd = "",
+  fields: Partial<RangeRequest> = {},
+): RangeRequest {
+  return {
+    ...{ key: bytes(key), rangeEnd: bytes(rangeEnd), limit: 0, revision: 0 },
+    ...{ sortOrder: 0, sortTarget: 0, serializable: false, keysOnly: false, countOnly: false },
+    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+    ...fields,
+  };
+}
+
+/** Returns a condition. By default, it holds if the key does not exist. */
+export function condition(key: string, fields: Partial<Compare> = {}): Compare {
+  return {
+    ...{ key: bytes(key), rangeEnd: bytes(""), result: 0, target: 0, version: 0 },
+    ...{ createRevision: 0, modRevision: 0, value: bytes(""), lease: 0n },
+    ...fields,
+  };
+}
+
+/** Returns a Txn request. */
+export function txnRequest(
+  success: RequestOp[],
+  failure: RequestOp[] = [],
+  compare: Compare[] = [],
+): TxnRequest {
+  return { compare, success, failure };
+}
+
+/** Builders for the operations of a transaction. */
+export const op = {
+  put: (...args: Parameters<typeof putRequest>) => ({ requestPut: putRequest(...args) }),
+  range: (...args: Parameters<typeof rangeRequest>) => ({ requestRange: rangeRequest(...args) }),
+  txn: (...args: Parameters<typeof txnRequest>) => ({ requestTxn: txnRequest(...args) }),
+  delete: (...args: Parameters<typeof deleteRequest>) => ({
+    requestDeleteRange: deleteRequest(...args),
+  }),
+};
+
+/** Returns a response, and fails if it is the name of an error. */
+export function succeeded<Response extends object>(result: Response | string): Response {
+  if (typeof result === "string") throw new Error(`expected a response, but got ${result}`);
+  return result;
+}
+
+/** A store whose commands and snapshots pass through the encoding of the client library. */
+export class StoreFixture {
+  readonly definition: StoreDefinition;
+  store: Store;
+  /** The log index of the latest command. */
+  index = 10;
+  /** The effects of the latest command. */
+  change!: StoreChange;
+
+  constructor(limits: Partial<SizeLimits> = {}) {
+    this.definition = createStoreDefinition({
+      limits: { ...SIZE_LIMITS, ...limits },
+      onApplied: (change) => (this.change = change),
+    });
+    this.store = this.definition.initial();
+  }
+
+  /** Applies a command at the next index. */
+  apply<Command extends StoreCommand>(command: Command): StoreResult<Command["type"]> {
+    const decoded = decodeValue(encodeValue("command", encodeCommand(command))) as Uint8Array;
+    const context = { index: ++this.index, timeMs: 1_700_000_000_000 };
+    return this.definition.apply(this.store, decoded, context) as StoreResult<Command["type"]>;
+  }
+
+  /** Applies a put. */
+  put(...args: Parameters<typeof putRequest>): StoreResult<"put"> {
+    return this.apply({ type: "put", request: putRequest(...args) });
+  }
+
+  /** Applies a deletion. */
+  delete(...args: Parameters<typeof deleteRequest>): StoreResponses["deleteRange"] {
+    return succeeded(this.apply({ type: "deleteRange", request: deleteRequest(...args) }));
+  }
+
+  /** Applies a transaction. */
+  txn(...args: Parameters<typeof txnRequest>): StoreResult<"txn"> {
+    return this.apply({ type: "txn", request: txnRequest(...args) });
+  }
+
+  /** Reads all keys, and returns them as "key=value". */
+  list(fields: Partial<RangeRequest> = {}): string[] {
+    return formatKvs(succeeded(this.store.range(rangeRequest("\0", "\0", fields))).kvs);
+  }
+
+  /** Replaces the store with one that is restored from its snapshot. */
+  reload(): void {
+    const chunks = captureSnapshot(this.definition, this.store, 4_096);
+    this.store = restoreSnapshot(
+      this.definition,
+      Array.from(chunks, (chunk) => chunk.slice()),
+    );
+  }
+}

@@ -1,0 +1,72 @@
+/** Compares the store with a naive model, and a restored store with one that never stopped. */
+
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { SIZE_LIMITS } from "../../../../src/etcd/store/limits.ts";
+import { isReadOnlyTxn } from "../../../../src/etcd/store/validation.ts";
+import { randomCommand, randomRange } from "../../../support/etcd/store-commands.ts";
+import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
+import { StoreModel } from "../../../support/etcd/store-model.ts";
+
+/** Limits that a few commands reach. */
+const SMALL_LIMITS = { maxDataBytes: 900, maxHistoryBytes: 1_000, retainedHistoryBytes: 500 };
+const randomLimits = fc.constantFrom(SMALL_LIMITS, SIZE_LIMITS);
+const randomSteps = fc.array(fc.tuple(randomCommand, randomRange), { maxLength: 60, size: "max" });
+
+describe("the store", () => {
+  it("has the same results, events, leases and sizes as the model", () => {
+    fc.assert(
+      fc.property(randomLimits, randomSteps, (limits, steps) => {
+        const fixture = new StoreFixture(limits);
+        const { store } = fixture;
+        const model = new StoreModel(limits);
+        const actual: unknown[] = [];
+        const expected: unknown[] = [];
+        for (const [command, range] of steps) {
+          const { revision, compactRevision } = model;
+          const result = model.apply(command, fixture.index + 1);
+          if (command.type === "txn" && isReadOnlyTxn(command.request))
+            expect(store.readTxn(command.request)).toEqual(result);
+          actual.push([
+            ...[fixture.apply(command), store.range(range)],
+            ...[fixture.change.events, fixture.change.isCompacted, store.compactRevision],
+            ...[store.dataBytes, store.historyBytes],
+            store.leases().map((lease) => [lease, store.leaseKeys(lease.id)]),
+          ]);
+          expected.push([
+            ...[result, model.range(range), model.eventsFrom(revision + 1)],
+            ...[model.compactRevision !== compactRevision, model.compactRevision],
+            ...[model.dataBytes, model.historyBytes()],
+            model.leases.map((lease) => [lease, model.leaseKeys(lease.id)]),
+          ]);
+        }
+        // Comparing at the end also shows that later commands have changed no result.
+        expect(actual).toEqual(expected);
+        expect([...store.eventsFrom(0)]).toEqual(model.eventsFrom(model.compactRevision));
+      }),
+      { numRuns: 150 },
+    );
+  });
+
+  it("behaves identically if it is restored from a snapshot after every command", () => {
+    fc.assert(
+      fc.property(randomLimits, randomSteps, (limits, steps) => {
+        const [original, restored] = [false, true].map((reloads) => {
+          const fixture = new StoreFixture(limits);
+          return steps.map(([command, range]) => {
+            const result = fixture.apply(command);
+            if (reloads) fixture.reload();
+            const { store, change } = fixture;
+            return [
+              ...[result, change, store.range(range), [...store.eventsFrom(0)]],
+              ...[store.dataBytes, store.historyBytes, fixture.definition.snapshot(store)],
+              store.leases().map(({ id }) => store.leaseKeys(id)),
+            ];
+          });
+        });
+        expect(restored).toEqual(original);
+      }),
+      { numRuns: 50 },
+    );
+  });
+});

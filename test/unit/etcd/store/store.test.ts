@@ -1,0 +1,238 @@
+/** Tests the rules of the store with examples. model.test.ts covers their combinations. */
+
+import { describe, expect, it } from "vitest";
+import {
+  COMPARE_RESULT,
+  COMPARE_TARGET,
+  EVENT_TYPE,
+  SORT_ORDER,
+  SORT_TARGET,
+} from "../../../../src/etcd/messages.ts";
+import {
+  bytes,
+  condition,
+  formatKvs,
+  op,
+  rangeRequest,
+  StoreFixture,
+  succeeded,
+  txnRequest,
+} from "../../../support/etcd/store-fixture.ts";
+
+/** Returns a store in which each "key=value" has been put, from revision 2 on. */
+function storeWith(...pairs: string[]): StoreFixture {
+  const fixture = new StoreFixture();
+  for (const pair of pairs) fixture.put(...(pair.split("=") as [string, string]));
+  return fixture;
+}
+
+describe("a range", () => {
+  it("orders keys by their bytes, even if they are long", () => {
+    const long = "k".repeat(300_000);
+    const pairs = ["\0=", "a=", "a\0=", `${long}a=`, `${long}b=`, "\x80=", "\x9f=", "\xff\xff="];
+    expect(storeWith(...pairs.toReversed()).list()).toEqual(pairs);
+  });
+
+  it("counts the keys that the limit and the filters leave out", () => {
+    const { store } = storeWith("a=1", "b=2", "c=3", "d=4");
+    const response = succeeded(
+      store.range(rangeRequest("a", "z", { limit: 2, minModRevision: 3 })),
+    );
+    expect(formatKvs(response.kvs)).toEqual(["b=2", "c=3"]);
+    expect(response).toMatchObject({ more: true, count: 4 });
+  });
+
+  it("sorts only one key more than the limit if it has a sort target but no order", () => {
+    const fixture = storeWith("a=3", "b=2", "c=1");
+    const fields = { limit: 1, sortTarget: SORT_TARGET.value };
+    expect(fixture.list(fields)).toEqual(["b=2"]);
+    expect(fixture.list({ ...fields, sortOrder: SORT_ORDER.ascend })).toEqual(["c=1"]);
+  });
+
+  it("reads pages of a large range at an old revision while keys come and go", () => {
+    const fixture = new StoreFixture();
+    const name = (i: number) => `k${String(i % 5_000).padStart(4, "0")}`;
+    for (let i = 0; i < 5_000; i++) fixture.put(name(i * 7));
+    const { revision } = fixture.store;
+    for (let first = 0; first < 5_000; first += 250) {
+      fixture.delete(name(first * 3), name(first * 3 + 120));
+      fixture.put(`${name(first * 11)}+`);
+      const page = fixture.store.range(rangeRequest(name(first), "l", { limit: 250, revision }));
+      expect(page).toMatchObject({ count: 5_000 - first, more: first < 4_750 });
+      expect(formatKvs(succeeded(page).kvs)).toEqual(
+        Array.from({ length: 250 }, (_, i) => `${name(first + i)}=`),
+      );
+      const { kvs } = succeeded(fixture.store.range(rangeRequest("k", name(first))));
+      const last = rangeRequest("k", name(first), { limit: 1, sortOrder: SORT_ORDER.descend });
+      expect(fixture.store.range(last)).toMatchObject({ count: kvs.length, kvs: kvs.slice(-1) });
+    }
+  });
+});
+
+describe("a transaction", () => {
+  it("evaluates nested conditions before any write", () => {
+    const fixture = new StoreFixture();
+    fixture.txn([op.put("a"), op.txn([op.put("missing")], [op.put("found")], [condition("a")])]);
+    expect(fixture.list()).toEqual(["a=", "missing="]);
+  });
+
+  it("fails every condition on the value of a missing key", () => {
+    const { store } = new StoreFixture();
+    for (const result of Object.values(COMPARE_RESULT)) {
+      const compare = condition("a", { target: COMPARE_TARGET.value, result });
+      expect(store.readTxn(txnRequest([], [], [compare]))).toMatchObject({ succeeded: false });
+    }
+  });
+
+  it("shows its writes to later ranges, and reports the revision after each operation", () => {
+    const old = op.range("a", "", { revision: 2 });
+    expect(
+      storeWith("a=1").txn([op.delete("b"), op.put("a", "2"), op.range("a"), old, op.txn([])]),
+    ).toMatchObject({
+      header: { revision: 3 },
+      responses: [
+        { responseDeleteRange: { header: { revision: 2 }, deleted: 0 } },
+        { responsePut: { header: { revision: 3 } } },
+        { responseRange: { header: { revision: 3 }, kvs: [{ value: bytes("2") }] } },
+        { responseRange: { header: { revision: 3 }, kvs: [{ value: bytes("1") }] } },
+        { responseTxn: { header: { revision: 0 }, succeeded: true } },
+      ],
+    });
+  });
+
+  it.each([
+    ["leaseNotFound", [op.put("b", "", { lease: 5n })]],
+    ["futureRevision", [op.range("a", "", { revision: 3 })]],
+    ["compacted", [op.range("a", "", { revision: -2 })]],
+    ["keyNotFound", [op.delete("a", "\0"), op.put("a", "", { ignoreValue: true })]],
+  ])("writes nothing if a later operation fails with %s", (error, operations) => {
+    const fixture = storeWith("a=1");
+    expect(fixture.txn([op.put("0"), ...operations])).toBe(error);
+    expect(fixture.list()).toEqual(["a=1"]);
+    expect(fixture.store.revision).toBe(2);
+  });
+
+  it("cannot write through readTxn", () => {
+    expect(() => new StoreFixture().store.readTxn(txnRequest([op.put("a")]))).toThrow(/proposed/);
+  });
+});
+
+describe("a compaction", () => {
+  it("retains a deletion at its revision, also in a snapshot", () => {
+    const fixture = storeWith("a=1", "b=1");
+    fixture.delete("a");
+    fixture.apply({ type: "compact", revision: 4 });
+    const expected = [
+      { type: EVENT_TYPE.delete, kv: { key: bytes("a"), modRevision: 4 }, prevKv: null },
+    ];
+    expect([...fixture.store.eventsFrom(4)]).toMatchObject(expected);
+    fixture.reload();
+    expect([...fixture.store.eventsFrom(4)]).toMatchObject(expected);
+    expect(fixture.list({ revision: 4 })).toEqual(["b=1"]);
+    expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
+  });
+
+  it("reduces the history from over 16 MB to at most 8 MB at the next write", () => {
+    const fixture = new StoreFixture();
+    // Each version counts exactly 1 MB.
+    const value = bytes("v".repeat(1_000_000 - 101));
+    for (let i = 0; i < 18; i++) fixture.put("a", "", { value });
+    fixture.delete("missing");
+    expect(fixture.store).toMatchObject({ historyBytes: 17_000_000, compactRevision: -1 });
+    fixture.put("b");
+    expect(fixture.store).toMatchObject({ historyBytes: 8_000_000, compactRevision: 11 });
+    expect(fixture.change.isCompacted).toBe(true);
+  });
+
+  it("lets an up-to-date watch see all of a deletion that exceeds the history", () => {
+    const fixture = new StoreFixture({ maxHistoryBytes: 400, retainedHistoryBytes: 200 });
+    for (const key of "abcde") fixture.put(key, "v");
+    const { revision } = fixture.delete("a", "z").header;
+    const { events } = fixture.change;
+    fixture.put("f");
+    fixture.put("g");
+    expect(formatKvs(events.map(({ prevKv }) => prevKv!))).toEqual([
+      "a=v",
+      "b=v",
+      "c=v",
+      "d=v",
+      "e=v",
+    ]);
+    expect(fixture.store.compactRevision).toBe(revision);
+    expect([...fixture.store.eventsFrom(revision)]).toHaveLength(7);
+  });
+});
+
+describe("a full store", () => {
+  it("rejects only the commands that would make it grow", () => {
+    const fixture = new StoreFixture();
+    const value = bytes("v".repeat(1_000_000 - 102));
+    for (let i = 10; i < 58; i++) succeeded(fixture.put(String(i), "", { value }));
+    expect(fixture.store.dataBytes).toBe(48_000_000);
+    expect(fixture.put("a")).toBe("noSpace");
+    expect(fixture.apply({ type: "grant", id: 1n, ttl: 5 })).toBe("noSpace");
+    expect(fixture.txn([op.delete("10"), op.put("abc", "", { value })])).toBe("noSpace");
+    succeeded(fixture.txn([op.put("ab", "", { value }), op.delete("10")]));
+    succeeded(fixture.put("11", "", { value }));
+    succeeded(fixture.put("11", "", { ignoreValue: true }));
+    succeeded(fixture.put("11", "shorter"));
+    succeeded(fixture.put("a"));
+  });
+});
+
+describe("a lease", () => {
+  it("has a TTL from 2 seconds to etcd's maximum", () => {
+    const fixture = new StoreFixture();
+    expect(fixture.apply({ type: "grant", id: 1n, ttl: -1 })).toMatchObject({ ttl: 2 });
+    expect(fixture.apply({ type: "grant", id: 2n, ttl: 9e9 })).toMatchObject({ ttl: 9e9 });
+    expect(fixture.apply({ type: "grant", id: 2n, ttl: 9e9 + 1 })).toBe("leaseTtlTooLarge");
+    expect(fixture.apply({ type: "grant", id: 2n, ttl: 5 })).toBe("leaseExists");
+  });
+
+  it("gets the same unused ID on every replica if the client chooses none", () => {
+    const fixture = new StoreFixture();
+    const usualId = (1_700_000_000_000n << 20n) + 12n;
+    fixture.apply({ type: "grant", id: usualId, ttl: 5 });
+    expect(fixture.apply({ type: "grant", id: 0n, ttl: 5 })).toMatchObject({ id: usualId + 1n });
+  });
+
+  it("expires only if it has not been renewed, and then deletes its keys in one revision", () => {
+    const fixture = new StoreFixture();
+    fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+    const granted = fixture.change.renewedLease!;
+    for (const key of "cab") fixture.put(key, "", { lease: 7n });
+    fixture.put("b", "detached");
+    fixture.apply({ type: "renew", id: 7n });
+    const renewed = fixture.change.renewedLease!;
+    expect(renewed).toEqual({ id: 7n, ttl: 5, renewalIndex: fixture.index });
+
+    fixture.apply({ type: "expire", ...granted });
+    expect(fixture.change).toMatchObject({ events: [], renewedLease: null, removedLeaseId: null });
+    fixture.apply({ type: "expire", ...renewed });
+    expect(fixture.change).toMatchObject({
+      removedLeaseId: 7n,
+      events: ["a", "c"].map((key) => ({ kv: { key: bytes(key), modRevision: 6 } })),
+    });
+    expect(fixture.list()).toEqual(["b=detached"]);
+    expect(fixture.apply({ type: "renew", id: 7n })).toMatchObject({ ttl: 0 });
+    expect(fixture.change.removedLeaseId).toBeNull();
+  });
+});
+
+describe("the cluster ID", () => {
+  it("raises the revision and compacts only if it replaces a different ID", () => {
+    const fixture = storeWith("a=1", "a=2");
+    fixture.apply({ type: "setClusterId", clusterId: "old" });
+    fixture.apply({ type: "setClusterId", clusterId: "old" });
+    fixture.reload();
+    expect(fixture.store).toMatchObject({ clusterId: "old", revision: 3, compactRevision: -1 });
+
+    fixture.index = 999_999;
+    fixture.apply({ type: "setClusterId", clusterId: "new" });
+    expect(fixture.change).toMatchObject({ events: [], isCompacted: true });
+    expect(fixture.store).toMatchObject({ clusterId: "new", revision: 1e6, compactRevision: 1e6 });
+    expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
+    expect(fixture.list()).toEqual(["a=2"]);
+    expect(fixture.put("b")).toMatchObject({ header: { revision: 1_000_001 } });
+  });
+});
