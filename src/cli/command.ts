@@ -63,6 +63,8 @@ export interface RaftCommand {
    * even if standard output is closed, whereas a read-only command exits at that point.
    */
   readonly hasSideEffects?: boolean;
+  /** The subcommands to which `hasSideEffects` does not apply. */
+  readonly readOnlySubcommands?: readonly string[];
   /** The exit codes that the help lists in addition to 0, 1 and 2, which every command has. */
   readonly exitCodes: readonly ExitCode[];
   /** The command's options by name, as citty argument definitions. */

@@ -5,7 +5,7 @@ import type { StartErrorCode } from "../node/start-error.ts";
 
 /** The exit codes; see {@link EXIT_MEANINGS}. Commands that run another program pass on its exit
  *  code, and use 124 to 127 for their own failures, as timeout(1) does. */
-export type ExitCode = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 124 | 125 | 126 | 127 | 130;
+export type ExitCode = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 124 | 125 | 126 | 127 | 130;
 
 /** The meaning of each exit code, as `--help` shows it. */
 export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
@@ -18,6 +18,8 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   6: "Cluster degraded (status --check)",
   7: "Data corrupt or disk failure",
   8: "The request was rejected; retrying will not help",
+  9: "The key does not exist (kv)",
+  10: "The condition does not hold; nothing was changed (kv)",
   124: "Another client holds the lock (lock --no-wait)",
   125: "The lock was lost, or raft itself failed (lock, once)",
   126: "COMMAND cannot be executed (lock, once, consume)",
@@ -36,6 +38,8 @@ export const EXIT = {
   degraded: 6,
   corrupt: 7,
   rejected: 8,
+  keyNotFound: 9,
+  conditionFailed: 10,
   lockHeld: 124,
   lockFailed: 125,
   cannotExecute: 126,

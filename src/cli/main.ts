@@ -6,7 +6,7 @@
 import { constants } from "node:os";
 import { dirname } from "node:path";
 import { version } from "../../package.json";
-import { quoted, shellQuote } from "../base/text.ts";
+import { printableJson, quoted, shellQuote } from "../base/text.ts";
 import { advice, labeled } from "../diagnostics/format.ts";
 import { LookupError } from "../lookup/lookup-error.ts";
 import { currentHost } from "../lookup/paths.ts";
@@ -136,28 +136,32 @@ async function runCommand(
     const inspection = inspectOptions(rest, command, context.executable);
     if (inspection.wantsHelp) return print(formatCommandHelp(context.executable, command));
     ownArguments = inspection.ownArguments;
-    hasSideEffects = command.hasSideEffects === true;
-    const outcomes = [
-      runStrictly(command, inspection, context.executable, (args) =>
-        command.run(new ArgumentReader(args, machine.environment), context),
-      ),
-    ];
-    // After Ctrl-C, stop waiting for the command. Only a command with side effects gets a grace
-    // period.
-    if (command.handlesShutdown !== true)
-      outcomes.push(
-        exitCodeAfterAbort(
-          interruption.signal,
-          EXIT.interrupted,
-          hasSideEffects ? INTERRUPT_GRACE_MS : 0,
-        ),
-      );
-    // A read-only command has nothing left to do once its standard output is closed.
-    if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
-    return await Promise.race(outcomes);
+    return await runStrictly(command, inspection, context.executable, (args) =>
+      runUntilAborted(command, new ArgumentReader(args, machine.environment)),
+    );
   } catch (error) {
     return reportError(error, invocation, ownArguments);
   }
+}
+
+/** Runs `command` until it ends, or until Ctrl-C or a closed output ends the wait for it. */
+function runUntilAborted(command: RaftCommand, args: ArgumentReader): Promise<number> {
+  const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
+  hasSideEffects = command.hasSideEffects === true && !isReadOnly;
+  const outcomes: Promise<number>[] = [];
+  // After Ctrl-C, stop waiting for the command. Only a command with side effects gets a grace
+  // period.
+  if (command.handlesShutdown !== true)
+    outcomes.push(
+      exitCodeAfterAbort(
+        interruption.signal,
+        EXIT.interrupted,
+        hasSideEffects ? INTERRUPT_GRACE_MS : 0,
+      ),
+    );
+  // A read-only command has nothing left to do once its standard output is closed.
+  if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
+  return Promise.race([command.run(args, context), ...outcomes]);
 }
 
 /** Resolves to `result` when `afterMs` milliseconds have passed since `signal` was aborted. */
@@ -192,7 +196,7 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
       exitCode === EXIT.internalError && error instanceof Error ? error.stack : undefined,
     );
   else if (wantsJson(argv))
-    void terminal.writeOutput(`${JSON.stringify({ error: message, ...details })}\n`);
+    void terminal.writeOutput(`${printableJson({ error: message, ...details })}\n`);
   else if (failure instanceof UsageError) {
     for (const problem of failure.problems) terminal.printMessage(labeled("error", problem));
     if (failure.suggestsHelp) terminal.printMessage(`Run '${invocation} --help' for usage.`);

@@ -37,6 +37,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
     wipe: async () => (await import("./commands/wipe.ts")).wipeCommand,
   },
   Coordination: {
+    kv: async () => (await import("./commands/kv.ts")).kvCommand,
     lock: async () => (await import("./commands/lock.ts")).lockCommand,
     once: async () => (await import("./commands/lock.ts")).onceCommand,
     consume: async () => (await import("./commands/lock.ts")).consumeCommand,

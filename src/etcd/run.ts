@@ -10,12 +10,12 @@ import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../i
 import { type Clock, sleep } from "../os/clock.ts";
 import { EtcdError, GRPC_STATUS } from "./errors.ts";
 import { ApiGate } from "./gate.ts";
-import type { EtcdServer } from "./server/server.ts";
+import { EtcdServer } from "./server/server.ts";
+import { STATE_MACHINE_NAME } from "./store/definition.ts";
 import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
 
 export { ListenError } from "./transport/listener.ts";
 
-const STATE_MACHINE_NAME = "etcd";
 /** The time after which a starting server reports that the cluster does not respond. */
 const PROBE_TIMEOUT_MS = 2_000;
 /** The delay before the next start. It doubles after each failure that a retry may not resolve. */
@@ -61,10 +61,10 @@ export interface RunEtcdOptions {
  * @throws {ListenError} If the port is in use or not permitted.
  */
 export async function runEtcd(options: RunEtcdOptions): Promise<"stopped" | "deleted"> {
-  const { port, clock, signal, onEvent } = options;
+  const { port, cluster, clock, signal, onEvent } = options;
   const gate = new ApiGate(clock);
   const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
-  const listener = await listenEtcd({ port, api: gate.api, onInternalError });
+  const listener = await listenEtcd({ port, cluster, api: gate.api, onInternalError });
   const runner = new ServerRunner(gate, listener, options);
   let client: RaftClient | null = null;
   try {
@@ -142,7 +142,6 @@ class ServerRunner {
 
   async #start(client: RaftClient): Promise<EtcdServer> {
     const { clock, name, signal, onEvent } = this.#options;
-    const { EtcdServer } = await import("./server/server.ts");
     const server = await EtcdServer.start({
       client,
       clock,

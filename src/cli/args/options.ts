@@ -223,6 +223,19 @@ export const FLAGS = {
     "none",
   ),
   raw: booleanFlag("Print only the bytes of each entry, unescaped and followed by a newline"),
+  // Options of `raft kv`.
+  prefix: booleanFlag("For get, delete and watch: select all keys that start with KEY"),
+  "if-absent": booleanFlag("For put: store the value only if the key does not exist"),
+  "if-value": valueFlag(
+    "VALUE",
+    "For put and delete: change the key only if it has this value (compare-and-swap)",
+    "none",
+  ),
+  "if-revision": valueFlag(
+    "REVISION",
+    "For put and delete: change the key only if it was last written at this revision",
+    "none",
+  ),
   // Options of `raft lock`, `raft once` and `raft consume`.
   ttl: valueFlag(
     "TIME",

@@ -52,7 +52,11 @@ export function inspectOptions(
   command: CommandSyntax,
   executable: string,
 ): OptionInspection {
-  const { programAfter, freeText } = command.positionals;
+  const {
+    programAfter,
+    freeText,
+    acceptsNegativeNumbers = freeText !== undefined,
+  } = command.positionals;
   const options = { ...command.args, ...HELP_OPTION };
   const rawArgs = [...argv];
   const problems: string[] = [];
@@ -60,7 +64,7 @@ export function inspectOptions(
   let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
     const text = argv[index] ?? "";
-    if (!/^-./s.test(text) || (freeText !== undefined && NEGATIVE_NUMBER.test(text))) {
+    if (!/^-./s.test(text) || (acceptsNegativeNumbers && NEGATIVE_NUMBER.test(text))) {
       if (programAfter !== undefined && positionalCount === 1) break;
       positionalCount++;
       rawArgs[index] = escapeLiteral(text);

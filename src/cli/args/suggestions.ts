@@ -19,8 +19,14 @@ export const COMMAND_GUESSES: Guesses = {
   "up --id N": "start, run, serve, server, agent, daemon, node, init, bootstrap, create, join",
   "up --local 3": "demo, dev, local, init",
   "up --id N --print-systemd-unit": "install, enable, service, systemd, unit",
-  "send ENTRY": "put, append, write, set, add, push, publish, pub, produce, post, kv, kv put",
-  log: "get, read, cat, logs, dump, show, range, entries, kv, kv get",
+  "send ENTRY": "put, append, write, set, add, push, publish, pub, produce, post",
+  log: "get, read, cat, logs, dump, show, range, entries",
+  "kv put KEY VALUE": "put, set, kv set, kv write, kv add, kv create, kv update",
+  "kv get KEY": "get, kv read, kv show, kv cat",
+  'kv get --prefix ""': "keys, kv list, kv ls, kv keys, kv range",
+  "kv delete KEY": "del, kv del, kv rm, kv remove",
+  "kv watch KEY": "watch, kv follow",
+  "kv defrag": "defrag, defragment, kv defragment, kv snapshot",
   "log --follow": "tail, follow, watch, subscribe, sub",
   status: "ps, ls, list, info, state, stats, top, monitor, endpoint, alarm, describe, cluster",
   "status --check": "health, healthcheck, ping, check, is-active, endpoint health",
@@ -95,6 +101,10 @@ export const OPTION_GUESSES: Guesses = {
   "no-wait": "nonblock, try, n",
   timeout: "command-timeout, dial-timeout",
   verbose: "debug",
+  prefix: "recurse, recursive, r",
+  "if-revision": "cas, modify-index",
+  ttl: "lease, expire",
+  etcd: "etcd-port, listen-client-urls",
 };
 
 /**

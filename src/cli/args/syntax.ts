@@ -12,6 +12,8 @@ export interface PositionalSyntax {
   readonly choices?: readonly string[];
   /** Returns what the user probably meant by an unexpected argument, or null. */
   readonly suggestFor?: (argument: string) => string | null;
+  /** True if an argument such as -5 is a value instead of an option. Implied by `freeText`. */
+  readonly acceptsNegativeNumbers?: boolean;
   /** Settings for a command whose arguments are log entries, which may be any text. */
   readonly freeText?: {
     /**

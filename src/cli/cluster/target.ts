@@ -83,6 +83,7 @@ export function readSpecifiedCluster(args: ArgumentReader, context: CommandConte
   return specifiedCluster ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;
 }
 
-function listRunningClusters(machine: HostEnvironment): readonly string[] {
+/** Returns the cluster of each node that runs on this machine from a default data directory. */
+export function listRunningClusters(machine: HostEnvironment): readonly string[] {
   return listDefaultNodes(machine).flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
 }

@@ -96,11 +96,15 @@ function formatEntryBody(entry: LogEntry, previous: LogEntry | undefined): strin
     case "command":
     case "chunk":
       return `(${formatStateMachinePayload(entry)})`;
-    case "entry": {
-      const text = decodeUtf8(entry.bytes);
-      return text === null ? escapeBytes(entry.bytes) : printable(text);
-    }
+    case "entry":
+      return formatBytes(entry.bytes);
   }
+}
+
+/** Formats untrusted text or binary data for one line of a terminal. */
+export function formatBytes(bytes: Uint8Array): string {
+  const text = decodeUtf8(bytes);
+  return text === null ? escapeBytes(bytes) : printable(text);
 }
 
 function formatMembers(entry: LogEntry): string {

@@ -1,0 +1,118 @@
+/** Finds an etcd server on this machine that belongs to the cluster which the command addresses. */
+
+import { isClusterName } from "../../base/limits.ts";
+import { parseTimeout } from "../../base/parse.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { advice } from "../../diagnostics/format.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { CLIENT_TIMEOUT_MS, DEFAULT_ETCD_PORT } from "../args/options.ts";
+import { parseEtcdPort } from "../args/values.ts";
+import { type ClusterTarget, listRunningClusters, readTarget } from "../cluster/target.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { listEtcdPorts } from "../host/etcd-ports.ts";
+import { type KvServer, readJson, sendRequest } from "./connection.ts";
+
+const MAX_IDENTITY_BYTES = 4_096;
+
+/** What listens on one port. */
+type Occupant = { readonly port: number } & (
+  | { readonly type: "server"; readonly cluster: string }
+  | { readonly type: "nothing" | "unresponsive" | "other program" }
+);
+
+/** Searches for the server. Call it before each request that follows a long wait. */
+export type FindServer = () => Promise<KvServer>;
+
+/**
+ * Chooses the cluster, and returns a function that finds a server of that cluster. The function
+ * fails with exit code 3 if there is none.
+ *
+ * @throws {UsageError} If any option that the command has read is invalid.
+ */
+export async function createServerFinder(
+  args: ArgumentReader,
+  context: CommandContext,
+): Promise<FindServer> {
+  const { machine } = context;
+  const timeoutMs = args.read("timeout", parseTimeout, DEFAULT_SEND_TIMEOUT_MS);
+  const specifiedPort = args.read("etcd", parseEtcdPort, 0);
+  args.throwIfInvalid();
+  const knownPorts = (): readonly number[] =>
+    specifiedPort === 0 ? listEtcdPorts(machine) : [specifiedPort];
+  // Choose the same cluster as other commands do. Without a running node, use the servers that the
+  // user has started or named, but not whichever server has the default port.
+  let candidates = specifiedPort === 0 ? listRunningClusters(machine) : [];
+  if (candidates.length === 0 && args.text("cluster") === null) {
+    const found = await Promise.all(knownPorts().map((port) => probe(port, CLIENT_TIMEOUT_MS)));
+    candidates = found.flatMap((occupant) => (occupant.type === "server" ? occupant.cluster : []));
+  }
+  const target = readTarget(args, context, candidates, true);
+  return async () => {
+    const ports = new Set([...knownPorts(), specifiedPort || DEFAULT_ETCD_PORT]);
+    const probes = [...ports].map((port) => probe(port, timeoutMs));
+    const isOwn = (occupant: Occupant): boolean =>
+      occupant.type === "server" && occupant.cluster === target.cluster;
+    // Take the first match, so that a port that does not respond causes no delay.
+    const match = await new Promise<Occupant | null>((resolve) => {
+      const checks = probes.map((each) => each.then((found) => isOwn(found) && resolve(found)));
+      void Promise.all(checks).then(() => resolve(null));
+    });
+    if (match === null) throw noServerError(target, await Promise.all(probes), specifiedPort);
+    return { port: match.port, timeoutMs, suggestions: target.suggestions };
+  };
+}
+
+/** Asks the program on `port` for its cluster. Never rejects. */
+async function probe(port: number, timeoutMs: number): Promise<Occupant> {
+  const timeout = AbortSignal.timeout(timeoutMs);
+  try {
+    const response = await sendRequest(port, "/raft", null, timeout);
+    const body = (await readJson(response, MAX_IDENTITY_BYTES)) as { raftCluster?: unknown } | null;
+    const cluster = body?.raftCluster;
+    return isClusterName(cluster)
+      ? { port, type: "server", cluster }
+      : { port, type: "other program" };
+  } catch (error) {
+    if (timeout.aborted) return { port, type: "unresponsive" };
+    const isRefused = (error as NodeJS.ErrnoException).code === "ECONNREFUSED";
+    return { port, type: isRefused ? "nothing" : "other program" };
+  }
+}
+
+function noServerError(
+  { cluster, suggestions }: ClusterTarget,
+  occupants: readonly Occupant[],
+  specifiedPort: number,
+): CommandError {
+  const port = specifiedPort || DEFAULT_ETCD_PORT;
+  const isFree = occupants.some((each) => each.port === port && each.type === "nothing");
+  const start = !isFree ? "etcd 0" : port === DEFAULT_ETCD_PORT ? "etcd" : `etcd ${port}`;
+  const where = specifiedPort === 0 ? "on this machine" : `on port ${specifiedPort}`;
+  const lines = [
+    `found no etcd server of cluster "${cluster}" ${where}`,
+    ...occupants.flatMap(describeOccupant),
+    advice(
+      `Nothing was changed. To start a server${isFree ? "" : " on a free port"}, run this in another terminal:`,
+      suggestions.command(start),
+    ),
+    `To start one together with a node, add --etcd ${isFree ? port : "PORT"} to 'raft up'.`,
+  ];
+  return new CommandError(lines.join("\n"), EXIT.unreachable, { code: "NO_SERVER" });
+}
+
+function describeOccupant(occupant: Occupant): readonly string[] {
+  const { port } = occupant;
+  switch (occupant.type) {
+    case "nothing":
+      return [];
+    case "unresponsive":
+      return [`The program on port ${port} does not respond.`];
+    case "other program":
+      return [`Port ${port} belongs to another program, such as etcd itself.`];
+    case "server":
+      return [
+        `The server on port ${port} belongs to cluster "${occupant.cluster}". To use it, add --cluster ${occupant.cluster}.`,
+      ];
+  }
+}

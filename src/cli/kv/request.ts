@@ -1,0 +1,140 @@
+/** Validates the command line of `raft kv`, and converts it to a request. Performs no I/O. */
+
+import { formatList } from "../../base/lists.ts";
+import { type Parsed, parseDuration, parseFailure } from "../../base/parse.ts";
+import { quoted } from "../../base/text.ts";
+import { advice } from "../../diagnostics/format.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import type { FLAGS } from "../args/options.ts";
+
+/** The arguments that follow each subcommand. */
+export const KV_ARGUMENTS = {
+  put: ["KEY", "VALUE"],
+  get: ["KEY"],
+  delete: ["KEY"],
+  watch: ["KEY"],
+  defrag: [],
+} as const;
+
+type Action = keyof typeof KV_ARGUMENTS;
+
+/** The options that only some subcommands accept. */
+const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]])[] = [
+  ["prefix", ["get", "delete", "watch"]],
+  ["ttl", ["put"]],
+  ["if-absent", ["put"]],
+  ["if-value", ["put", "delete"]],
+  ["if-revision", ["put", "delete"]],
+  ["from", ["watch"]],
+  ["raw", ["get"]],
+  ["yes", ["delete"]],
+];
+
+const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
+
+/** The shortest lease that the server grants. */
+const MIN_TTL_MS = 2_000;
+const MAX_TTL_MS = 365 * 24 * 3_600_000;
+/** The character that replaces invalid UTF-8 bytes in a command-line argument. */
+const REPLACEMENT_CHARACTER = "\ufffd";
+
+/** What must be true of a key for a put or a delete to take effect. */
+export type Condition =
+  | { readonly type: "absent" }
+  | { readonly type: "value"; readonly value: string }
+  | { readonly type: "revision"; readonly revision: number };
+
+/** The validated command line of `raft kv`. */
+export interface KvRequest {
+  readonly action: Action;
+  /** The key or the prefix. Empty for `defrag`, and for the prefix of all keys. */
+  readonly key: string;
+  /** The value for `put`. Null if it comes from standard input. */
+  readonly value: string | null;
+  readonly isPrefix: boolean;
+  readonly condition: Condition | null;
+  readonly ttlSeconds: number | null;
+  /** The first revision that `watch` prints. Null to start with the next change. */
+  readonly fromRevision: number | null;
+  readonly format: "text" | "json" | "raw";
+  /** True if the user has confirmed in advance with --yes. */
+  readonly isConfirmed: boolean;
+}
+
+/** Reads the request, and adds any mistakes to the problems of `args`. */
+export function readKvRequest(args: ArgumentReader, executable: string): KvRequest {
+  const [first, key = "", value = ""] = args.positionals;
+  const action = first as Action;
+  checkPositionals(args, action, executable);
+  for (const [flag, actions] of ACTIONS_BY_FLAG) {
+    if (!args.isSpecified(flag) || actions.includes(action)) continue;
+    const commands = actions.map((each) => `'kv ${each}'`);
+    args.problems.push(`--${flag} can be used only with ${formatList(commands, "or")}`);
+  }
+  for (const exclusive of [
+    ["prefix", ...CONDITION_FLAGS],
+    ["raw", "prefix"],
+    ["raw", "json"],
+  ] as const) {
+    const [one, other] = exclusive.filter((flag) => args.isSpecified(flag));
+    if (other !== undefined) args.problems.push(`--${one} cannot be used with --${other}`);
+  }
+  return {
+    action,
+    key,
+    value: value === "-" ? null : value,
+    isPrefix: args.isEnabled("prefix"),
+    condition: readCondition(args),
+    ttlSeconds: args.read("ttl", parseTtlSeconds, null),
+    fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
+    format: args.isEnabled("json") ? "json" : args.isEnabled("raw") ? "raw" : "text",
+    isConfirmed: args.isEnabled("yes"),
+  };
+}
+
+function checkPositionals(args: ArgumentReader, action: Action, executable: string): void {
+  const names: readonly string[] = KV_ARGUMENTS[action];
+  const given = args.positionals.slice(1);
+  const [key, value] = given;
+  const usage = advice("Usage:", [executable, "kv", action, ...names].join(" "));
+  const fromInput = `${executable} kv put KEY - < FILE`;
+  const extra = given[names.length];
+  if (extra !== undefined) {
+    const hint = action === "put" ? "\nPut quotes around a value that contains spaces." : "";
+    args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
+  } else if (key === undefined && names.length > 0) {
+    const all = advice("To select all keys:", `${executable} kv ${action} --prefix ""`);
+    const isReadOnly = action === "get" || action === "watch";
+    args.problems.push(`missing key\n${usage}${isReadOnly ? `\n${all}` : ""}`);
+  } else if (given.length < names.length)
+    args.problems.push(
+      `missing value\n${usage}\n${advice("To read the value from standard input:", fromInput)}`,
+    );
+  else if (key === "" && !args.isEnabled("prefix")) args.problems.push("the key is empty");
+  if (key?.includes(REPLACEMENT_CHARACTER) === true)
+    args.problems.push("the key is not valid UTF-8\nUse an etcd client for binary keys.");
+  if (value?.includes(REPLACEMENT_CHARACTER) === true)
+    args.problems.push(
+      advice(
+        "the value is not valid UTF-8\nTo store binary data, put it in a file and run:",
+        fromInput,
+      ),
+    );
+}
+
+function readCondition(args: ArgumentReader): Condition | null {
+  const value = args.text("if-value");
+  const revision = args.readInteger("if-revision", "a revision", 1, Number.MAX_SAFE_INTEGER);
+  if (value !== null) return { type: "value", value };
+  if (revision !== null) return { type: "revision", revision };
+  return args.isEnabled("if-absent") ? { type: "absent" } : null;
+}
+
+function parseTtlSeconds(text: string): Parsed<number> {
+  // A number without a unit would be in milliseconds, whereas users of etcd expect seconds.
+  if (/^\d+$/.test(text)) return parseFailure(`add a unit, such as ${text}s for seconds`);
+  const duration = parseDuration(text, MIN_TTL_MS, MAX_TTL_MS);
+  if (!duration.ok) return duration;
+  if (duration.value % 1_000 !== 0) return parseFailure("expected a whole number of seconds");
+  return { ok: true, value: duration.value / 1_000 };
+}

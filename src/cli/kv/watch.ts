@@ -1,0 +1,146 @@
+/** Implements `raft kv watch`, which continues where it stopped if the connection is lost. */
+
+import type { IncomingMessage } from "node:http";
+import { printable, printableJson } from "../../base/text.ts";
+import { sleep } from "../../os/clock.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { callServer, type KvServer, sendRequest } from "./connection.ts";
+import type { FindServer } from "./find-server.ts";
+import {
+  fieldJson,
+  formatField,
+  type HeaderJson,
+  type KeyValueJson,
+  keyValueJson,
+  rangeOf,
+} from "./keys.ts";
+import type { KvRequest } from "./request.ts";
+
+const RECONNECT_DELAY_MS = 200;
+
+interface EventJson {
+  readonly type?: "PUT" | "DELETE";
+  readonly kv: KeyValueJson;
+}
+
+/** One message of a watch. It holds whole revisions, because the watch asks for no fragments. */
+interface WatchJson {
+  readonly header: HeaderJson;
+  readonly created?: boolean;
+  readonly canceled?: boolean;
+  readonly compact_revision?: string;
+  readonly cancel_reason?: string;
+  readonly events?: readonly EventJson[];
+}
+
+/**
+ * Prints the changes to a key or a prefix until the process ends.
+ *
+ * @throws {CommandError} If there is no server at the start, or if events would be missed.
+ */
+export async function watchKeys(
+  request: KvRequest,
+  findServer: FindServer,
+  context: CommandContext,
+): Promise<never> {
+  const { terminal, clock } = context;
+  const range = rangeOf(request.key, request.isPrefix);
+  let server: KvServer | null = await findServer();
+  // Start with a linearizable read, which fails if the cluster is unavailable, and which keeps a
+  // lagging server from reporting changes that were made before this command started.
+  const query = { ...range, count_only: true };
+  const { header } = await callServer<{ header: HeaderJson }>(server, "kv/range", query, context);
+  let nextRevision = request.fromRevision ?? Number(header.revision) + 1;
+  if (terminal.stderrIsTerminal)
+    terminal.printMessage(`Watching from revision ${nextRevision}. Press Ctrl-C to stop.`);
+  let isConnected = true;
+  for (;;) {
+    const create = { ...range, start_revision: nextRevision, progress_notify: true };
+    for await (const message of server === null ? [] : openWatch(server, create, context)) {
+      throwIfIncomplete(message, header, nextRevision);
+      if (!isConnected) terminal.printMessage(`Resumed at revision ${nextRevision}.`);
+      isConnected = true;
+      if (message.created === true) continue;
+      const { events = [] } = message;
+      await terminal.writeOutput(
+        events.map((event) => `${formatEvent(event, request)}\n`).join(""),
+      );
+      // A message without events reports that the watch has reached the revision in its header.
+      const reached = Number(events.at(-1)?.kv.mod_revision ?? message.header.revision);
+      nextRevision = Math.max(nextRevision, reached + 1);
+    }
+    if (isConnected)
+      terminal.printMessage("The connection to the etcd server was lost. Waiting for a server.");
+    isConnected = false;
+    await sleep(clock, RECONNECT_DELAY_MS);
+    server = await findServer().catch((error: unknown) => {
+      if (error instanceof CommandError) return null;
+      throw error;
+    });
+  }
+}
+
+/** Yields the messages of one watch, until the connection fails or ends. */
+async function* openWatch(
+  { port }: KvServer,
+  create: object,
+  { signal }: CommandContext,
+): AsyncGenerator<WatchJson> {
+  try {
+    const response = await sendRequest(port, "/v3/watch", { create_request: create }, signal);
+    for await (const line of completeLines(response)) {
+      const { result } = JSON.parse(line) as { result?: WatchJson };
+      if (result === undefined) return;
+      yield result;
+    }
+  } catch {
+    // The caller connects again after any failure but Ctrl-C.
+    signal.throwIfAborted();
+  }
+}
+
+/** Yields the lines of a response, except for a last line that was cut off. */
+async function* completeLines(response: IncomingMessage): AsyncGenerator<string> {
+  let rest = "";
+  for await (const chunk of response.setEncoding("utf8") as AsyncIterable<string>) {
+    const lines = chunk.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? "";
+    yield* lines;
+  }
+}
+
+function throwIfIncomplete(message: WatchJson, first: HeaderJson, nextRevision: number): void {
+  const remedy = "Read the current keys with 'raft kv get', then start a new watch.";
+  const oldest = Number(message.compact_revision ?? 0);
+  if ((message.header.cluster_id ?? first.cluster_id) !== first.cluster_id)
+    throw new CommandError(
+      `cannot continue the watch, because the store has been replaced\nThe cluster was restored or recovered, or the state machine "etcd" was deleted. ${remedy}`,
+      EXIT.rejected,
+      { code: "STORE_REPLACED" },
+    );
+  if (oldest > 0)
+    throw new CommandError(
+      `cannot watch from revision ${nextRevision}: the history before revision ${oldest} has been compacted\n${remedy}`,
+      EXIT.rejected,
+      { code: "COMPACTED", oldestRevision: oldest },
+    );
+  if (message.canceled === true)
+    throw new CommandError(
+      `the etcd server canceled the watch: ${printable(message.cancel_reason ?? "it gave no reason")}`,
+      EXIT.rejected,
+      { code: "REJECTED" },
+    );
+}
+
+function formatEvent({ type, kv }: EventJson, { format }: KvRequest): string {
+  const revision = Number(kv.mod_revision);
+  if (type === "DELETE")
+    return format === "json"
+      ? printableJson({ type: "delete", ...fieldJson("key", kv.key), revision })
+      : `${revision}\tdelete\t${formatField(kv.key)}`;
+  return format === "json"
+    ? printableJson({ type: "put", ...keyValueJson(kv) })
+    : `${revision}\tput\t${formatField(kv.key)}\t${formatField(kv.value)}`;
+}

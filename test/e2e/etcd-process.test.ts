@@ -1,0 +1,124 @@
+/** Tests the life cycle of the etcd server's process, under `raft up --etcd` and as `raft etcd`. */
+
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { childPids, isAlive, noProcReason } from "../bench/process-use.ts";
+import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { buildPreviousRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { startEtcdCluster, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const COLOR = { key: btoa("color") };
+const BLUE = { ...COLOR, value: btoa("blue") };
+
+describe.skipIf(noProcReason())("raft up --etcd", () => {
+  it("serves one store on every node, restarts a killed server, and ends it with its node", async () => {
+    const { fixture, server } = await startEtcdCluster(createFixture());
+    await server(1).post("kv/put", BLUE);
+    await server(2).kill();
+    await fixture.node(2).waitForLine(/etcd\.restarting.*the etcd server was killed by SIGKILL/);
+    await server(2).ready();
+    expect(await server(2).post("kv/range", COLOR)).toMatchObject({ kvs: [BLUE] });
+    expect(fixture.formatNodeOutput()).not.toMatch(/etcd\.(insecure|retention_unset|cluster_un)/);
+
+    const pids = [1, 2, 3].map((id) => server(id).pid!);
+    await fixture.mustRun(["stop", "1"]);
+    expect(await fixture.node(2).stop("SIGINT")).toBe(130);
+    await server(3).pause();
+    await fixture.node(3).kill();
+    await until("all servers have exited", () => !pids.some(isAlive));
+    for (const id of [1, 3])
+      expect(fixture.node(id).lines.join("\n")).not.toMatch(/etcd\.(fail|resta)/);
+  });
+
+  it("does not restart the server after its state machine is deleted", async () => {
+    const { fixture, server } = await startEtcdCluster(createFixture(), 1);
+    const standalone = await startEtcdServer(fixture);
+    await standalone.ready();
+    await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    expect(await standalone.owner.exited).toMatchObject({ code: 8 });
+    await fixture.node(1).waitForLine(/etcd\.deleted/);
+    await until("the server has exited", () => server(1).pid === null);
+    expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
+    expect(childPids(fixture.node(1).pid)).toEqual([]);
+    expect(fixture.formatNodeOutput()).not.toContain("etcd.restarting");
+  });
+});
+
+describe("raft etcd", () => {
+  it("reports a port that is in use, while raft up keeps trying", async () => {
+    const occupant = createServer().listen(0, "127.0.0.1");
+    onTestFinished(() => void occupant.close());
+    await once(occupant, "listening");
+    const env = { RAFT_ETCD_PORT: String((occupant.address() as AddressInfo).port) };
+    const fixture = createFixture({ env });
+    const { code, stderr } = await fixture.run(["etcd"]);
+    expect([code, stderr]).toEqual([8, expect.stringContaining("the port is already in use")]);
+    const node = fixture.up(1, "--size", "1");
+    await node.waitForLine(/etcd\.failed.*the port is already in use/);
+    occupant.close();
+    await node.waitForLine(/etcd\.serving/);
+  });
+
+  it("refuses requests until the cluster starts, and then serves them", async () => {
+    const fixture = createFixture();
+    const server = await startEtcdServer(fixture);
+    const early = await fixture.run(["kv", "put", "color", "red", "--timeout", "1s"]);
+    expect([early.code, early.stderr]).toEqual([
+      4,
+      expect.stringContaining("cannot reach a leader"),
+    ]);
+    await server.owner.waitForLine(/etcd\.cluster_unavailable/);
+    const waiting = fixture.mustRun(["kv", "put", "color", "blue", "--if-absent"]);
+    fixture.up(1, "--size", "1");
+    await waiting;
+    expect(await server.owner.stop()).toBe(0);
+  });
+
+  it("warns of a cluster key, and follows a key rotation and a recovery", async () => {
+    const keyFile = join(temporaryDirectory("key"), "raft.key");
+    const fixture = createFixture({ env: { RAFT_KEY_FILE: keyFile } });
+    await fixture.mustRun(["key", "new"]);
+    await fixture.bootstrap(1);
+    const server = await startEtcdServer(fixture);
+    await server.owner.waitForLine(/etcd\.insecure.*every user of this machine/);
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    const watch = fixture.start(["kv", "watch", "color", "--from", "1"]);
+    await watch.waitForLine(/blue/);
+
+    await fixture.mustRun(["key", "rotate"]);
+    writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/^former .*\n/m, ""));
+    await fixture.node(1).stop();
+    await fixture.restart(1).ready();
+    await fixture.mustRun(["kv", "put", "color", "red"]);
+
+    await fixture.node(1).stop();
+    await fixture.mustRun(["recover", "--yes"]);
+    await fixture.restart(1).ready();
+    await server.owner.waitForLine(/etcd\.replica_stopped/);
+    expect(await fixture.mustRun(["kv", "get", "color"])).toBe("red\n");
+    expect(await watch.exited).toMatchObject({ code: 8 });
+    expect(watch.stderrLines.join("\n")).toContain("the store has been replaced");
+  });
+
+  it.skipIf(noPreviousReleaseReason)(
+    "waits until a member of release 1.0.0 is upgraded",
+    async () => {
+      const fixture = createFixture();
+      const { cluster, env } = fixture;
+      const old = createFixture({ cluster, env, executable: buildPreviousRelease() });
+      await old.bootstrap(1);
+      const server = await startEtcdServer(fixture);
+      await server.owner.waitForLine(/etcd\.start_blocked.*node 1 runs 1\.0\.0/);
+      const { code, stderr } = await fixture.run(["kv", "put", "color", "red", "--timeout", "1s"]);
+      expect([code, stderr]).toEqual([8, expect.stringContaining("node 1 runs 1.0.0")]);
+      await old.node(1).stop();
+      fixture.up(1, "--size", "1");
+      await server.ready();
+      await server.post("kv/put", BLUE);
+    },
+  );
+});
