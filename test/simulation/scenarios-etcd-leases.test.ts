@@ -1,0 +1,180 @@
+/** Tests the leases of etcd servers, on a simulated cluster. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { MAX_EXPIRY_BATCH, TICK_MS } from "../../src/etcd/server/lease-timers.ts";
+import { createWatch } from "../support/etcd/fake-response-stream.ts";
+import {
+  SimulatedEtcdFixture,
+  type SimulatedServer,
+} from "../support/etcd/simulated-etcd-fixture.ts";
+import { bytes, op, txnRequest } from "../support/etcd/store-fixture.ts";
+
+let etcd: SimulatedEtcdFixture;
+let server: SimulatedServer;
+
+beforeEach(async () => {
+  etcd = await SimulatedEtcdFixture.start();
+  server = await etcd.startServer();
+});
+
+/** A lease of 2 s with one key, which a test renews and observes through `server`. */
+async function holdLease() {
+  const id = await etcd.grant(server, 2);
+  await etcd.put(server, "lock", "mine", { lease: id });
+  const { stream: events } = etcd.watch(server, createWatch("lock"));
+  const { stream, handler } = etcd.keepAlive(server);
+  const isExpired = (): boolean => events.responses.length > 1;
+  /** Renews the lease, and returns the time at which the request was sent. */
+  const renew = async (): Promise<number> => {
+    const sentMs = etcd.nowMs;
+    handler.handleRequest({ id });
+    await etcd.sim.until("the renewal", () => stream.responses.length > 0);
+    expect(stream.take()).toMatchObject([{ id, ttl: 2 }]);
+    return sentMs;
+  };
+  const renewFor = async (durationMs: number): Promise<void> => {
+    for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 500) {
+      await renew();
+      await etcd.sim.runFor(500);
+    }
+  };
+  /** Renews once more, and returns the time from that request to the expiry. */
+  const abandon = async (meanwhile = (): void => {}): Promise<number> => {
+    const sentMs = await renew();
+    meanwhile();
+    await etcd.sim.until("the expiry", isExpired);
+    return etcd.nowMs - sentMs;
+  };
+  return { id, isExpired, renew, renewFor, abandon };
+}
+
+describe("a lease", () => {
+  it("lives while it is renewed, and expires soon after its TTL", async () => {
+    const lease = await holdLease();
+    await lease.renewFor(5_000);
+    const lifetimeMs = await lease.abandon();
+    expect(lifetimeMs).toBeGreaterThanOrEqual(2_000);
+    expect(lifetimeMs).toBeLessThan(2_100 + TICK_MS);
+    const { stream, handler } = etcd.keepAlive(server);
+    handler.handleRequest({ id: lease.id });
+    handler.handleRequestsEnd();
+    await etcd.sim.until("the end of the stream", () => stream.outcome === "ok");
+    expect(stream.responses).toMatchObject([{ id: lease.id, ttl: 0 }]);
+  });
+
+  it("survives while its server writes a snapshot that takes longer than the TTL", async () => {
+    for (let batch = 0; batch < 10; batch++) {
+      const puts = Array.from({ length: 100 }, (_, at) => op.put(`${batch}/${at}`, ".".repeat(50)));
+      await etcd.sim.wait(server.api.txn(txnRequest(puts), DEFAULT_CALL));
+    }
+    const { network } = etcd.sim.scenario.cluster;
+    network.quality = { ...network.quality, minDelayMs: 15, maxDelayMs: 15 };
+    const lease = await holdLease();
+    const startedMs = etcd.nowMs;
+    let isWritten = false;
+    void server.api.defragment({}, DEFAULT_CALL).then(() => (isWritten = true));
+    const isWriting = (): boolean => !isWritten;
+    while (isWriting()) await lease.renewFor(500);
+    expect(etcd.nowMs - startedMs).toBeGreaterThan(3_000);
+    expect(lease.isExpired()).toBe(false);
+  });
+
+  it.each(["cut off", "frozen"])(
+    "is not expired by a server that was %s and has missed its renewals",
+    async (fault) => {
+      const other = await etcd.startServer();
+      const lease = await holdLease();
+      await etcd.list(other);
+      const { process } = other.simClient;
+      if (fault === "frozen") process.pause();
+      else etcd.sim.isolate(other);
+      await lease.renewFor(4_000);
+      const lifetimeMs = await lease.abandon(() => {
+        process.resume();
+        etcd.sim.isolate(other, "heal");
+      });
+      expect(lifetimeMs).toBeGreaterThanOrEqual(2_000);
+    },
+  );
+
+  it("gets its full TTL from a server that has loaded it from a snapshot, and then expires", async () => {
+    const lease = await holdLease();
+    await etcd.sim.wait(server.api.defragment({}, DEFAULT_CALL));
+    await lease.renewFor(3_000);
+    await etcd.sim.wait(server.api.defragment({}, DEFAULT_CALL));
+    server.simClient.kill();
+    const startedMs = etcd.nowMs;
+    const { stream } = etcd.watch(await etcd.startServer(), createWatch("lock"));
+    await etcd.sim.until("the expiry", () => stream.responses.length > 1);
+    expect(etcd.nowMs - startedMs).toBeGreaterThanOrEqual(2_000);
+  });
+
+  it("expires although the leader changes every second", async () => {
+    const id = await etcd.grant(server, 4);
+    await etcd.put(server, "lock", "", { lease: id });
+    const endMs = etcd.nowMs + 7_000;
+    let elections = 0;
+    for (; etcd.nowMs < endMs; elections++) {
+      const nextMs = etcd.nowMs + 1_000;
+      await etcd.sim.scenario.replaceLeader();
+      await etcd.sim.runFor(Math.max(0, nextMs - etcd.nowMs));
+    }
+    expect(elections).toBeGreaterThanOrEqual(5);
+    expect(await etcd.list(server, true)).toEqual([]);
+  });
+
+  it("is reported with its remaining TTL and keys by a server that lagged", async () => {
+    const other = await etcd.startServer();
+    const late = await etcd.grant(server, 60);
+    etcd.sim.isolate(other);
+    const id = await etcd.grant(server, 10);
+    await etcd.put(server, "a", "", { lease: id });
+    const timeToLive = (lease: bigint, keys: boolean) =>
+      etcd.sim.wait(other.api.leaseTimeToLive({ id: lease, keys }, DEFAULT_CALL));
+    etcd.sim.isolate(other, "heal");
+    expect(await timeToLive(id, true)).toMatchObject({ grantedTtl: 10, keys: [bytes("a")] });
+    await etcd.sim.runFor(3_500);
+    expect(await timeToLive(id, false)).toMatchObject({ ttl: 6, keys: [] });
+    expect(await timeToLive(5n, true)).toMatchObject({ id: 5n, ttl: -1, grantedTtl: 0 });
+    const { leases } = await etcd.sim.wait(other.api.leaseLeases({}, DEFAULT_CALL));
+    expect(leases).toEqual([{ id }, { id: late }]);
+  });
+});
+
+describe("the expiry of many leases on three servers", () => {
+  const COUNT = 2 * MAX_EXPIRY_BATCH + 1;
+
+  async function grantMany(): Promise<void> {
+    for (let count = 0; count < 2; count++) {
+      await etcd.sim.runFor(TICK_MS / 3);
+      await etcd.startServer();
+    }
+    const grant = () => server.api.leaseGrant({ id: 0n, ttl: 2 }, DEFAULT_CALL);
+    await etcd.sim.wait(Promise.all(Array.from({ length: COUNT }, grant)));
+  }
+
+  async function remainingLeases(): Promise<number> {
+    return (await etcd.sim.wait(server.api.leaseLeases({}, DEFAULT_CALL))).leases.length;
+  }
+
+  it("appends about one command per lease", async () => {
+    await grantMany();
+    const { lastIndex } = etcd;
+    await etcd.sim.runFor(2_500);
+    expect(await remainingLeases()).toBe(0);
+    expect(etcd.lastIndex - lastIndex).toBeLessThan(1.5 * COUNT);
+  });
+
+  it("accumulates no commands while the cluster is down", async () => {
+    await grantMany();
+    const { lastIndex } = etcd;
+    const machines = [...etcd.sim.scenario.cluster.machines.values()];
+    for (const machine of machines) machine.kill();
+    await etcd.sim.runFor(30_000);
+    for (const machine of machines) machine.start();
+    await etcd.sim.runFor(4_000);
+    expect(await remainingLeases()).toBe(0);
+    expect(etcd.lastIndex - lastIndex).toBeLessThan(3 * COUNT + 10);
+  });
+});

@@ -1,0 +1,148 @@
+/** Provides a simulated cluster with etcd servers, for scripted tests. */
+
+import type { EtcdCall, StreamHandler } from "../../../src/etcd/api.ts";
+import { EtcdError } from "../../../src/etcd/errors.ts";
+import type {
+  LeaseId,
+  LeaseIdRequest,
+  LeaseTtlResponse,
+  PutResponse,
+  WatchRequest,
+  WatchResponse,
+} from "../../../src/etcd/messages.ts";
+import { DEFAULT_CALL } from "../../../src/etcd/server/failures.ts";
+import { EtcdServer } from "../../../src/etcd/server/server.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../../src/etcd/store/limits.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
+import { randomId } from "../../../src/os/entropy.ts";
+import { entropyOf } from "../../../src/sim/random-streams.ts";
+import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
+import { recover } from "../../../src/storage/offline/restore.ts";
+import { JournalFixture, type Program } from "../simulator/journal-fixture.ts";
+import { FakeResponseStream } from "./fake-response-stream.ts";
+import { formatKvs, putRequest, rangeRequest } from "./store-fixture.ts";
+
+/** A call of a client that wants to fail while there is no leader. */
+export const LEADER_CALL: EtcdCall = { ...DEFAULT_CALL, requiresLeader: true };
+
+/** A server, together with the simulated process in which it runs. */
+export interface SimulatedServer extends Program {
+  readonly api: EtcdServer;
+}
+
+/** Both ends of a streaming call. */
+export interface OpenCall<Request, Response> {
+  readonly stream: FakeResponseStream<Response>;
+  readonly handler: StreamHandler<Request>;
+}
+
+/** A bootstrapped cluster of three nodes, and shortcuts for calling the servers that run on it. */
+export class SimulatedEtcdFixture {
+  /** Runs the cluster, and connects or isolates processes. */
+  readonly sim: JournalFixture;
+  /** The limits of the servers that start from now on. */
+  limits: SizeLimits = SIZE_LIMITS;
+
+  private constructor(sim: JournalFixture) {
+    this.sim = sim;
+  }
+
+  /** Starts the cluster, without any server. */
+  static async start(): Promise<SimulatedEtcdFixture> {
+    return new SimulatedEtcdFixture(await JournalFixture.start());
+  }
+
+  /** The simulated time. */
+  get nowMs(): number {
+    return this.sim.scenario.cluster.nowMs;
+  }
+
+  /** The index of the last entry in the leader's log. */
+  get lastIndex(): number {
+    const { scenario } = this.sim;
+    return scenario.replica(scenario.leader()!.id).log.lastIndex;
+  }
+
+  /** Starts a server in a new process on a machine of its own. */
+  async startServer(): Promise<SimulatedServer> {
+    const snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: 1_000 };
+    const program = await this.sim.connect({ snapshotLimits });
+    const { client, simClient } = program;
+    const identity = { name: simClient.host, clientUrl: "http://127.0.0.1:2379" };
+    const options = { client, clock: simClient.process.clock, limits: this.limits, ...identity };
+    return { ...program, api: await this.sim.wait(EtcdServer.start(options)) };
+  }
+
+  /** Writes a key. */
+  put({ api }: SimulatedServer, ...args: Parameters<typeof putRequest>): Promise<PutResponse> {
+    return this.sim.wait(api.put(putRequest(...args), DEFAULT_CALL));
+  }
+
+  /** Reads all keys, and returns them as "key=value". */
+  async list({ api }: SimulatedServer, serializable = false): Promise<string[]> {
+    const request = rangeRequest("\0", "\0", { serializable });
+    return formatKvs((await this.sim.wait(api.range(request, DEFAULT_CALL))).kvs);
+  }
+
+  /** Creates a lease with a TTL in seconds. */
+  async grant({ api }: SimulatedServer, ttl: number): Promise<LeaseId> {
+    return (await this.sim.wait(api.leaseGrant({ id: 0n, ttl }, DEFAULT_CALL))).id;
+  }
+
+  /** Opens a watch stream, and sends the requests. */
+  watch(
+    { api }: SimulatedServer,
+    request: WatchRequest,
+    call = DEFAULT_CALL,
+  ): OpenCall<WatchRequest, WatchResponse> {
+    const stream = new FakeResponseStream<WatchResponse>();
+    const handler = api.watch(stream, call);
+    handler.handleRequest(request);
+    return { stream, handler };
+  }
+
+  /** Opens a keep-alive stream. */
+  keepAlive(
+    { api }: SimulatedServer,
+    call = DEFAULT_CALL,
+  ): OpenCall<LeaseIdRequest, LeaseTtlResponse> {
+    const stream = new FakeResponseStream<LeaseTtlResponse>();
+    return { stream, handler: api.leaseKeepAlive(stream, call) };
+  }
+
+  /** Runs the cluster until a call ends, and returns "ok" or its status code and text. */
+  outcome(call: Promise<unknown>): Promise<string> {
+    return this.sim.wait(outcomeOf(call));
+  }
+
+  /** Trims every entry that the store does not need. */
+  async trim(): Promise<void> {
+    const { admin } = this.sim;
+    const [machine] = await this.sim.wait(admin.stateMachines());
+    await this.sim.wait(admin.trim(machine!.snapshot!.lastIncludedIndex + 1));
+  }
+
+  /** Kills all nodes, and recovers a cluster from the disk of node `id`. */
+  recoverFrom(id: number): void {
+    const { scenario } = this.sim;
+    const { cluster } = scenario;
+    for (const machine of cluster.machines.values()) machine.kill();
+    const successor = cluster.addOutsider(id, `10.3.0.${id}`, cluster.key);
+    successor.copyDisk(scenario.machine(id));
+    const incarnation = randomId(entropyOf(cluster.randomStream("recovery")));
+    const identity = { incarnation, nowMs: successor.wallClockOffsetMs };
+    recover(successor.disk, tryReadIdentity(successor.disk)!, identity, cluster.plan.limits);
+    successor.start();
+  }
+}
+
+/** Resolves with "ok", or with the status code and text of the call's `EtcdError`. */
+export function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "ok",
+    (error: unknown) => {
+      if (error instanceof EtcdError) return `${error.status} ${error.message}`;
+      throw error;
+    },
+  );
+}
