@@ -22,6 +22,8 @@ export interface Limits {
 
 /** The size up to which a message is accepted even if the buffers are full. */
 const SMALL_MESSAGE_BYTES = 16 << 10;
+/** The size of a stream's unread responses at which the server is told to wait. */
+const STREAM_BUFFER_BYTES = 64 << 10;
 /** The time within which a client must finish a request that it has started. */
 export const REQUEST_TIMEOUT_MS = 20_000;
 /** The time for which a call may occupy memory without progress while the buffers are full. */
@@ -39,7 +41,7 @@ const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
 /** The parts of a call that differ between gRPC and JSON. */
 export interface Channel {
   readonly input: Readable;
-  /** The destination of the responses. Its `close` event marks the end of the call. */
+  /** The destination of the responses, whose `close` event marks the end of the call. */
   readonly output: Writable;
   readonly reader: MessageReader;
   /**
@@ -50,8 +52,8 @@ export interface Channel {
   /** Returns the error for a body that ends in the middle of a request. */
   truncationError(): EtcdError;
   encode(schema: Schema, response: unknown): Uint8Array;
-  /** Sends the headers of a successful response, unless they have been sent. */
-  start(): void;
+  /** Sends a message of a stream, and calls `onWritten` when it has left this process's buffers. */
+  write(bytes: Uint8Array, onWritten: () => void): void;
   /** Ends the call successfully, with a last message unless that is null. */
   succeed(bytes: Uint8Array | null): void;
   fail(error: EtcdError): void;
@@ -155,6 +157,7 @@ class Call implements ResponseStream<unknown> {
   #inputState: "open" | "ended" | "done" = "open";
   #isPaused = false;
   #isReading = false;
+  #needsDrain = false;
   #hasEnded = false;
   #requestBytes = 0;
   #responseBytes = 0;
@@ -192,7 +195,6 @@ class Call implements ResponseStream<unknown> {
         this.end(new EtcdError(GRPC_STATUS.deadlineExceeded, "context deadline exceeded")),
       );
     }
-    output.on("drain", () => this.#handler?.handleDrain());
     try {
       const handler = this.#method.open(api, this, this.#options);
       if (this.#hasEnded) handler.handleClose();
@@ -206,11 +208,9 @@ class Call implements ResponseStream<unknown> {
     const bytes = this.#encode(response);
     if (bytes === null) return false;
     const { length } = bytes;
-    this.#channel.start();
-    return this.#channel.output.write(bytes, () => {
-      this.#responseSinceMs = null;
-      this.#setResponseBytes(Math.max(0, this.#responseBytes - length));
-    });
+    this.#channel.write(bytes, () => this.#handleWritten(length));
+    this.#needsDrain ||= this.#responseBytes >= STREAM_BUFFER_BYTES;
+    return !this.#needsDrain;
   }
 
   end(error?: Error): void {
@@ -246,13 +246,18 @@ class Call implements ResponseStream<unknown> {
     }
   }
 
+  #handleWritten(bytes: number): void {
+    this.#responseSinceMs = null;
+    // The count is already 0 if the connection has been closed.
+    this.#setResponseBytes(Math.max(0, this.#responseBytes - bytes));
+    if (!this.#needsDrain || this.#responseBytes > 0) return;
+    this.#needsDrain = false;
+    this.#handler?.handleDrain();
+  }
+
   #handleData(chunk: Buffer): void {
     if (this.#inputState === "done") return;
-    if (this.#request !== null) {
-      if (!this.#channel.isLenient)
-        this.#fail(new EtcdError(GRPC_STATUS.internal, "grpc: the method takes only one request"));
-      return;
-    }
+    if (this.#request !== null && this.#channel.isLenient) return;
     if (!this.#registry.admit(this.#requestBytes + chunk.length, this.#requestBytes))
       return this.#fail(etcdError("tooManyRequests"));
     this.#setRequestBytes(this.#requestBytes + chunk.length);
@@ -278,6 +283,8 @@ class Call implements ResponseStream<unknown> {
   #readUnaryRequest(method: UnaryMethod): void {
     const { reader, isLenient } = this.#channel;
     this.#request ??= reader.read(method.request);
+    if (this.#request !== null && reader.pendingBytes > 0 && !isLenient)
+      throw new EtcdError(GRPC_STATUS.internal, "grpc: the method takes only one request");
     if (this.#inputState === "open") return;
     const isEmptyRequest = isLenient && reader.pendingBytes === 0;
     const request = this.#request ?? (isEmptyRequest ? method.request.empty : null);
@@ -317,7 +324,7 @@ class Call implements ResponseStream<unknown> {
       if (!this.#registry.admit(bytes.length)) {
         throw new EtcdError(
           GRPC_STATUS.unavailable,
-          "the server dropped the response, because clients have not read too many other large responses. If the request was a write, it has taken effect.",
+          "the server dropped the response, because too many large responses are waiting to be read. If the request was a write, it has taken effect.",
         );
       }
       this.#setResponseBytes(this.#responseBytes + bytes.length);

@@ -21,6 +21,16 @@ import type { Schema } from "./schema.ts";
 
 /** The maximum number of open streams on one connection. Clients queue further calls. */
 const MAX_STREAMS_PER_CONNECTION = 10_000;
+/**
+ * The maximum size of one write. If the socket is not full yet, Bun reports a write of any size as
+ * complete and keeps the rest in a buffer that the registry cannot count.
+ */
+const MAX_WRITE_BYTES = 128 << 10;
+/**
+ * The size of a connection's unsent data, in megabytes, at which the runtime rejects its calls and
+ * then closes it. It is above the registry's limit, so it stops only a client that never reads.
+ */
+const MAX_CONNECTION_MEMORY_MB = 512;
 /** The value that turns off one of the runtime's limits. */
 const UNLIMITED = 2 ** 31 - 1;
 
@@ -33,10 +43,8 @@ const SUCCESS_TRAILERS = { "grpc-status": "0" };
 export function createGrpcServer(registry: CallRegistry): Http2Server {
   const options = {
     settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
-    // These limits would close a connection because of large responses or many canceled calls, and
-    // so end all of its watches. The registry limits memory and calls instead.
-    maxSessionMemory: UNLIMITED,
-    maxSessionRejectedStreams: UNLIMITED,
+    maxSessionMemory: MAX_CONNECTION_MEMORY_MB,
+    // By default, many canceled calls close the connection, which would end all of its watches.
     streamResetBurst: UNLIMITED,
     streamResetRate: UNLIMITED,
   };
@@ -85,6 +93,9 @@ class GrpcChannel implements Channel {
   readonly reader: GrpcReader;
   readonly isLenient = false;
   #trailers: OutgoingHttpHeaders = SUCCESS_TRAILERS;
+  /** A message above `MAX_WRITE_BYTES` that is being written, and the messages after it. */
+  readonly #queue: { bytes: Uint8Array; readonly onWritten: () => void }[] = [];
+  #isEnding = false;
 
   constructor(stream: ServerHttp2Stream, isGzipAllowed: boolean) {
     this.input = stream;
@@ -100,22 +111,20 @@ class GrpcChannel implements Channel {
     return encodeGrpcMessage(schema, response);
   }
 
-  start(): void {
-    const stream = this.output;
-    if (stream.headersSent || isClosed(stream)) return;
-    stream.respond(RESPONSE_HEADERS, RESPONSE_OPTIONS);
-    stream.on("wantTrailers", () => {
-      if (isClosed(stream)) return;
-      stream.sendTrailers(this.#trailers);
-      stopRequests(stream);
-    });
+  write(bytes: Uint8Array, onWritten: () => void): void {
+    if (isClosed(this.output)) return;
+    this.#sendHeaders();
+    if (this.#queue.length === 0 && bytes.length <= MAX_WRITE_BYTES)
+      this.output.write(bytes, onWritten);
+    else if (this.#queue.push({ bytes, onWritten }) === 1) this.#writeQueue();
   }
 
   succeed(bytes: Uint8Array | null): void {
-    if (isClosed(this.output)) return;
-    this.start();
-    if (bytes === null) this.output.end();
-    else this.output.end(bytes);
+    if (bytes !== null) this.write(bytes, ignore);
+    this.#isEnding = true;
+    if (this.#queue.length > 0 || isClosed(this.output)) return;
+    this.#sendHeaders();
+    this.output.end();
   }
 
   fail(error: EtcdError): void {
@@ -126,6 +135,32 @@ class GrpcChannel implements Channel {
 
   abort(): void {
     this.output.close(constants.NGHTTP2_CANCEL);
+  }
+
+  #sendHeaders(): void {
+    const stream = this.output;
+    if (stream.headersSent) return;
+    stream.respond(RESPONSE_HEADERS, RESPONSE_OPTIONS);
+    stream.on("wantTrailers", () => {
+      if (isClosed(stream)) return;
+      stream.sendTrailers(this.#trailers);
+      stopRequests(stream);
+    });
+  }
+
+  /** Writes the next part of the first queued message, and continues when it has been written. */
+  #writeQueue(): void {
+    const message = this.#queue[0]!;
+    const part = message.bytes.subarray(0, MAX_WRITE_BYTES);
+    message.bytes = message.bytes.subarray(part.length);
+    this.output.write(part, () => {
+      if (isClosed(this.output)) return;
+      const isComplete = message.bytes.length === 0;
+      if (isComplete) this.#queue.shift();
+      if (this.#queue.length > 0) this.#writeQueue();
+      else if (this.#isEnding) this.output.end();
+      if (isComplete) message.onWritten();
+    });
   }
 }
 

@@ -144,13 +144,14 @@ class JsonChannel implements Channel {
     return Buffer.from(this.#isStreaming ? `{"result":${text}}\n` : text);
   }
 
-  start(): void {
-    if (!this.output.headersSent) this.output.writeHead(200, JSON_HEADERS);
+  write(bytes: Uint8Array, onWritten: () => void): void {
+    this.#startStream(200);
+    this.output.write(bytes, onWritten);
   }
 
   succeed(bytes: Uint8Array | null): void {
     if (bytes !== null) return sendJson(this.output, 200, bytes);
-    this.start();
+    this.#startStream(200);
     this.output.end();
   }
 
@@ -166,12 +167,16 @@ class JsonChannel implements Channel {
       http_status: STATUS_CODES[httpStatus],
       code: status,
     };
-    if (!this.output.headersSent) this.output.writeHead(httpStatus, JSON_HEADERS);
+    this.#startStream(httpStatus);
     this.output.end(`${JSON.stringify({ error: details })}\n`);
   }
 
   abort(): void {
     this.input.socket.destroy();
+  }
+
+  #startStream(httpStatus: number): void {
+    if (!this.output.headersSent) this.output.writeHead(httpStatus, JSON_HEADERS);
   }
 }
 
