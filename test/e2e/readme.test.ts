@@ -53,7 +53,7 @@ describe("the README", () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const nodes = fixture.start(demo.split(" "));
     await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);
-    expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status"]);
+    expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status", "kv", "kv"]);
 
     for (const { args, documented } of session.slice(0, 2))
       expect(normalize(await fixture.mustRun(args))).toBe(normalize(documented.join("\n")));
@@ -63,6 +63,9 @@ describe("the README", () => {
     expect(lines[0]?.split(/\s+/)).toEqual(documented[0]?.split(/\s+/));
     expect(rolesOf(lines)).toEqual(rolesOf(documented));
     expect(lines.slice(-2).map(normalize)).toEqual(documented.slice(-2).map(normalize));
+
+    for (const { args, documented } of session.slice(3))
+      expect(normalize(await fixture.mustRun(args))).toBe(normalize(documented.join("\n")));
 
     const code = await nodes.stop("SIGINT");
     expect(code, nodes.lines.slice(-5).join("\n")).toBe(130);

@@ -29,6 +29,7 @@ export const etcdCommand: RaftCommand = {
     `The default PORT is the value of RAFT_ETCD_PORT, or else ${DEFAULT_ETCD_PORT}; 0 means any free port. Only this machine can connect, so run a server on each machine that has clients. All servers of a cluster serve the same keys.`,
     "Every user of this machine can read and write all keys through the server, even if the cluster has a key.",
     'The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails with "no leader". The keys are stored in the state machine "etcd", which the first server creates. If you delete that state machine, the server exits with code 8.',
+    "`raft help etcd` has examples, and lists the limits and the differences from etcd.",
   ],
   positionals: { usage: "[PORT]", min: 0, max: 1 },
   args: { ...pickFlags("log-level", "log-format"), ...CLIENT_FLAGS, timeout: SEND_TIMEOUT_FLAG },

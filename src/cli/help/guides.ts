@@ -28,6 +28,11 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/concepts.md", { with: { type: "text" } }),
   },
   {
+    name: "etcd",
+    description: "The key-value store, and how it differs from etcd",
+    load: () => import("../../docs/etcd.md", { with: { type: "text" } }),
+  },
+  {
     name: "state-machines",
     description: "Tutorial: replicate a counter and a bank in TypeScript",
     load: () => import("../../docs/state-machines.md", { with: { type: "text" } }),

@@ -35,7 +35,7 @@ export function formatMainHelp(
   });
   const topics = guides.map(({ name, description }): Pair => [name, description]);
   return [
-    `raft ${version} - a replicated log for small clusters`,
+    `raft ${version} - a replicated log and key-value store for small clusters`,
     "",
     `Usage: ${executable} <command> [options]`,
     ...formatSection(
@@ -45,6 +45,7 @@ export function formatMainHelp(
         [`${executable} up --id 1`, "Or start node 1 of 3, one node per machine"],
         [`${executable} send "hello"`, "Append an entry"],
         [`${executable} log`, "Print the log"],
+        [`${executable} kv put color blue`, "Store a key, with --local or --etcd"],
       ]),
     ),
     ...groups.flat(),

@@ -1,0 +1,44 @@
+/** Runs the commands and programs of `raft help etcd` as the guide prints them. */
+
+import { spawnSync } from "node:child_process";
+import { describe, expect, it } from "vitest";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { commandsOf, partsOf, readDocument, root, sectionOf } from "../support/guides.ts";
+
+const guide = readDocument("src/docs/etcd.md");
+
+/** Debian's interpreter, because another one in the PATH does not find Debian's packages. */
+const PYTHON = "/usr/bin/python3";
+const hasPythonClient = spawnSync(PYTHON, ["-c", "import etcd3gw"]).status === 0;
+if (!hasPythonClient) console.warn("skipped: the guide's Python program (needs python3-etcd3gw)");
+
+describe("the etcd guide", () => {
+  it("has a working example of each kind of write from the shell", async () => {
+    const { fixture } = await startEtcdCluster(createFixture(), 1);
+    const commands = commandsOf(sectionOf(guide, "Use it from the shell"));
+    let output = "";
+    for (const args of commands.filter(([, action]) => action !== "watch"))
+      output += await fixture.mustRun(args);
+    expect(output).toContain("app/color\tred\napp/owner\tana\n");
+    expect(await fixture.mustRun(["kv", "get", "--prefix", ""])).toBe("");
+  });
+
+  it.for([
+    { language: "Python", program: PYTHON, flags: ["-c"] },
+    { language: "Node.js", program: "node", flags: ["--input-type=module", "-e"] },
+  ])("has a working program for $language", async ({ language, program, flags }, context) => {
+    if (program === PYTHON && !hasPythonClient) context.skip();
+    const { fixture, server } = await startEtcdCluster(createFixture(), 1);
+    const [listing] = partsOf(sectionOf(guide, language)).codeBlocks;
+    const source = listing!.lines.join("\n").replace("2379", String(server(1).port));
+    // Node.js finds the client in the node_modules of its working directory.
+    expect(await fixture.mustRun([...flags, source], { program, cwd: root })).toBe("red\n");
+    expect(JSON.parse(await fixture.mustRun(["kv", "get", "workers/ana", "--json"]))).toMatchObject(
+      {
+        value: "ready",
+        lease: expect.any(String),
+      },
+    );
+  });
+});
