@@ -247,7 +247,7 @@ function runCheckers(text: string): readonly string[] {
  * Saves the data directories, the history and the output of the nodes for debugging, and returns
  * the directory that holds them.
  */
-function saveForDebugging(nodes: ProcessFixture): string {
+export function saveForDebugging(nodes: ProcessFixture): string {
   const directory = mkdtempSync(join(tmpdir(), "raft-broken-"));
   cpSync(nodes.directory, directory, { recursive: true });
   writeFileSync(join(directory, "printed.txt"), nodes.formatNodeOutput());

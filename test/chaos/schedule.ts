@@ -11,6 +11,7 @@ import { failoverCampaign } from "./campaigns/failover.ts";
 import { bootstrapCampaign } from "./campaigns/bootstrap.ts";
 import { fuzzCampaign } from "./campaigns/fuzz.ts";
 import { killCampaign } from "./campaigns/kill.ts";
+import { kvCampaign } from "./campaigns/kv.ts";
 import { linearizableCampaign } from "./campaigns/linearizable.ts";
 import { identityCampaign } from "./campaigns/identity.ts";
 import { lockCampaign } from "./campaigns/lock.ts";
@@ -31,6 +32,7 @@ export const SERIAL_CAMPAIGNS: readonly Campaign[] = [
   mutationCampaign,
   partialCampaign,
   lossCampaign,
+  kvCampaign,
   linearizableCampaign,
   failoverCampaign,
   killCampaign,

@@ -5,12 +5,14 @@
  *
  * The mutation tests show that the campaigns detect real bugs.
  */
-import { closeSync, fdatasyncSync, openSync, readFileSync, writeSync } from "node:fs";
+import { closeSync, fdatasyncSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
+import { SafetyViolation } from "../chaos/campaign.ts";
 import { runScenario } from "../chaos/campaigns/identity.ts";
+import { checkUnderFaults, isolateMachine } from "../chaos/campaigns/kv.ts";
 import { testTopology, startLanCluster } from "../chaos/campaigns/partial.ts";
 import {
   keepSomeSectors,
@@ -68,6 +70,20 @@ describe("a short chaos test that measures time", () => {
       expect(await testTopology(lan.machines, 5, 3_000)).toBeNull();
     },
   );
+});
+
+describe.skipIf(noLanReason !== null)("the campaign for the key-value store", () => {
+  it("detects the stale results of serializable gets during a partition", async () => {
+    const error = await checkUnderFaults(1, [isolateMachine], true).catch(
+      (cause: unknown) => cause,
+    );
+    const [, saved] = /saved in (\S+)\)/.exec(String(error)) ?? [];
+    if (saved !== undefined) rmSync(saved, { recursive: true });
+    expect(String(error)).toMatch(
+      /read revision \d+, although .* had returned before it was called/,
+    );
+    expect(error).toBeInstanceOf(SafetyViolation);
+  });
 });
 
 const SECTOR_BYTES = 512;

@@ -3,15 +3,12 @@
  * paused and restarted at random. Two independent checkers then verify the history.
  */
 import { pick } from "../../../src/sim/random-streams.ts";
-import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { formatNumber } from "../campaign.ts";
+import { MAX_DOWNTIME_MS, NODE_FAULTS } from "../node-faults.ts";
 import type { RoundContext } from "../round.ts";
 
-/** The maximum time for which a node is paused. */
-const MAX_PAUSE_MS = 1_200;
-const MAX_DOWNTIME_MS = 400;
 /** The maximum number of operations that the campaign waits for between two faults. */
 const MAX_OPERATIONS_BETWEEN_FAULTS = 1_000;
 const MAX_MS_BETWEEN_FAULTS = 3_000;
@@ -43,7 +40,7 @@ export const linearizableCampaign = defineClusterCampaign({
     let counted = 0;
     return async () => {
       await waitBetweenFaults(context);
-      await pick(random, FAULTS)(context);
+      await pick(random, NODE_FAULTS)(context);
       stats.faults++;
       const before = counted;
       counted = recorder.operations;
@@ -57,54 +54,4 @@ async function waitBetweenFaults({ recorder, random }: RoundContext): Promise<vo
   const targetOperations = recorder.operations + random() * MAX_OPERATIONS_BETWEEN_FAULTS;
   if (random() < EARLY_FAULT_PROBABILITY) return sleep(random() * MAX_DOWNTIME_MS);
   while (recorder.operations < targetOperations && performance.now() < deadlineMs) await sleep(10);
-}
-
-type Fault = (context: RoundContext) => Promise<void>;
-
-/** The faults to choose from. A fault is listed several times to make it more frequent. */
-const FAULTS: readonly Fault[] = [
-  ...Array<Fault>(6).fill((context) => crash(context, [pickVictim(context)])),
-  ...Array<Fault>(5).fill((context) => pause(context, [pickVictim(context)])),
-  ...Array<Fault>(2).fill((context) => crash(context, [pickVictim(context)], "stop")),
-  ...Array<Fault>(2).fill(crashWhilePaused),
-  (context) => crash(context, context.nodes.ids),
-  (context) => pause(context, context.nodes.ids),
-  (context) => crash(context, context.nodes.idsExcept(pickVictim(context))),
-];
-
-/** Picks the leader with a probability of 50%, and otherwise a random node. */
-function pickVictim({ nodes, random }: RoundContext): number {
-  const leader = lastReportedLeader([nodes]);
-  return leader !== null && random() < 0.5 ? leader.id : pick(random, nodes.ids);
-}
-
-/** Sends SIGKILL or SIGTERM to the given nodes simultaneously, and restarts them one by one. */
-async function crash(
-  { nodes, random }: RoundContext,
-  ids: readonly number[],
-  method: "kill" | "stop" = "kill",
-): Promise<void> {
-  await Promise.all(ids.map((id) => nodes.node(id)[method]()));
-  for (const id of ids) {
-    await sleep(random() * MAX_DOWNTIME_MS);
-    nodes.restart(id);
-  }
-}
-
-/** Pauses the given nodes with SIGSTOP, and resumes them after a random time. */
-async function pause({ nodes, random }: RoundContext, ids: readonly number[]): Promise<void> {
-  for (const id of ids) await nodes.node(id).pause();
-  await sleep(50 + random() * MAX_PAUSE_MS);
-  for (const id of ids) nodes.node(id).resume();
-}
-
-/** Pauses one node while another node is killed and restarted. */
-async function crashWhilePaused(context: RoundContext): Promise<void> {
-  const { nodes, random } = context;
-  const paused = pickVictim(context);
-  await nodes.node(paused).pause();
-  await sleep(random() * MAX_DOWNTIME_MS);
-  await crash(context, [pick(random, nodes.idsExcept(paused))]);
-  await sleep(random() * MAX_PAUSE_MS);
-  nodes.node(paused).resume();
 }

@@ -5,11 +5,13 @@
  * Needs root, iproute2 and nftables. Nothing outside the namespaces changes, and the namespaces are
  * removed when the test ends.
  */
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
 import { onProcessExit, waitForLeader, mustRun, runId, ProcessFixture } from "./process-fixture.ts";
+import { RunningProcess } from "./running-process.ts";
 
 const STATEFUL_FIREWALL_RULES = `table inet stateful {
   chain input {
@@ -55,6 +57,7 @@ export class LanHost extends ProcessFixture {
   readonly address: string;
   readonly #namespace: string;
   readonly #bridge: string;
+  readonly #relays: RunningProcess[] = [];
 
   constructor(lanName: string, id: number) {
     const namespace = `${lanName}-${id}`;
@@ -73,8 +76,20 @@ export class LanHost extends ProcessFixture {
   }
 
   override async end(): Promise<void> {
+    await Promise.all(this.#relays.map((relay) => relay.kill()));
     await super.end();
     removeNamespace(this.#namespace);
+  }
+
+  /** Returns the path of a Unix socket that forwards to a TCP port on the host's loopback interface. */
+  async relayPort(port: number): Promise<string> {
+    const path = join(this.directory, `${port}.sock`);
+    const script = fileURLToPath(new URL("port-relay.ts", import.meta.url));
+    const command = ["exec", this.#namespace, process.execPath, script, path, String(port)];
+    const relay = new RunningProcess(spawn("ip", ["netns", ...command]));
+    this.#relays.push(relay);
+    await relay.waitForLine(/^listening$/);
+    return path;
   }
 
   /** Drops all unsolicited incoming packets, as the firewall of a laptop does. */

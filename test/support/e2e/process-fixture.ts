@@ -130,13 +130,14 @@ export class ProcessFixture {
   /** Every node process that the fixture has started, oldest first. */
   readonly starts: NodeStart[] = [];
   readonly executable: string;
-  readonly #wrapper: readonly string[];
+  /** The command that launches every process of the fixture. It may be empty. */
+  readonly wrapper: readonly string[];
   readonly #processes = new Set<RunningProcess>();
   readonly #clients: RaftClient[] = [];
 
   constructor(options: ProcessFixtureOptions = {}) {
     this.executable = options.executable ?? executable;
-    this.#wrapper = options.wrapper ?? [];
+    this.wrapper = options.wrapper ?? [];
     if (!existsSync(this.executable))
       throw new Error(`${this.executable} is missing: npm run build`);
     fixtureCount++;
@@ -319,7 +320,7 @@ export class ProcessFixture {
   }
 
   #spawn(args: readonly string[], options: RunOptions): RunningProcess {
-    const wrapper = [...this.#wrapper, ...(options.wrapper ?? [])];
+    const wrapper = [...this.wrapper, ...(options.wrapper ?? [])];
     const [command = "", ...commandArgs] = [
       ...wrapper,
       options.program ?? this.executable,

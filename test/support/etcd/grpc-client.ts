@@ -5,8 +5,15 @@
  * Fields have the names in etcd's `rpc.proto`. In a response every field is present, 64-bit
  * integers are decimal strings, bytes are Buffers, and the values of enumerations are names.
  */
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  type ClientSessionOptions,
+  connect,
+  constants,
+} from "node:http2";
 import { createRequire } from "node:module";
+import { createConnection } from "node:net";
 import type * as rpc from "etcd3";
 import protobuf from "protobufjs";
 import { DEFAULT_TIMEOUT_MS } from "../e2e/wait.ts";
@@ -69,10 +76,14 @@ export function definitionOf(method: MethodName): protobuf.Method {
 /** A client of one server on the loopback interface. It connects again after a disconnection. */
 export class GrpcClient {
   readonly port: number;
+  readonly #options: ClientSessionOptions;
   #session: ClientHttp2Session | null = null;
 
-  constructor(port: number) {
+  /** @param socketPath - A Unix socket that forwards to the port, if that is not reachable. */
+  constructor(port: number, socketPath?: string) {
     this.port = port;
+    this.#options =
+      socketPath === undefined ? {} : { createConnection: () => createConnection(socketPath) };
   }
 
   /**
@@ -118,7 +129,7 @@ export class GrpcClient {
   ): GrpcStream<Request, Response> {
     if (this.#session === null || this.#session.closed || this.#session.destroyed) {
       // Each call reports the failure of the connection itself.
-      this.#session = connect(`http://127.0.0.1:${this.port}`).on("error", () => {});
+      this.#session = connect(`http://127.0.0.1:${this.port}`, this.#options).on("error", () => {});
     }
     const stream = this.#session.request({
       ":method": "POST",

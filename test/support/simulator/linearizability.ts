@@ -250,7 +250,7 @@ function checkRejection(
   const upperBound = next < finalLog.length ? 2 * next + 1 : Infinity;
   return [
     {
-      line,
+      name: `line ${line}`,
       text,
       callNs,
       returnNs: returnNs ?? Infinity,
@@ -288,8 +288,9 @@ function checkTerms(
 /**
  * An operation with its real-time interval and its possible positions in the linearization order.
  */
-interface OrderedEvent {
-  readonly line: number;
+export interface OrderedEvent {
+  /** The name of the operation in messages, such as "line 12". */
+  readonly name: string;
   readonly text: string;
   readonly callNs: number;
   readonly returnNs: number;
@@ -308,7 +309,7 @@ interface OrderedEvent {
 /**
  * Checks that no operation is ordered before another operation that returned before it was called.
  */
-function checkRealTime(events: readonly OrderedEvent[], violations: string[]): void {
+export function checkRealTime(events: readonly OrderedEvent[], violations: string[]): void {
   const byCall = events.toSorted((a, b) => a.callNs - b.callNs);
   const byReturn = events
     .filter(({ returnNs }) => returnNs !== Infinity)
@@ -323,7 +324,7 @@ function checkRealTime(events: readonly OrderedEvent[], violations: string[]): v
     }
     if (highest !== null && called.upperBound < highest.lowerBound) {
       violations.push(
-        `line ${called.line} ${called.text}, although line ${highest.line}, ` +
+        `${called.name} ${called.text}, although ${highest.name}, ` +
           `which ${highest.text}, had returned before it was called`,
       );
     }
@@ -337,7 +338,7 @@ function eventOfRequest(request: AppendRequest): readonly OrderedEvent[] {
   const lowerBound = 2 * (finalIndex + payloads.length - 1);
   return [
     {
-      line,
+      name: `line ${line}`,
       text: `appended ${entries} ${finalIndex}`,
       callNs,
       returnNs,
@@ -354,7 +355,7 @@ function eventOfRead({ line, callNs, count, ...read }: Read): OrderedEvent {
   const text = count > 0 ? `read up to ${index}` : `saw no entries after ${index}`;
   // A read that saw no entries proves only that the log was not longer, so it has no lower bound.
   return {
-    line,
+    name: `line ${line}`,
     text,
     callNs,
     returnNs,

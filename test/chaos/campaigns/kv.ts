@@ -1,0 +1,165 @@
+/**
+ * The `kv` campaign: records the operations, watches and leases of etcd clients while nodes and
+ * their etcd servers are killed, paused and cut off, and checks the history with kv-history.ts.
+ *
+ * Each node runs with its server in a network namespace. The clients reach the servers through Unix
+ * sockets, so they keep calling a server that is cut off from the other machines.
+ */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { seededRandom } from "../../../src/base/random.ts";
+import { pick, shuffled } from "../../../src/sim/random-streams.ts";
+import { buildLan, type LanHost, noLanReason } from "../../support/e2e/lan-fixture.ts";
+import { ProcessFixture } from "../../support/e2e/process-fixture.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { EtcdEndpoint } from "../../support/etcd/etcd-fixture.ts";
+import { GrpcClient } from "../../support/etcd/grpc-client.ts";
+import { type Campaign, formatNumber, runTrials, SafetyViolation } from "../campaign.ts";
+import { checkKvHistory, type KvHistory } from "../kv-history.ts";
+import { KvWorkload } from "../kv-workload.ts";
+import { type FaultContext, NODE_FAULTS, pickVictim } from "../node-faults.ts";
+import { FAST_ELECTION_FLAGS, saveForDebugging } from "../round.ts";
+
+const PORT = 2379;
+/** The longest pause of a server or partition. It exceeds the TTL of the leases. */
+const MAX_OUTAGE_MS = 3_500;
+const MAX_MS_BETWEEN_FAULTS = 1_000;
+const MAX_LISTED_VIOLATIONS = 5;
+
+interface KvFaultContext extends FaultContext {
+  readonly hosts: readonly LanHost[];
+  readonly clients: readonly GrpcClient[];
+}
+
+type KvFault = (context: KvFaultContext) => Promise<void>;
+
+/** The faults of one history, which occur in random order. */
+const FAULTS: readonly KvFault[] = [
+  ...Array<KvFault>(4).fill((context) => pick(context.random, NODE_FAULTS)(context)),
+  (context) => pickServer(context).kill(),
+  killServerAfterSnapshot,
+  pauseServer,
+  isolateMachine,
+  (context) => partition(context, pick(context.random, ["incoming", "outgoing", "one link"])),
+];
+
+/** The campaign that checks the key-value store under faults. */
+export const kvCampaign: Campaign = {
+  name: "kv",
+  title: "The key-value store under faults",
+  description: `Records the gets, puts, deletes, transactions, watches and leases of concurrent etcd clients on three servers. Each history has ${FAULTS.length} faults, in which nodes and servers are killed, paused or cut off by a partition.`,
+  unit: "histories",
+  targets: { ci: 1, hour: 10 },
+  requirement:
+    "Every history is linearizable. Watches lose, repeat, reorder and split nothing. A lease lasts for its TTL after each acknowledged renewal, and an abandoned lease expires.",
+  minutes: 2,
+  isEndToEnd: true,
+  skipReason: () => noLanReason,
+  async run(budget) {
+    const totals = { operations: 0, unknown: 0, events: 0, leases: 0 };
+    const trials = await runTrials(budget, kvCampaign, 2, async (seed) => {
+      const { operations, watches, leases } = await checkUnderFaults(seed);
+      totals.operations += operations.length;
+      totals.unknown += operations.filter(({ response }) => response === null).length;
+      for (const { events } of watches.flatMap(({ messages }) => messages))
+        totals.events += events.length;
+      totals.leases += leases.length;
+      return null;
+    });
+    const summary =
+      `${trials.failed} of ${trials.completed} histories failed. The others had ${formatNumber(totals.operations)} operations, ` +
+      `of which ${formatNumber(totals.unknown)} had an unknown outcome, ${formatNumber(totals.events)} watch events and ${formatNumber(totals.leases)} leases.`;
+    return { ...trials, summary };
+  },
+};
+
+/**
+ * Starts a cluster, records one history under faults, and checks it.
+ *
+ * @param isSerializable - True to allow stale gets, which shows that the check can fail.
+ * @throws {SafetyViolation} If the history is invalid. Any other error means a lack of progress.
+ */
+export async function checkUnderFaults(
+  seed: number,
+  faults = FAULTS,
+  isSerializable = false,
+): Promise<KvHistory> {
+  const lan = buildLan(3);
+  // One fixture starts all nodes, because the faults of the other campaigns expect that.
+  const nodes = new ProcessFixture({ env: { RAFT_LOOPBACK: "" } });
+  const hosts = lan.machines;
+  const clients: GrpcClient[] = [];
+  let workload: KvWorkload | undefined;
+  try {
+    for (const host of hosts) {
+      const args = ["up", "--id", String(host.id), "--etcd", String(PORT), ...FAST_ELECTION_FLAGS];
+      nodes.start(args, { wrapper: host.wrapper });
+      clients.push(new GrpcClient(PORT, await host.relayPort(PORT)));
+    }
+    await nodes.ready();
+    workload = new KvWorkload(clients, seededRandom(seed), isSerializable);
+    const random = seededRandom(seed);
+    await workload.waitForProgress();
+    for (const fault of shuffled(random, faults)) {
+      await sleep(random() * MAX_MS_BETWEEN_FAULTS);
+      await fault({ nodes, random, hosts, clients });
+      await workload.waitForProgress();
+    }
+    const history = await workload.finish();
+    const violations = checkKvHistory(history);
+    if (violations.length > 0) {
+      writeFileSync(join(nodes.directory, "history.json"), JSON.stringify(history));
+      throw new SafetyViolation(violations.slice(0, MAX_LISTED_VIOLATIONS).join("; "));
+    }
+    for (const { id, running } of nodes.starts)
+      if (running.unexpectedExit !== null) throw new Error(`node ${id} ${running.unexpectedExit}`);
+    return history;
+  } catch (error) {
+    (error as Error).message += ` (data and logs saved in ${saveForDebugging(nodes)})`;
+    throw error;
+  } finally {
+    await workload?.stop().catch(() => {});
+    for (const client of clients) client.close();
+    await nodes.end();
+    await lan.end();
+  }
+}
+
+function pickServer(context: KvFaultContext): EtcdEndpoint {
+  const id = pickVictim(context);
+  return new EtcdEndpoint(PORT, () => context.nodes.node(id));
+}
+
+/** Writes a snapshot and kills a server, so that servers start from a snapshot from now on. */
+async function killServerAfterSnapshot(context: KvFaultContext): Promise<void> {
+  await pick(context.random, context.clients).call("Maintenance/Defragment", {});
+  await pickServer(context).kill();
+}
+
+async function pauseServer(context: KvFaultContext): Promise<void> {
+  const server = pickServer(context);
+  await server.pause();
+  await sleep(context.random() * MAX_OUTAGE_MS);
+  server.resume();
+}
+
+/** Cuts one machine off from the others for a few seconds. */
+export function isolateMachine(context: KvFaultContext): Promise<void> {
+  return partition(context, "both directions");
+}
+
+/** Cuts links of one machine, with its node and its server, and restores them later. */
+async function partition(
+  context: KvFaultContext,
+  links: "both directions" | "incoming" | "outgoing" | "one link",
+): Promise<void> {
+  const { hosts, random } = context;
+  const victim = hosts[pickVictim(context) - 1]!;
+  const others = shuffled(random, hosts)
+    .filter((host) => host !== victim)
+    .slice(links === "one link" ? 1 : 0);
+  if (links !== "outgoing") victim.dropIncomingFrom(others.map(({ address }) => address));
+  if (links !== "incoming") for (const host of others) host.dropIncomingFrom([victim.address]);
+  await sleep(((1 + random()) * MAX_OUTAGE_MS) / 2);
+  for (const host of hosts) host.dropIncomingFrom([]);
+}
