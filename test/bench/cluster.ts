@@ -12,6 +12,8 @@ export interface BenchClusterOptions {
   readonly args?: readonly string[];
   /** The port on which node 1 serves the HTTP API. By default, no node serves HTTP. */
   readonly http?: number;
+  /** The port of the etcd server of each node. By default, no node starts a server. */
+  readonly etcdPorts?: readonly number[];
   /** The path of the executable to run. Defaults to the build of this checkout. */
   readonly executable?: string | undefined;
 }
@@ -24,18 +26,20 @@ export class BenchCluster extends ProcessFixture {
    */
   static async start(
     directory: string,
-    { args = [], http, ...build }: BenchClusterOptions = {},
+    { args = [], http, etcdPorts, ...build }: BenchClusterOptions = {},
   ): Promise<BenchCluster> {
     const cluster = new BenchCluster(build);
     try {
       for (const id of [1, 2, 3]) {
         const gateway = id === 1 && http !== undefined ? ["--http", String(http)] : [];
+        const server = etcdPorts === undefined ? [] : ["--etcd", String(etcdPorts[id - 1])];
         cluster.up(
           id,
           "--data-dir",
           join(directory, cluster.cluster, `${id}`),
           ...args,
           ...gateway,
+          ...server,
         );
       }
       await cluster.ready();

@@ -7,6 +7,7 @@ import { noProcReason } from "../bench/process-use.ts";
 import type { BenchReport } from "../bench/report.ts";
 import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
+import { noEtcdReason } from "../support/etcd/real-etcd.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
@@ -87,6 +88,29 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     const report = running.stdoutLines.join("\n");
     for (const resource of ["node memory", "replica memory", "disk"])
       expect(report).toMatch(new RegExp(`^aim .* ${resource} at end / after warm-up is \\d`, "m"));
+    expect(report).toMatch(/^verified: all [1-9]/m);
+  });
+
+  it("measures the key-value store, and compares it with etcd if that is installed", async () => {
+    const { running, directory } = startBenchmark("kv", "--seconds", "0.1");
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const report = running.stdoutLines.join("\n");
+    for (const workload of ["put, 64 in flight", "get, 1 in flight", "watch"])
+      expect(report).toMatch(new RegExp(`${workload}: raft p50 +[\\d.,]+ ms`));
+    expect(report.match(/^aim .* raft \/ etcd /gm) ?? []).toHaveLength(
+      noEtcdReason() === null ? 2 : 0,
+    );
+    expect(report).toMatch(/^verified: all [1-9]/m);
+    expect(processesUsing(directory)).toEqual([]);
+  });
+
+  it("reports the growth of memory and disk use during overwrites and lease renewals", async () => {
+    const { running } = startBenchmark("kv-soak", "--seconds", "0.01");
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const report = running.stdoutLines.join("\n");
+    for (const resource of ["node memory", "server memory", "disk"])
+      expect(report).toMatch(new RegExp(`^aim .* ${resource} at end / after warm-up is \\d`, "m"));
+    expect(report).toMatch(/lease renewals +[1-9]/);
     expect(report).toMatch(/^verified: all [1-9]/m);
   });
 

@@ -1,236 +1,29 @@
-/**
- * A minimal gRPC client that sends Put requests to etcd. It writes HTTP/2 frames itself, because a
- * general HTTP/2 client needs several times as much CPU per request and would be the bottleneck.
- *
- *     +-----------------+
- *     | length 24       |   frame:    a header of 9 bytes, then the payload
- *     | type 8, flags 8 |   request:  HEADERS, DATA with END_STREAM
- *     | stream 31       |   response: HEADERS, DATA, HEADERS with END_STREAM
- *     +-----------------+
- *
- * An error response has no DATA frame, so the client does not need to decode response headers. The
- * entries are read back afterward by `readEtcd`.
- */
+/** Stores the entries of the benchmark in etcd over gRPC. */
 import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import type { ReadableTarget } from "../library-load.ts";
 import { indexOf, readEtcd } from "./etcd.ts";
-import { type EntryPosition, TcpClient } from "./tcp-client.ts";
-
-const FRAME_TYPE = {
-  data: 0,
-  headers: 1,
-  reset: 3,
-  settings: 4,
-  ping: 6,
-  goAway: 7,
-  windowUpdate: 8,
-} as const;
-const END_STREAM = 1;
-const END_HEADERS = 4;
-const ACK = 1;
-const FRAME_HEADER_BYTES = 9;
-const FRAME_HEADER = Buffer.alloc(FRAME_HEADER_BYTES);
-
-const SETTING_ID = { headerTableSize: 1, maxConcurrentStreams: 3, initialWindowSize: 4 } as const;
-const DEFAULT_WINDOW_BYTES = 65_535;
-/** The largest frame payload that every HTTP/2 server must accept. */
-const MAX_FRAME_PAYLOAD_BYTES = 16_384;
-/**
- * The flow-control window that this client grants the server. Each response uses 40 bytes of it.
- */
-const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
-const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-
-/**
- * A Put request that is not yet fully sent. Flow control may delay a request, and a large request
- * takes several frames.
- */
-interface QueuedPut {
-  readonly stream: number;
-  readonly message: Buffer;
-  /** The number of bytes of `message` that have been sent. */
-  sentBytes: number;
-  /**
-   * The remaining flow-control window of the stream in bytes. Null if the stream is not yet open.
-   */
-  window: number | null;
-}
+import { encodeMessage, GrpcConnection } from "./grpc-connection.ts";
+import type { EntryPosition } from "./tcp-client.ts";
 
 /** A benchmark client that stores each entry in etcd under a unique key. */
-export class EtcdClient extends TcpClient<void> implements ReadableTarget {
+export class EtcdClient extends GrpcConnection implements ReadableTarget {
   #firstEntry = "";
-  readonly #queue: QueuedPut[] = [];
-  #nextStream = 1;
-  /** The number of streams that have been opened and have not yet ended. */
-  #openStreams = 0;
-  /** The open streams that have received a DATA frame, which means that the request succeeded. */
-  readonly #succeededStreams = new Set<number>();
-  /** The number of DATA bytes that the server currently accepts on this connection. */
-  #window = DEFAULT_WINDOW_BYTES;
-  /** The number of DATA bytes that the server accepts on a new stream. */
-  #streamWindow = DEFAULT_WINDOW_BYTES;
-  #maxStreams = Infinity;
 
   constructor(port: number) {
-    super(port);
-    this.write(PREFACE);
-    this.#writeFrame(FRAME_TYPE.settings, 0, 0, settingsPayload());
-    const increment = Buffer.alloc(4);
-    increment.writeUInt32BE(RECEIVE_WINDOW_BYTES - DEFAULT_WINDOW_BYTES);
-    this.#writeFrame(FRAME_TYPE.windowUpdate, 0, 0, increment);
+    super(port, "KV/Put");
   }
 
   /** Stores an entry, and resolves when etcd has acknowledged it. */
   async send(entry: Uint8Array): Promise<EntryPosition> {
     this.#firstEntry ||= Buffer.from(entry).toString("latin1");
-    const key = Buffer.from(entry.buffer, entry.byteOffset, MIN_BENCH_ENTRY_BYTES).toString(
-      "latin1",
-    );
-    const stream = this.#nextStream;
-    this.#nextStream += 2;
-    const message = encodePut(key, entry);
-    this.#queue.push({ stream, message, sentBytes: 0, window: null });
-    this.scheduleFlush();
-    await this.waitForResponse(stream);
-    return { index: indexOf(key) };
+    const key = Buffer.from(entry.buffer, entry.byteOffset, MIN_BENCH_ENTRY_BYTES);
+    const index = indexOf(key.toString("latin1"));
+    await this.call(encodeMessage(key, entry));
+    return { index };
   }
 
   /** Reads back all entries of the benchmark run. */
   log() {
     return readEtcd(this.port, this.#firstEntry);
   }
-
-  #writeFrame(type: number, flags: number, stream: number, payload: Uint8Array): void {
-    FRAME_HEADER.writeUIntBE(payload.length, 0, 3);
-    FRAME_HEADER[3] = type;
-    FRAME_HEADER[4] = flags;
-    FRAME_HEADER.writeUInt32BE(stream, 5);
-    this.write(FRAME_HEADER);
-    this.write(payload);
-  }
-
-  /** Writes as many queued requests as the flow-control windows allow. */
-  protected override writeQueued(): void {
-    for (let put = this.#queue[0]; put !== undefined; put = this.#queue[0]) {
-      const { message, stream } = put;
-      if (put.window === null) {
-        if (this.#window <= 0 || this.#openStreams >= this.#maxStreams) return;
-        put.window = this.#streamWindow;
-        this.#openStreams += 1;
-        const headers = stream === 1 ? firstHeaders(`127.0.0.1:${this.port}`) : LATER_HEADERS;
-        this.#writeFrame(FRAME_TYPE.headers, END_HEADERS, stream, headers);
-      }
-      while (put.sentBytes < message.length) {
-        const remaining = message.length - put.sentBytes;
-        const length = Math.min(remaining, MAX_FRAME_PAYLOAD_BYTES, this.#window, put.window);
-        if (length <= 0) return;
-        const chunk = message.subarray(put.sentBytes, put.sentBytes + length);
-        this.#writeFrame(FRAME_TYPE.data, length === remaining ? END_STREAM : 0, stream, chunk);
-        put.sentBytes += length;
-        put.window -= length;
-        this.#window -= length;
-      }
-      this.#queue.shift();
-    }
-  }
-
-  #handleSettings(payload: Buffer): void {
-    for (let offset = 0; offset + 6 <= payload.length; offset += 6) {
-      const value = payload.readUInt32BE(offset + 2);
-      const setting = payload.readUInt16BE(offset);
-      if (setting === SETTING_ID.maxConcurrentStreams) this.#maxStreams = value;
-      if (setting !== SETTING_ID.initialWindowSize) continue;
-      this.#growStreamWindow(value - this.#streamWindow);
-      this.#streamWindow = value;
-    }
-    this.#writeFrame(FRAME_TYPE.settings, ACK, 0, new Uint8Array(0));
-  }
-
-  /** Enlarges the flow-control window of the request that is currently being sent. */
-  #growStreamWindow(increment: number): void {
-    const [put] = this.#queue;
-    if (put !== undefined && put.window !== null) put.window += increment;
-  }
-
-  #handleFrame(type: number, flags: number, stream: number, payload: Buffer): void {
-    if (type === FRAME_TYPE.data) this.#succeededStreams.add(stream);
-    if ((type === FRAME_TYPE.data || type === FRAME_TYPE.headers) && (flags & END_STREAM) !== 0) {
-      this.#openStreams -= 1;
-      if (this.#succeededStreams.delete(stream)) this.resolveRequest(stream, undefined);
-      else this.fail(`etcd rejected a Put request: ${payload.toString("latin1")}`);
-    } else if (type === FRAME_TYPE.settings && (flags & ACK) === 0) {
-      this.#handleSettings(payload);
-    } else if (type === FRAME_TYPE.ping && (flags & ACK) === 0) {
-      this.#writeFrame(FRAME_TYPE.ping, ACK, 0, payload);
-    } else if (type === FRAME_TYPE.windowUpdate) {
-      const increment = payload.readUInt32BE(0);
-      if (stream === 0) this.#window += increment;
-      else if (stream === this.#queue[0]?.stream) this.#growStreamWindow(increment);
-    } else if (type === FRAME_TYPE.reset || type === FRAME_TYPE.goAway) {
-      this.fail(
-        `etcd closed the stream or connection (frame type ${type}): ${payload.toString("latin1")}`,
-      );
-    }
-  }
-
-  protected handleData(bytes: Buffer): number {
-    for (let offset = 0; ;) {
-      if (bytes.length - offset < FRAME_HEADER_BYTES) return offset;
-      const end = offset + FRAME_HEADER_BYTES + bytes.readUIntBE(offset, 3);
-      if (end > bytes.length) return offset;
-      const stream = bytes.readUInt32BE(offset + 5) & 0x7fff_ffff;
-      const payload = bytes.subarray(offset + FRAME_HEADER_BYTES, end);
-      this.#handleFrame(bytes[offset + 3]!, bytes[offset + 4]!, stream, payload);
-      offset = end;
-    }
-  }
-}
-
-/**
- * Builds the SETTINGS payload, which disables the header table for responses and grants a window so
- * large that the server never waits.
- */
-function settingsPayload(): Uint8Array {
-  const payload = Buffer.alloc(12);
-  payload.writeUInt16BE(SETTING_ID.headerTableSize, 0);
-  payload.writeUInt32BE(0, 2);
-  payload.writeUInt16BE(SETTING_ID.initialWindowSize, 6);
-  payload.writeUInt32BE(RECEIVE_WINDOW_BYTES, 8);
-  return payload;
-}
-
-/**
- * Builds the header block of a connection's first request, which adds four fields to the server's
- * header table (RFC 7541 §6.2.1).
- */
-function firstHeaders(authority: string): Uint8Array {
-  const text = (value: string) => [value.length, ...Buffer.from(value)];
-  const path = [0x44, ...text("/etcdserverpb.KV/Put")];
-  const host = [0x41, ...text(authority)];
-  const type = [0x5f, ...text("application/grpc")];
-  const trailers = [0x40, ...text("te"), ...text("trailers")];
-  return Uint8Array.from([0x83, 0x86, ...path, ...host, ...type, ...trailers]);
-}
-/**
- * The header block of all later requests: POST, http, and references to the four fields that the
- * first request added to the header table.
- */
-const LATER_HEADERS = Uint8Array.of(0x83, 0x86, 0x80 + 65, 0x80 + 64, 0x80 + 63, 0x80 + 62);
-
-/** The size of the prefix that gRPC puts before each message. */
-const GRPC_PREFIX_BYTES = 5;
-
-/**
- * Encodes the gRPC message `PutRequest { bytes key = 1; bytes value = 2; }`. The key must be
- * shorter than 128 bytes.
- */
-function encodePut(key: string, value: Uint8Array): Buffer {
-  let length = "";
-  let rest = value.length;
-  for (; rest > 0x7f; rest >>>= 7) length += String.fromCharCode((rest & 0x7f) | 0x80);
-  length += String.fromCharCode(rest);
-  const header = `${"\0".repeat(GRPC_PREFIX_BYTES)}\x0a${String.fromCharCode(key.length)}${key}\x12${length}`;
-  const message = Buffer.concat([Buffer.from(header, "latin1"), value]);
-  message.writeUInt32BE(message.length - GRPC_PREFIX_BYTES, 1);
-  return message;
 }

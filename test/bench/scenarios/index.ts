@@ -3,6 +3,7 @@
  */
 import type { Scenario } from "../scenario.ts";
 import { idleScenario } from "./idle.ts";
+import { kvScenarios } from "./kv.ts";
 import { longLogScenarios } from "./long-logs.ts";
 import { soakScenario } from "./soak.ts";
 import { stateMachineScenarios } from "./state-machines.ts";
@@ -19,4 +20,5 @@ export const SCENARIOS: readonly Scenario[] = [
   ...stressScenarios,
   soakScenario,
   ...stateMachineScenarios,
+  ...kvScenarios,
 ];

@@ -73,7 +73,7 @@ export async function measureRates(context: ScenarioContext): Promise<RunResult>
 }
 
 /** Runs `call` in the closed loop that also measures `send`. The loop's entries are not used. */
-async function runCalls(
+export async function runCalls(
   outstanding: number,
   seconds: number,
   call: LoadTarget["send"],

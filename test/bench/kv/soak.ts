@@ -1,0 +1,90 @@
+/**
+ * Reports whether memory and disk use stay constant while clients overwrite keys and renew leases.
+ * Nothing is configured and no client compacts, so the servers must compact the history and write
+ * snapshots by themselves, and the leader must trim the log.
+ */
+import { EntryFormat, MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
+import { LoadGenerator } from "../../../src/bench/load-generator.ts";
+import { systemClock } from "../../../src/os/clock.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import type { GrpcClient } from "../../support/etcd/grpc-client.ts";
+import { collectSamples, measureGrowth, memoryOf } from "../resource-growth.ts";
+import { measurement, type RunResult, type ScenarioContext } from "../scenario.ts";
+import { startStore, StoreClient } from "./store-client.ts";
+
+/** The parameters of the soak. The rates and the number of leases are those of each server. */
+export const KV_SOAK_SETTINGS = {
+  /** Together, the three servers add about 3 MB per second to the log, for a store of 5 MB. */
+  putsPerSecond: 1_000,
+  keys: 5_000,
+  valueBytes: 1_000,
+  leases: 100,
+  leaseTtlSeconds: 10,
+  renewalIntervalMs: 1_000,
+  /** The duration as a multiple of `--seconds`, which makes ten minutes by default. */
+  durationFactor: 300,
+} as const;
+
+/** A trim shrinks a data directory by more than this many MB. */
+const MIN_TRIM_MB = 1;
+
+/** Runs the soak. It fails if a put fails or is not applied once, or if a renewed lease expires. */
+export async function runKvSoak(context: ScenarioContext): Promise<RunResult> {
+  const { putsPerSecond, durationFactor } = KV_SOAK_SETTINGS;
+  const { cluster, servers } = await startStore(context);
+  const clients = servers.map(({ port }) => new StoreClient(context, port, KV_SOAK_SETTINGS));
+  // If a server restarts, reading the memory of its old process fails the run.
+  const serverPids = servers.map(({ pid }) => pid!);
+  const seconds = durationFactor * context.seconds;
+  const format = new EntryFormat("calls", MIN_BENCH_ENTRY_BYTES);
+  const targets = clients.map(({ put }) => ({ send: put }));
+  const generator = new LoadGenerator({ targets, format, clock: systemClock });
+  context.defer(() => generator.stop());
+  const load = Promise.all([
+    generator
+      .runOpenLoop({ rate: putsPerSecond * clients.length, seconds, warmUpSeconds: 0 })
+      .then((stats) => (stats.failure === null ? stats : Promise.reject(stats.failure))),
+    Promise.all(clients.map(({ grpc }) => renewLeases(grpc, seconds))),
+  ]);
+  const samples = await collectSamples(context, seconds, load, () => ({
+    "node memory": cluster.pids.map(memoryOf),
+    "server memory": serverPids.map(memoryOf),
+    disk: cluster.ids.map((id) => cluster.diskBytesOf(id) / 1e6),
+  }));
+  const [stats, renewals] = await load;
+  const puts = clients.reduce((sum, client) => sum + client.puts, 0);
+  for (const client of clients) await client.verify(puts);
+  const sizes = samples.map(({ disk }) => disk![0]!);
+  const trims = sizes.filter((size, i) => size < (sizes[i - 1] ?? 0) - MIN_TRIM_MB).length;
+  return {
+    measurements: [
+      measurement("puts", stats.entriesPerSecond, "/s"),
+      measurement("put p99", stats.p99Us / 1_000, "ms"),
+      measurement("lease renewals", renewals.reduce((sum, count) => sum + count) / seconds, "/s"),
+      measurement("observed trims", trims, ""),
+      ...measureGrowth(samples),
+    ],
+    verified: puts,
+  };
+}
+
+/** Grants leases and renews them for `seconds`. Returns the number of renewals. */
+async function renewLeases(client: GrpcClient, seconds: number): Promise<number> {
+  const { leases, leaseTtlSeconds, renewalIntervalMs } = KV_SOAK_SETTINGS;
+  const endMs = performance.now() + seconds * 1_000;
+  const grant = () => client.call("Lease/LeaseGrant", { TTL: leaseTtlSeconds });
+  const granted = await Promise.all(Array.from({ length: leases }, grant));
+  const stream = client.stream("Lease/LeaseKeepAlive");
+  let renewals = 0;
+  do {
+    for (const { ID } of granted) stream.send({ ID });
+    for (const { ID } of granted)
+      if (Number((await stream.next())?.TTL) !== leaseTtlSeconds)
+        throw new Error(`lease ${ID} has expired although it was renewed`);
+    renewals += leases;
+    // Also abandon a lease, because an expiry must free its memory.
+    await Promise.all([grant(), sleep(renewalIntervalMs)]);
+  } while (performance.now() < endMs);
+  stream.cancel();
+  return renewals;
+}
