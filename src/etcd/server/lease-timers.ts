@@ -8,7 +8,7 @@
 import type { MonotonicMs } from "../../base/types.ts";
 import { afterPendingIo, type Clock } from "../../os/clock.ts";
 import type { LeaseId } from "../messages.ts";
-import type { StoreLease } from "../store/lease-table.ts";
+import type { StoreLease } from "../store/lease-registry.ts";
 
 /**
  * The interval at which the timers are checked. Servers start at different times, so their ticks do

@@ -2,7 +2,7 @@
 
 import { isRaftError, type ProposeOptions, type StateMachineReplica } from "../../index.ts";
 import { encodeCommand, type StoreResult } from "../store/commands.ts";
-import type { StoreLease } from "../store/lease-table.ts";
+import type { StoreLease } from "../store/lease-registry.ts";
 import type { Store } from "../store/store.ts";
 
 /** The timeout of each step of an expiry. The lease timers try again after a failure. */

@@ -140,7 +140,7 @@ export class KeySpace {
     return count;
   }
 
-  /** Iterates over the retained events from a revision on. A compaction invalidates the iterator. */
+  /** Iterates over the events from a revision on. A compaction invalidates the iterator. */
   *eventsFrom(revision: Revision): Generator<WatchEvent> {
     for (let position = this.#positionOf(revision); position < this.#events.length; position++)
       yield this.#events[position]!;
@@ -174,7 +174,7 @@ export class KeySpace {
     this.#revision = revision;
   }
 
-  /** Returns the lowest revision at which a compaction reduces `historyBytes` by at least `bytes`. */
+  /** Returns the lowest revision at which a compaction frees at least `bytes` of history. */
   revisionThatFrees(bytes: number): Revision {
     let position = 0;
     for (let freed = this.#eventBytes[0]!; freed < bytes; freed += this.#eventBytes[position]!)

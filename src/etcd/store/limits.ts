@@ -7,8 +7,8 @@
 export const MAX_REQUEST_BYTES = 1_000_000;
 
 /**
- * The number of operations that a transaction may have. As in etcd, a transaction uses the length of
- * its longest list, and each nested transaction may use the rest.
+ * The number of operations that a transaction may have. As in etcd, a transaction uses the length
+ * of its longest list, and each nested transaction may use the rest.
  */
 export const MAX_TXN_OPERATIONS = 128;
 

@@ -5,7 +5,7 @@
 
 import type { KeyValue, Revision } from "../messages.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
-import type { StoreLease } from "./lease-table.ts";
+import type { StoreLease } from "./lease-registry.ts";
 import type { StoreContents } from "./store.ts";
 
 const FORMAT_VERSION = 1;

@@ -23,7 +23,7 @@ import type {
 import type { StoreCommand, StoreResult } from "./commands.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "./keys.ts";
-import { LeaseTable, type StoreLease } from "./lease-table.ts";
+import { LeaseRegistry, type StoreLease } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   MIN_LEASE_TTL_SECONDS,
@@ -61,7 +61,7 @@ export interface StoreChange {
 export class Store {
   readonly #limits: SizeLimits;
   readonly #keys: KeySpace;
-  readonly #leases = new LeaseTable();
+  readonly #leases = new LeaseRegistry();
   #clusterId: string | null;
   /** The revision that the writes of the current command get. */
   #writeRevision: Revision = 0;

@@ -14,7 +14,7 @@ import {
 } from "../messages.ts";
 import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
 import { compareBytes, type KeyString, rangeContains, toKeyString } from "./keys.ts";
-import type { LeaseTable } from "./lease-table.ts";
+import type { LeaseRegistry } from "./lease-registry.ts";
 
 /** The outcome of the conditions of a transaction. */
 export interface TxnPlan {
@@ -42,7 +42,7 @@ export function planTxn(keys: KeySpace, request: TxnRequest): TxnPlan {
 /** Returns the error of the first put that would fail, or else of the first such range, or null. */
 export function checkOperations(
   keys: KeySpace,
-  leases: LeaseTable,
+  leases: LeaseRegistry,
   operations: readonly RequestOp[],
 ): EtcdErrorName | null {
   for (const { requestPut: put } of operations) {

@@ -20,7 +20,7 @@ const SORT_TARGETS: readonly number[] = Object.values(SORT_TARGET);
 /** Returns the error for an invalid Range request, or null if it is valid. */
 export function validateRange(request: RangeRequest): EtcdErrorName | null {
   if (request.key.length === 0) return "emptyKey";
-  // etcd 3.5 ignores an unknown sort order. An unknown sort target crashes it, and 3.6 rejects that.
+  // etcd 3.5 ignores an unknown sort order. An unknown target crashes it, and 3.6 rejects that.
   return SORT_TARGETS.includes(request.sortTarget) ? null : "invalidSortOption";
 }
 
@@ -50,7 +50,7 @@ export function isReadOnlyTxn({ success, failure }: TxnRequest): boolean {
   );
 }
 
-/** Returns true if a transaction has only serializable ranges, so that it may read a stale store. */
+/** Returns true if a transaction has only serializable ranges, and so may read a stale store. */
 export function isSerializableTxn({ success, failure }: TxnRequest): boolean {
   return [...success, ...failure].every(({ requestRange }) => requestRange?.serializable === true);
 }

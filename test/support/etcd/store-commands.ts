@@ -1,6 +1,6 @@
 /** Generates random commands for the store. They use few keys and leases, so that they interact. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RequestOp, TxnRequest } from "../../../src/etcd/messages.ts";
 import type { StoreCommand } from "../../../src/etcd/store/commands.ts";
 import { validateTxn } from "../../../src/etcd/store/validation.ts";

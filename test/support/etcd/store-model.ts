@@ -16,7 +16,7 @@ import type {
   WatchEvent,
 } from "../../../src/etcd/messages.ts";
 import type { StoreCommand } from "../../../src/etcd/store/commands.ts";
-import type { StoreLease } from "../../../src/etcd/store/lease-table.ts";
+import type { StoreLease } from "../../../src/etcd/store/lease-registry.ts";
 import type { SizeLimits } from "../../../src/etcd/store/limits.ts";
 
 const EMPTY = new Uint8Array(0);

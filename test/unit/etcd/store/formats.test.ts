@@ -3,7 +3,7 @@
  * backups, so never change them.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
 import { BinaryReader, BinaryWriter } from "../../../../src/etcd/store/binary.ts";
@@ -75,7 +75,12 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
 const GOLDEN_SNAPSHOT = [
   [1, "id", 5, 4, 1],
   fromHex(
-    "0007 05 0c" + "0161 02 02 01 0131 0007" + "0162 00 04 00 00 0000" + "0161 02 05 02 0133 0007",
+    [
+      "0007 05 0c",
+      "0161 02 02 01 0131 0007",
+      "0162 00 04 00 00 0000",
+      "0161 02 05 02 0133 0007",
+    ].join(""),
   ),
 ];
 
@@ -175,7 +180,9 @@ describe("a snapshot", () => {
     expect(Math.max(...blocks.map(({ length }) => length))).toBeLessThan(400_000);
     fixture.reload();
     expect(fixture.store.leases()).toEqual(contents.leases);
-    expect(fixture.list()).toEqual([..."abcdef"].map((key) => `${key}=${key.repeat(100_000)}`));
+    expect(fixture.list()).toEqual(
+      "abcdef".split("").map((key) => `${key}=${key.repeat(100_000)}`),
+    );
   });
 });
 

@@ -1,6 +1,6 @@
 /** Compares the store with a naive model, and a restored store with one that never stopped. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { SIZE_LIMITS } from "../../../../src/etcd/store/limits.ts";
 import { isReadOnlyTxn } from "../../../../src/etcd/store/validation.ts";

@@ -14,7 +14,7 @@ export interface StoreLease {
 }
 
 /** The leases of a store. */
-export class LeaseTable {
+export class LeaseRegistry {
   readonly #leases = new Map<LeaseId, StoreLease>();
   /** The attached keys of each lease that has had any. */
   readonly #keys = new Map<LeaseId, Set<KeyString>>();
