@@ -64,6 +64,8 @@ export class EtcdJsonClient {
       signal,
       // By default, Bun ends a request after five minutes without data, such as a quiet watch.
       timeout: false,
+      // A proxy from the variable `http_proxy` could not reach this machine's loopback port.
+      proxy: false as const,
     };
     const response = await fetch(`${this.#url}/v3/${method.jsonPaths[0]}`, options);
     if (response.ok) return response;

@@ -222,6 +222,16 @@ describe("EtcdJsonClient", () => {
     await expect(client.call("leaseGrant", lease)).rejects.toEqual(etcdError("leaseExists"));
   });
 
+  it("ignores the HTTP proxy of the environment", async () => {
+    const fixture = await TransportFixture.start();
+    const module = import.meta.resolve("../../../../src/etcd/transport/json-client.ts");
+    const program = `const { EtcdJsonClient } = await import("${module}");
+      await new EtcdJsonClient("${fixture.url}").call("put", {});`;
+    const env = { http_proxy: "http://127.0.0.1:1" };
+    await Bun.spawn([process.execPath, "--eval", program], { env }).exited;
+    expect(fixture.api.calls).toHaveLength(1);
+  });
+
   it("yields the responses of a watch, and then throws the error that ends it", async () => {
     const fixture = await TransportFixture.start();
     const cancelReason = "x".repeat(1e6);
