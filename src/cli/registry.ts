@@ -16,6 +16,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
     up: async () => (await import("./commands/up.ts")).upCommand,
     send: async () => (await import("./commands/send.ts")).sendCommand,
     log: async () => (await import("./commands/log.ts")).logCommand,
+    kv: async () => (await import("./commands/kv.ts")).kvCommand,
     status: async () => (await import("./commands/status.ts")).statusCommand,
     stop: async () => (await import("./commands/stop.ts")).stopCommand,
   },
@@ -37,7 +38,6 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
     wipe: async () => (await import("./commands/wipe.ts")).wipeCommand,
   },
   Coordination: {
-    kv: async () => (await import("./commands/kv.ts")).kvCommand,
     lock: async () => (await import("./commands/lock.ts")).lockCommand,
     once: async () => (await import("./commands/lock.ts")).onceCommand,
     consume: async () => (await import("./commands/lock.ts")).consumeCommand,

@@ -111,7 +111,7 @@ class ServerRunner {
       try {
         const rows = await this.#orAbort(client.stateMachines({ timeoutMs: PROBE_TIMEOUT_MS }));
         const exists = rows.some(({ name }) => name === STATE_MACHINE_NAME);
-        // A replica that a trim has overtaken never reads the record that deleted its state machine.
+        // A replica that a trim has overtaken may have missed the deletion of its state machine.
         if (hasExisted && !exists) return "deleted";
         if (isOnDemand && !exists) await this.#orAbort(this.#gate.demanded);
         hasExisted = exists;

@@ -141,6 +141,11 @@ export function listDirectories(directory: string, includesLinks = false): reado
     .sort();
 }
 
+/** Returns the names in `directory`, or an empty list if it is unreadable. */
+export function listNames(directory: string): readonly string[] {
+  return orNull(() => fs.readdirSync(directory)) ?? [];
+}
+
 /**
  * Reads an entire file and its permission bits. Returns null if the file does not exist.
  *

@@ -116,7 +116,7 @@ export interface ClientSettings {
   readonly target: ClusterTarget;
   /** The timeout for one request, in milliseconds. */
   readonly timeoutMs: number;
-  /** Opens a client, which the caller must close. For `clusterId`, see {@link WithClientOptions}. */
+  /** Opens a client, which the caller must close. See {@link WithClientOptions.clusterId}. */
   readonly connect: (clusterId?: string) => Promise<RaftClient>;
 }
 

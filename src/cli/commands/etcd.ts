@@ -7,7 +7,7 @@ import { ignoreRaftError, isClusterReplaced, type RaftError } from "../../client
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
-import { DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
 import { explainClientError } from "../cluster/client-failure.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
@@ -26,13 +26,22 @@ export const etcdCommand: RaftCommand = {
   summary: "Serve a key-value store to etcd clients",
   notes: [
     "Starts a server that speaks version 3 of etcd's API, over gRPC and JSON. The server is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a server together with a node, use `raft up --etcd` instead.",
-    `The default PORT is the value of RAFT_ETCD_PORT, or else ${DEFAULT_ETCD_PORT}; 0 means any free port. Only this machine can connect, so run a server on each machine that has clients. All servers of a cluster serve the same keys.`,
+    "PORT 0 means any free port. Only this machine can connect, so run a server on each machine that has clients. All servers of a cluster serve the same keys.",
     "Every user of this machine can read and write all keys through the server, even if the cluster has a key.",
-    'The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails with "no leader". The keys are stored in the state machine "etcd", which the first server creates. If you delete that state machine, the server exits with code 8.',
+    "The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails. The keys are stored in the state machine `etcd`, which the first server creates. If you delete that state machine, the server exits with code 8.",
     "`raft help etcd` has examples, and lists the limits and the differences from etcd.",
   ],
   positionals: { usage: "[PORT]", min: 0, max: 1 },
-  args: { ...pickFlags("log-level", "log-format"), ...CLIENT_FLAGS, timeout: SEND_TIMEOUT_FLAG },
+  args: {
+    etcd: customFlag(
+      "etcd",
+      "Port to listen on, if PORT is not given",
+      `port ${DEFAULT_ETCD_PORT}`,
+    ),
+    ...pickFlags("log-level", "log-format"),
+    ...CLIENT_FLAGS,
+    timeout: SEND_TIMEOUT_FLAG,
+  },
   examples: [
     ["etcd", `Serve the store at http://127.0.0.1:${DEFAULT_ETCD_PORT}`],
     ["etcd 12379 --cluster lab", 'Serve the store of cluster "lab" on another port'],
@@ -77,7 +86,7 @@ export const etcdCommand: RaftCommand = {
       .finally(() => reporter.forgetPort());
     if (outcome === "stopped") return EXIT.success;
     const message = advice(
-      'the etcd server has stopped, because the state machine "etcd" was deleted\nTo start a server with a new, empty store:',
+      "the etcd server has stopped, because its state machine was deleted\nTo start a server with a new, empty store:",
       target.suggestions.command(`etcd ${port}`),
     );
     log({ event: "etcd.deleted", message });

@@ -1,11 +1,16 @@
-/** `raft kv` reads, writes and watches the key-value store, through an etcd server on this machine. */
+/** `raft kv` reads, writes and watches the key-value store, through a local etcd server. */
 
-import { customFlag, FLAGS, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import type { RaftCommand } from "../command.ts";
 import { createServerFinder } from "../kv/find-server.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
 import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
 import { watchKeys } from "../kv/watch.ts";
+
+/** The default timeout of `defrag`, which appends the whole store to the log. */
+const DEFRAG_TIMEOUT_MS = 60_000;
 
 const ACTIONS = {
   put: putKey,
@@ -23,13 +28,13 @@ export const kvCommand: RaftCommand = {
     "This command needs an etcd server of the cluster on this machine. `raft up --etcd PORT` and `raft etcd` start one, and so does `raft up --local 3` without a key. The command finds the port by itself, and never uses a real etcd or the server of another cluster.",
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, including any final newline. Every change to the store gets the next revision number.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal. With --prefix, it prints one line per key: the key, a tab and the value, always escaped. Reads are linearizable.",
-    '`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or "/".',
+    "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "`kv watch KEY` prints one line per change until you press Ctrl-C: the revision, put or delete, the key and the new value, escaped and separated by tabs. If the server restarts, the watch resumes without losing or repeating a change. If that is impossible, it exits with code 8.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. Servers also do this automatically.",
     'To use a key or a value that starts with a dash, put "--" before the key.',
   ],
   positionals: {
-    usage: "put KEY VALUE | get KEY | delete KEY | watch KEY | defrag",
+    usage: "put|get|delete|watch|defrag [KEY [VALUE]]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
@@ -57,7 +62,11 @@ export const kvCommand: RaftCommand = {
     ),
     etcd: customFlag("etcd", "Port of the etcd server on this machine", "found automatically"),
     ...pickFlags("cluster", "key-file", "verbose"),
-    timeout: SEND_TIMEOUT_FLAG,
+    timeout: customFlag(
+      "timeout",
+      "Time to wait for the server to respond to each request",
+      `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, or ${formatDurationArgument(DEFRAG_TIMEOUT_MS)} for defrag`,
+    ),
   },
   json: {
     shape: "{key, value, revision, createRevision, version, lease}",
@@ -90,7 +99,9 @@ export const kvCommand: RaftCommand = {
   readOnlySubcommands: ["get", "watch"],
   async run(args, context) {
     const request = readKvRequest(args, context.executable);
-    const findServer = await createServerFinder(args, context);
+    const defaultMs = request.action === "defrag" ? DEFRAG_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS;
+    const timeoutMs = args.read("timeout", parseTimeout, defaultMs);
+    const findServer = await createServerFinder(args, timeoutMs, context);
     return ACTIONS[request.action](request, findServer, context);
   },
 };

@@ -4,13 +4,13 @@
  * home directory. A file is only a hint, and a client must check what listens on the port.
  */
 
-import { readdirSync } from "node:fs";
 import { hostname } from "node:os";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
 import { listDefaultDirectories } from "../../lookup/node-directories.ts";
 import { findStateDirectory, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
 import { orNull } from "../../os/disk.ts";
 import {
+  listNames,
   makeDirectory,
   maybeRemoveDirectory,
   readSmallFile,
@@ -67,7 +67,7 @@ function listServicePorts(machine: HostEnvironment): readonly number[] {
 function listFiles(machine: HostEnvironment) {
   const directory = findDirectory(machine);
   if (directory === null) return [];
-  return (orNull(() => readdirSync(directory)) ?? []).flatMap((name) => {
+  return listNames(directory).flatMap((name) => {
     const [, port, pid, host] = /^(\d+)-(\d+)-(.*)$/.exec(name) ?? [];
     const path = platformPath(machine).join(directory, name);
     return host === hostLabel() ? [{ path, port: Number(port), pid: Number(pid) }] : [];

@@ -21,6 +21,7 @@ const REJECTIONS: ReadonlySet<number> = new Set([3, 5, 7, 8, 9, 11, 12]);
 /** The texts with which the server refuses a request for now, without applying it. */
 const NO_LEADER = "etcdserver: no leader";
 const BUSY = "etcdserver: too many requests";
+const NO_SPACE = "etcdserver: mvcc: database space exceeded";
 const LEASE_NOT_FOUND = "etcdserver: requested lease not found";
 /** The start of the text with which a server that cannot load the store gives the reason. */
 const BLOCKED_PREFIX = "raft: ";
@@ -72,8 +73,8 @@ export async function readJson(response: IncomingMessage, maxBytes = Infinity): 
 /**
  * Calls a method, such as "kv/range". Repeats the call while the cluster has no leader.
  *
- * @param checkCommand - For a call that changes keys, the command that shows whether it took effect.
- * @throws {CommandError} With exit code 5 if such a call may have taken effect.
+ * @param checkCommand - For a write, the command that shows whether it took effect.
+ * @throws {CommandError} With exit code 5 if a write may have taken effect.
  */
 export async function callServer<Response>(
   server: KvServer,
@@ -132,7 +133,14 @@ function explainFailure(
     .join("\n");
   if (!REJECTIONS.has(code) && !message.startsWith(BLOCKED_PREFIX))
     return unansweredError(`the etcd server reports: ${reason}`, server, checkCommand);
-  const text = `the etcd server rejected the request: ${reason}\nNothing was changed.`;
+  const remedy =
+    message === NO_SPACE
+      ? advice(
+          "Nothing was changed. Either the store is full and you must delete some keys, or the nodes' disks are full. To check the disks:",
+          server.suggestions.command("status"),
+        )
+      : "Nothing was changed.";
+  const text = `the etcd server rejected the request: ${reason}\n${remedy}`;
   return new CommandError(text, EXIT.rejected, { code: "REJECTED" });
 }
 

@@ -1,8 +1,6 @@
 /** Finds an etcd server on this machine that belongs to the cluster which the command addresses. */
 
 import { isClusterName } from "../../base/limits.ts";
-import { parseTimeout } from "../../base/parse.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, DEFAULT_ETCD_PORT } from "../args/options.ts";
@@ -32,10 +30,10 @@ export type FindServer = () => Promise<KvServer>;
  */
 export async function createServerFinder(
   args: ArgumentReader,
+  timeoutMs: number,
   context: CommandContext,
 ): Promise<FindServer> {
   const { machine } = context;
-  const timeoutMs = args.read("timeout", parseTimeout, DEFAULT_SEND_TIMEOUT_MS);
   const specifiedPort = args.read("etcd", parseEtcdPort, 0);
   args.throwIfInvalid();
   const knownPorts = (): readonly number[] =>

@@ -1,4 +1,4 @@
-/** Converts keys and values between bytes, etcd's JSON and the output of `raft kv`. Performs no I/O. */
+/** Converts keys and values between bytes, etcd's JSON and the output of `raft kv`. */
 
 import { decodeUtf8 } from "../../client/json.ts";
 import { formatBytes } from "../output/entries.ts";

@@ -1,6 +1,6 @@
 /** Implements `raft kv watch`, which continues where it stopped if the connection is lost. */
 
-import type { IncomingMessage } from "node:http";
+import type { Readable } from "node:stream";
 import { printable, printableJson } from "../../base/text.ts";
 import { sleep } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
@@ -101,7 +101,7 @@ async function* openWatch(
 }
 
 /** Yields the lines of a response, except for a last line that was cut off. */
-async function* completeLines(response: IncomingMessage): AsyncGenerator<string> {
+async function* completeLines(response: Readable): AsyncGenerator<string> {
   let rest = "";
   for await (const chunk of response.setEncoding("utf8") as AsyncIterable<string>) {
     const lines = chunk.split("\n");

@@ -1,4 +1,4 @@
-/** The name and level of everything that a node or one of its servers logs. Operators filter and alert
+/** The name and level of everything that a node or its servers log. Operators filter and alert
  *  on these names, so never rename one. src/docs/logging.md lists them with their meanings. */
 
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";

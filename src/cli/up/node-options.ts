@@ -226,9 +226,9 @@ function readServers(
     const args = [formatAddress(http), ...clientArgs, ...tokenArgs];
     servers.push({ command: "http", args, isOnDemand: false });
   }
-  // A local cluster has an etcd server by default, so that `raft kv` works. That server takes a free
-  // port, because the clients of a real etcd would otherwise reach it by accident. A cluster with a
-  // key has none, because the server would give every local user access.
+  // A local cluster has an etcd server by default, so that `raft kv` works. It takes a free port,
+  // because the clients of a real etcd would otherwise reach it by accident. A cluster with a key
+  // has none, because the server would give every local user access.
   if (etcdPort !== null || (isLocal && keyPath === null)) {
     const args = [String(etcdPort ?? 0), ...clientArgs];
     servers.push({ command: "etcd", args, isOnDemand: etcdPort === null });

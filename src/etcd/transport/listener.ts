@@ -32,7 +32,7 @@ export interface ListenOptions {
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
   readonly api: EtcdApi;
-  /** The name of the cluster, which `GET /raft` reports so that `raft kv` can recognize the port. */
+  /** The name of the cluster, which `GET /raft` reports so that `raft kv` can check the port. */
   readonly cluster?: string;
   /** Receives errors that `api` should not have thrown. The client gets the status "internal". */
   readonly onInternalError?: (error: unknown) => void;

@@ -15,10 +15,10 @@ import type { ProcessFixture } from "../e2e/process-fixture.ts";
 import { READY_TIMEOUT_MS, type RunningProcess } from "../e2e/running-process.ts";
 import { until } from "../e2e/wait.ts";
 
-/** The time after which a request of the fixture fails, for example because the server is paused. */
+/** The time after which a request fails, for example because the server is paused. */
 const REQUEST_TIMEOUT_MS = 15_000;
 
-/** The etcd server on one port, across restarts of its process. Finding that process needs /proc. */
+/** The etcd server on one port, across restarts of its process. Finding the process needs /proc. */
 export class EtcdEndpoint {
   readonly port: number;
   /** The address for gRPC clients, such as `127.0.0.1:2379`. */

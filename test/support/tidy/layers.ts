@@ -105,6 +105,17 @@ export const LAYER_RULES: readonly Rule[] = [
     ],
   },
   {
+    title: "src/cli loads src/etcd only on demand",
+    check: forEachFile(/^src\/cli\/.*\.ts$/, (text) =>
+      findAll(text, /^(import|export) (?!type )[^;]*\.\.\/etcd\/[^;]*;/gm),
+    ),
+    invalid: [{ "src/cli/a.ts": 'import {\n  a,\n  type B,\n} from "../etcd/run.ts";' }],
+    valid: [
+      { "src/cli/a.ts": 'import type { A } from "../etcd/run.ts";' },
+      { "src/cli/a.ts": 'const { a } = await import("../etcd/run.ts");' },
+    ],
+  },
+  {
     title: "code that the simulator runs uses no function that Node 20 lacks",
     check: forEachFile(
       /^src\/(?!(cli|http|bench|supervisor|os\/posix|etcd\/transport)\/).*\.ts$/,

@@ -18,6 +18,7 @@ const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   up: ["--id", "1"],
   send: ["hello"],
   http: ["8080"],
+  kv: ["get", "key", "--etcd", "1"],
   trim: ["--before", "5"],
   backup: ["/backup"],
   restore: ["/backup", "--id", "1"],
@@ -38,8 +39,9 @@ async function effectOf(command: RaftCommand, option: string, argv: readonly str
     const connect = vi.spyOn(RaftClient, "connect").mockRejectedValue(new Error("no cluster"));
     const read = vi.spyOn(args, "read");
     await outcomeOf(command.run(args, context));
-    if (option === "timeout") return connect.mock.lastCall?.[0]?.timeoutMs;
-    return read.mock.results[read.mock.calls.findIndex(([name]) => name === "ttl")]
+    // `raft kv` is a client of the etcd server, and does not connect to the cluster.
+    if (option === "timeout" && command.name !== "kv") return connect.mock.lastCall?.[0]?.timeoutMs;
+    return read.mock.results[read.mock.calls.findIndex(([name]) => name === option)]
       ?.value as unknown;
   }
   if (command.name === "bench") return readBenchOptions(args);
