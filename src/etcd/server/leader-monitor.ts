@@ -12,8 +12,8 @@ const PROBE_TIMEOUT_MS = 1_500;
 const MIN_PAUSE_MS = 100;
 
 /**
- * Watches the replica's contact with the cluster. Silence alone proves nothing, because this process
- * may have been frozen, so the monitor reports a loss only after a linearizable read has failed.
+ * Watches the replica's contact with the cluster. Silence alone proves nothing, because this
+ * process may have been frozen, so the monitor reports a loss only after a read has failed.
  */
 export class LeaderMonitor {
   readonly #replica: Pick<StoreReplica, "read" | "msSinceContact">;

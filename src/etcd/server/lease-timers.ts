@@ -45,7 +45,7 @@ export class LeaseTimers {
 
   /**
    * @param expire - Tries to expire leases whose timers have ended. If it resolves with true, each
-   *   of those timers has been restarted or canceled. Otherwise it is called again at the next tick.
+   *   of those timers has been restarted or canceled. Otherwise the next tick calls it again.
    */
   constructor(clock: Clock, expire: (leases: readonly StoreLease[]) => Promise<boolean>) {
     this.#clock = clock;

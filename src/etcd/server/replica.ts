@@ -47,8 +47,8 @@ export async function expireLeases(
 ): Promise<boolean> {
   const options = { timeoutMs: EXPIRY_TIMEOUT_MS };
   try {
-    // An outdated expiry has no effect, so the read is not needed for safety. It keeps a server that
-    // lags or is cut off from appending useless commands.
+    // An outdated expiry has no effect, so the read is not needed for safety. It keeps a server
+    // that lags or is cut off from appending useless commands.
     const due = await replica.read(
       (store) =>
         leases.filter(({ id, renewalIndex }) => store.lease(id)?.renewalIndex === renewalIndex),

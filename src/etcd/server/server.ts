@@ -275,7 +275,7 @@ export class EtcdServer implements EtcdApi {
     if (action === RAISE_ALARM)
       throw new EtcdError(
         GRPC_STATUS.unimplemented,
-        'cannot raise an alarm, because this server has none. Run "raft status" to check the cluster.',
+        'this server does not support alarms. Run "raft status" to check the cluster.',
       );
     return this.#read(() => ({ header: this.#header() }), call, true);
   }

@@ -13,7 +13,7 @@ import { IntervalIndex } from "./interval-index.ts";
 export const PROGRESS_INTERVAL_MS = 5_000;
 /** The number of watches at which a server rejects further ones. */
 export const MAX_WATCHES = 100_000;
-/** The number of past events that all watches together examine before the process does other work. */
+/** The number of past events that all watches together examine before other work runs. */
 export const CATCH_UP_STEP_EVENTS = 10_000;
 
 /** The part of the store that watches read. */
@@ -38,7 +38,7 @@ export interface WatchOwner {
   catchUp(budget: number): number;
 }
 
-/** Passes each new revision to the watches that it concerns, and lets lagging streams take turns. */
+/** Passes each new revision to the watches that it concerns, and gives lagging streams turns. */
 export class WatchHub {
   readonly history: WatchHistory;
   /** Returns the header of a response. */
@@ -97,7 +97,7 @@ export class WatchHub {
     for (const [watch, matching] of matches) watch.owner.handleEvents(watch, matching);
   }
 
-  /** Calls `owner.catchUp` once, after pending I/O and after the streams that have asked earlier. */
+  /** Calls `owner.catchUp` once, after pending I/O and after the streams that asked earlier. */
   requestTurn(owner: WatchOwner): void {
     this.#waiting.add(owner);
     this.#scheduleStep();

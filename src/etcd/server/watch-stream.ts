@@ -174,8 +174,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   }
 
   /**
-   * Sends the past events of some whole revisions, starting at `from`, and marks the watch as lagging
-   * if more remain. Returns the number of events that it has examined.
+   * Sends the past events of some whole revisions, starting at `from`, and marks the watch as
+   * lagging if more remain. Returns the number of events that it has examined.
    */
   #sendBatch(watch: Watch, from: Revision, budget: number): number {
     const { history } = this.#hub;
@@ -244,7 +244,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       events: [],
       ...fields,
     });
-    // Events wait for a drain, but requests are still answered, so that a client can cancel a watch.
+    // Events wait for a drain, but requests are still answered, so that a client can cancel.
     if (!hasRoom && ++this.#unreadCount === MAX_UNREAD_RESPONSES) this.#stream.setPaused(true);
   }
 }

@@ -1,6 +1,6 @@
 /** Tests the index that finds the watches of a key. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { IntervalIndex } from "../../../../src/etcd/server/interval-index.ts";
 import { type KeyInterval, toInterval } from "../../../../src/etcd/store/keys.ts";
@@ -14,7 +14,7 @@ function search(index: IntervalIndex<KeyInterval>, key: string): KeyInterval[] {
 
 describe("IntervalIndex", () => {
   it("finds exactly the intervals that contain a key, also after deletions", () => {
-    const key = fc.string({ unit: fc.constantFrom(..."\0\x01ab\xff"), maxLength: 3 });
+    const key = fc.string({ unit: fc.constantFrom("\0", "\x01", "a", "b", "\xff"), maxLength: 3 });
     const interval = fc
       .tuple(key, key)
       .map(([start, end]) => toInterval({ key: bytes(start), rangeEnd: bytes(end) }))

@@ -1,6 +1,6 @@
 /** Tests watches on a real store, with a client whose reading the test controls. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { WATCH_FILTER, type WatchResponse } from "../../../../src/etcd/messages.ts";
 import {
@@ -176,7 +176,7 @@ describe.each(["new", "past"])("%s events", (age) => {
       ],
     ],
   ])("of one large revision are split only into fragments (fragment: %s)", (fragment, expected) => {
-    const puts = [..."abcde"].map((key) => op.put(key, ".".repeat(0.6 * RESPONSE_BYTES)));
+    const puts = "abcde".split("").map((key) => op.put(key, ".".repeat(0.6 * RESPONSE_BYTES)));
     watchWhile(() => write(...puts), { fragment });
     runDeferred();
     const shapes = client.responses.map((response) => [response.events.length, response.fragment]);
@@ -258,7 +258,7 @@ describe("a client that does not read", () => {
   });
 
   it("receives every event once and in order, whenever it reads", () => {
-    const key = fc.constantFrom(..."abc");
+    const key = fc.constantFrom("a", "b", "c");
     const step = fc.oneof(
       fc.record({ keys: fc.uniqueArray(key, { minLength: 1 }) }),
       fc.record({ watched: key, startRevision: fc.nat(12) }),
