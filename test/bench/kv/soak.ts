@@ -3,9 +3,6 @@
  * Nothing is configured and no client compacts, so the servers must compact the history and write
  * snapshots by themselves, and the leader must trim the log.
  */
-import { EntryFormat, MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
-import { LoadGenerator } from "../../../src/bench/load-generator.ts";
-import { systemClock } from "../../../src/os/clock.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import type { GrpcClient } from "../../support/etcd/grpc-client.ts";
 import { collectSamples, measureGrowth, memoryOf } from "../resource-growth.ts";
@@ -16,6 +13,7 @@ import { startStore, StoreClient } from "./store-client.ts";
 export const KV_SOAK_SETTINGS = {
   /** Together, the three servers add about 3 MB per second to the log, for a store of 5 MB. */
   putsPerSecond: 1_000,
+  putsInFlight: 20,
   keys: 5_000,
   valueBytes: 1_000,
   leases: 100,
@@ -30,20 +28,14 @@ const MIN_TRIM_MB = 1;
 
 /** Runs the soak. It fails if a put fails or is not applied once, or if a renewed lease expires. */
 export async function runKvSoak(context: ScenarioContext): Promise<RunResult> {
-  const { putsPerSecond, durationFactor } = KV_SOAK_SETTINGS;
+  const { durationFactor } = KV_SOAK_SETTINGS;
   const { cluster, servers } = await startStore(context);
   const clients = servers.map(({ port }) => new StoreClient(context, port, KV_SOAK_SETTINGS));
   // If a server restarts, reading the memory of its old process fails the run.
   const serverPids = servers.map(({ pid }) => pid!);
   const seconds = durationFactor * context.seconds;
-  const format = new EntryFormat("calls", MIN_BENCH_ENTRY_BYTES);
-  const targets = clients.map(({ put }) => ({ send: put }));
-  const generator = new LoadGenerator({ targets, format, clock: systemClock });
-  context.defer(() => generator.stop());
   const load = Promise.all([
-    generator
-      .runOpenLoop({ rate: putsPerSecond * clients.length, seconds, warmUpSeconds: 0 })
-      .then((stats) => (stats.failure === null ? stats : Promise.reject(stats.failure))),
+    Promise.all(clients.map((client) => overwriteKeys(client, seconds))),
     Promise.all(clients.map(({ grpc }) => renewLeases(grpc, seconds))),
   ]);
   const samples = await collectSamples(context, seconds, load, () => ({
@@ -51,21 +43,31 @@ export async function runKvSoak(context: ScenarioContext): Promise<RunResult> {
     "server memory": serverPids.map(memoryOf),
     disk: cluster.ids.map((id) => cluster.diskBytesOf(id) / 1e6),
   }));
-  const [stats, renewals] = await load;
+  const [, renewals] = await load;
   const puts = clients.reduce((sum, client) => sum + client.puts, 0);
   for (const client of clients) await client.verify(puts);
   const sizes = samples.map(({ disk }) => disk![0]!);
   const trims = sizes.filter((size, i) => size < (sizes[i - 1] ?? 0) - MIN_TRIM_MB).length;
   return {
     measurements: [
-      measurement("puts", stats.entriesPerSecond, "/s"),
-      measurement("put p99", stats.p99Us / 1_000, "ms"),
+      measurement("puts", puts / seconds, "/s"),
       measurement("lease renewals", renewals.reduce((sum, count) => sum + count) / seconds, "/s"),
       measurement("observed trims", trims, ""),
       ...measureGrowth(samples),
     ],
     verified: puts,
   };
+}
+
+/** Sends puts in bursts for `seconds`. On a slow machine the rate falls, so that no queue grows. */
+async function overwriteKeys(client: StoreClient, seconds: number): Promise<void> {
+  const { putsPerSecond, putsInFlight } = KV_SOAK_SETTINGS;
+  const startedMs = performance.now();
+  do {
+    await Promise.all(Array.from({ length: putsInFlight }, client.put));
+    const dueMs = startedMs + (1_000 * client.puts) / putsPerSecond;
+    await sleep(Math.max(0, dueMs - performance.now()));
+  } while (performance.now() < startedMs + seconds * 1_000);
 }
 
 /** Grants leases and renews them for `seconds`. Returns the number of renewals. */
