@@ -106,7 +106,7 @@ export function namesThisMachine(host: string | null, hostname: string): boolean
 
 /**
  * Reports whether the Origin header of a request shows that a web page on another site sent it.
- * Browsers add the header to every cross-origin POST. Each argument is null if its header is absent.
+ * Browsers add the header to every cross-origin POST. An absent header is null.
  */
 export function isCrossOrigin(origin: string | null, host: string | null): boolean {
   return origin !== null && origin !== `http://${host}`;

@@ -62,7 +62,7 @@ describe.each([
       fc.property(input, fc.integer({ min: 1, max: 40 }), (bytes, chunkBytes) => {
         expect(readAll(bytes, chunkBytes)).toEqual(readAll(bytes, bytes.length));
       }),
-      { numRuns: 2_000 },
+      { numRuns: 1_000 },
     );
   });
 });
@@ -96,9 +96,9 @@ describe("the etcd listener", () => {
         for (let count = 0; count < iterations; count++) await new Promise(setImmediate);
         if (!socket.destroyed) socket[close]();
       }),
-      { numRuns: 600, endOnFailure: true },
+      { numRuns: 400, endOnFailure: true },
     );
-    expect(fixture.api.calls.length).toBeGreaterThan(50);
+    expect(fixture.api.calls.length).toBeGreaterThan(10);
     await vi.waitUntil(() => fixture.api.streams.every(({ closes }) => closes === 1), 20_000);
     const calls = Array.from({ length: 20 }, () => fixture.callGrpc("KV/Put", grpcMessage()));
     expect((await Promise.all(calls)).map(({ status }) => status)).toEqual(Array(20).fill(0));

@@ -9,7 +9,7 @@ import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts
 import { EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
-import type { Schema } from "./schema.ts";
+import type { MessageSchema } from "./schema.ts";
 
 /** The limits that all clients of a listener share. */
 export interface Limits {
@@ -51,7 +51,7 @@ export interface Channel {
   readonly isLenient: boolean;
   /** Returns the error for a body that ends in the middle of a request. */
   truncationError(): EtcdError;
-  encode(schema: Schema, response: unknown): Uint8Array;
+  encode(schema: MessageSchema, response: unknown): Uint8Array;
   /** Sends a message of a stream, and calls `onWritten` when it has left this process's buffers. */
   write(bytes: Uint8Array, onWritten: () => void): void;
   /** Ends the call successfully, with a last message unless that is null. */

@@ -4,7 +4,7 @@ import { gunzipSync } from "node:zlib";
 import { EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
 import { fromJson, invalidJson, parseJson } from "./json-codec.ts";
 import { decodeProtobuf, encodeProtobuf } from "./protobuf-codec.ts";
-import type { Schema } from "./schema.ts";
+import type { MessageSchema } from "./schema.ts";
 
 /** The maximum size of a request in Protocol Buffers, after decompression. */
 export const MAX_REQUEST_BYTES = 1_000_000;
@@ -59,7 +59,7 @@ export abstract class MessageReader {
    *
    * @throws {EtcdError} If the message is malformed or too large.
    */
-  abstract read(schema: Schema): object | null;
+  abstract read(schema: MessageSchema): object | null;
 
   /** Removes and returns the first `length` pending bytes. */
   protected take(length: number): Buffer {
@@ -83,7 +83,7 @@ export class GrpcReader extends MessageReader {
     this.#isGzipAllowed = isGzipAllowed;
   }
 
-  override read(schema: Schema): object | null {
+  override read(schema: MessageSchema): object | null {
     const { pending } = this;
     if (pending.length < GRPC_PREFIX_BYTES) return null;
     const flag = pending[0]!;
@@ -98,7 +98,10 @@ export class GrpcReader extends MessageReader {
 }
 
 /** Encodes a message with the prefix of gRPC. */
-export function encodeGrpcMessage<Message>(schema: Schema<Message>, message: Message): Uint8Array {
+export function encodeGrpcMessage<Message>(
+  schema: MessageSchema<Message>,
+  message: Message,
+): Uint8Array {
   const bytes = encodeProtobuf(schema, message, GRPC_PREFIX_BYTES);
   const length = bytes.length - GRPC_PREFIX_BYTES;
   for (let at = 1; at < GRPC_PREFIX_BYTES; at++) bytes[at] = length >>> (32 - 8 * at);
@@ -127,7 +130,7 @@ export class JsonReader extends MessageReader {
   #depth = 0;
   #isInString = false;
 
-  override read(schema: Schema): object | null {
+  override read(schema: MessageSchema): object | null {
     if (this.#depth === 0) {
       const start = this.pending.findIndex((byte) => !WHITESPACE.has(byte));
       if (start !== 0) this.take(start === -1 ? this.pending.length : start);

@@ -17,7 +17,7 @@ import { EtcdError, GRPC_STATUS } from "../errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, GrpcReader } from "./framing.ts";
 import { findMethod } from "./methods.ts";
-import type { Schema } from "./schema.ts";
+import type { MessageSchema } from "./schema.ts";
 
 /** The maximum number of open streams on one connection. Clients queue further calls. */
 const MAX_STREAMS_PER_CONNECTION = 10_000;
@@ -107,7 +107,7 @@ class GrpcChannel implements Channel {
     return new EtcdError(GRPC_STATUS.internal, "grpc: the request is missing or truncated");
   }
 
-  encode(schema: Schema, response: unknown): Uint8Array {
+  encode(schema: MessageSchema, response: unknown): Uint8Array {
     return encodeGrpcMessage(schema, response);
   }
 

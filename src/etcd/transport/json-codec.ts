@@ -10,7 +10,7 @@ import {
   clampToSafeInteger,
   type Field,
   isOmitted,
-  type Schema,
+  type MessageSchema,
 } from "./schema.ts";
 
 /** Matches a field whose value is a number that `JSON.parse` might round. */
@@ -21,7 +21,7 @@ const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i;
 const NOT_BASE64 = /[^\w+/-]/;
 
 /** Converts a message to a value for `JSON.stringify`. Fields with zero values are omitted. */
-export function toJson<Message>(schema: Schema<Message>, message: Message): AnyMessage {
+export function toJson<Message>(schema: MessageSchema<Message>, message: Message): AnyMessage {
   const json: AnyMessage = {};
   for (const field of schema.fields) {
     const value = (message as AnyMessage)[field.property];
@@ -54,7 +54,11 @@ export function parseJson(text: string): unknown {
  *
  * @throws {EtcdError} If a value has the wrong type, or if the message is nested too deeply.
  */
-export function fromJson<Message>(schema: Schema<Message>, json: unknown, depth = 0): Message {
+export function fromJson<Message>(
+  schema: MessageSchema<Message>,
+  json: unknown,
+  depth = 0,
+): Message {
   checkDepth(depth);
   if (typeof json !== "object" || json === null || Array.isArray(json))
     throw invalidJson("a message must be an object");

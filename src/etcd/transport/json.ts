@@ -16,7 +16,7 @@ import { JsonReader } from "./framing.ts";
 import { invalidJson, toJson } from "./json-codec.ts";
 import { findMethod } from "./methods.ts";
 import { MONITORING_PATH, serveMonitoring } from "./monitoring.ts";
-import type { Schema } from "./schema.ts";
+import type { MessageSchema } from "./schema.ts";
 
 /** The maximum number of requests on one connection that wait for an earlier response. */
 const MAX_PIPELINED_REQUESTS = 128;
@@ -138,8 +138,8 @@ class JsonChannel implements Channel {
     return invalidJson("unexpected EOF");
   }
 
-  /** A line of a stream is written as one chunk, because some clients parse each chunk by itself. */
-  encode(schema: Schema, response: unknown): Uint8Array {
+  /** A line of a stream is one chunk, because some clients parse each chunk by itself. */
+  encode(schema: MessageSchema, response: unknown): Uint8Array {
     const text = JSON.stringify(toJson(schema, response));
     return Buffer.from(this.#isStreaming ? `{"result":${text}}\n` : text);
   }

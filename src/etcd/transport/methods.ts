@@ -2,15 +2,15 @@
 
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
 import { EtcdError, GRPC_STATUS } from "../errors.ts";
-import type { Schema } from "./schema.ts";
+import type { MessageSchema } from "./schema.ts";
 import * as schemas from "./schemas.ts";
 
 interface MethodBase<Request, Response> {
   readonly grpcPath: string;
-  /** The paths after `/v3/`. The first one is the usual one. */
+  /** The paths after `/v3/`. */
   readonly jsonPaths: readonly string[];
-  readonly request: Schema<Request>;
-  readonly response: Schema<Response>;
+  readonly request: MessageSchema<Request>;
+  readonly response: MessageSchema<Response>;
 }
 
 /** A method with one request and one response. */
@@ -209,7 +209,7 @@ export function findMethod(path: string): Method | EtcdError | null {
 
 function unary<Request, Response>(
   [grpcPath, ...jsonPaths]: readonly [string, ...string[]],
-  [request, response]: readonly [Schema<Request>, Schema<Response>],
+  [request, response]: readonly [MessageSchema<Request>, MessageSchema<Response>],
   invoke: UnaryMethod<NoInfer<Request>, NoInfer<Response>>["invoke"],
 ): UnaryMethod<Request, Response> {
   return { kind: "unary", grpcPath, jsonPaths, request, response, invoke };
@@ -217,7 +217,7 @@ function unary<Request, Response>(
 
 function streaming<Request, Response>(
   [grpcPath, ...jsonPaths]: readonly [string, ...string[]],
-  [request, response]: readonly [Schema<Request>, Schema<Response>],
+  [request, response]: readonly [MessageSchema<Request>, MessageSchema<Response>],
   open: StreamingMethod<NoInfer<Request>, NoInfer<Response>>["open"],
 ): StreamingMethod<Request, Response> {
   return { kind: "streaming", grpcPath, jsonPaths, request, response, open };

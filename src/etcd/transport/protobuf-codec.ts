@@ -13,7 +13,7 @@ import {
   clampToSafeInteger,
   type Field,
   isOmitted,
-  type Schema,
+  type MessageSchema,
 } from "./schema.ts";
 
 const WIRE_TYPE = { varint: 0, lengthDelimited: 2 } as const;
@@ -26,7 +26,10 @@ const scratch = new DataView(new ArrayBuffer(8));
  *
  * @throws {EtcdError} If the bytes are malformed or nested too deeply.
  */
-export function decodeProtobuf<Message>(schema: Schema<Message>, bytes: Uint8Array): Message {
+export function decodeProtobuf<Message>(
+  schema: MessageSchema<Message>,
+  bytes: Uint8Array,
+): Message {
   try {
     return readMessage(schema, new protobuf.Reader(bytes), 0) as Message;
   } catch (error) {
@@ -42,7 +45,7 @@ export function decodeProtobuf<Message>(schema: Schema<Message>, bytes: Uint8Arr
  * @param prefixBytes - The number of zero bytes to put before the message, for the caller to fill.
  */
 export function encodeProtobuf<Message>(
-  schema: Schema<Message>,
+  schema: MessageSchema<Message>,
   message: Message,
   prefixBytes = 0,
 ): Uint8Array {
@@ -53,7 +56,7 @@ export function encodeProtobuf<Message>(
 }
 
 /** Reads fields up to `reader.len`. */
-function readMessage(schema: Schema, reader: protobuf.Reader, depth: number): AnyMessage {
+function readMessage(schema: MessageSchema, reader: protobuf.Reader, depth: number): AnyMessage {
   checkDepth(depth);
   const empty = schema.empty as AnyMessage;
   const message = { ...empty };
@@ -123,7 +126,7 @@ function readValue(field: Field, reader: protobuf.Reader, depth: number): unknow
   }
 }
 
-function writeMessage(schema: Schema, message: AnyMessage, writer: protobuf.Writer): void {
+function writeMessage(schema: MessageSchema, message: AnyMessage, writer: protobuf.Writer): void {
   for (const field of schema.fields) {
     const value = message[field.property];
     if (isOmitted(value)) continue;

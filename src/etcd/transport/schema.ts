@@ -34,7 +34,7 @@ export interface FieldOptions {
  */
 export type FieldDefinition = readonly [
   number: number,
-  type: Exclude<FieldType, "enum" | "message"> | readonly string[] | (() => Schema),
+  type: Exclude<FieldType, "enum" | "message"> | readonly string[] | (() => MessageSchema),
   options?: FieldOptions,
 ];
 
@@ -53,14 +53,14 @@ export interface Field {
   /** The names of the values of an enumeration. */
   readonly enumNames: readonly string[];
   /** Returns the schema of a field of the type `message`. It is null for the other types. */
-  readonly schema: (() => Schema) | null;
+  readonly schema: (() => MessageSchema) | null;
 }
 
 /** A message of any type, as the codecs see it. */
 export type AnyMessage = Record<string, unknown>;
 
 /** The description of the message type `Message`. */
-export interface Schema<Message = unknown> {
+export interface MessageSchema<Message = unknown> {
   readonly fields: readonly Field[];
   /** The fields, indexed by their numbers. */
   readonly fieldsByNumber: readonly (Field | undefined)[];
@@ -88,7 +88,7 @@ const ZERO_VALUES: Readonly<Record<FieldType, unknown>> = {
 /** Creates a schema. The compiler checks that every property of `Message` has a definition. */
 export function defineMessage<Message>(definitions: {
   readonly [Property in keyof Message]-?: FieldDefinition;
-}): Schema<Message> {
+}): MessageSchema<Message> {
   const fields = Object.entries<FieldDefinition>(definitions).map(([property, definition]) =>
     createField(property, definition),
   );

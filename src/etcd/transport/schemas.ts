@@ -4,7 +4,7 @@
  */
 
 import type * as etcd from "../messages.ts";
-import { defineMessage, type FieldDefinition, type Schema } from "./schema.ts";
+import { defineMessage, type FieldDefinition, type MessageSchema } from "./schema.ts";
 
 const REPEATED = { repeated: true };
 const ONEOF = { oneof: true };
@@ -118,14 +118,14 @@ const RESPONSE_OP = defineMessage<etcd.ResponseOp>({
 });
 
 /** `etcdserverpb.TxnRequest`. */
-export const TXN_REQUEST: Schema<etcd.TxnRequest> = defineMessage<etcd.TxnRequest>({
+export const TXN_REQUEST: MessageSchema<etcd.TxnRequest> = defineMessage<etcd.TxnRequest>({
   compare: [1, () => COMPARE, REPEATED],
   success: [2, () => REQUEST_OP, REPEATED],
   failure: [3, () => REQUEST_OP, REPEATED],
 });
 
 /** `etcdserverpb.TxnResponse`. */
-export const TXN_RESPONSE: Schema<etcd.TxnResponse> = defineMessage<etcd.TxnResponse>({
+export const TXN_RESPONSE: MessageSchema<etcd.TxnResponse> = defineMessage<etcd.TxnResponse>({
   header: HEADER_FIELD,
   succeeded: [2, "bool"],
   responses: [3, () => RESPONSE_OP, REPEATED],

@@ -7,12 +7,12 @@ import { etcdError } from "../../../../src/etcd/errors.ts";
 import { fromJson, parseJson, toJson } from "../../../../src/etcd/transport/json-codec.ts";
 import { type Method, METHODS } from "../../../../src/etcd/transport/methods.ts";
 import { decodeProtobuf, encodeProtobuf } from "../../../../src/etcd/transport/protobuf-codec.ts";
-import type { FieldType, Schema } from "../../../../src/etcd/transport/schema.ts";
+import type { FieldType, MessageSchema } from "../../../../src/etcd/transport/schema.ts";
 import * as schemas from "../../../../src/etcd/transport/schemas.ts";
 import { definitionOf, type MethodName } from "../../../support/etcd/grpc-client.ts";
 import { fromHex } from "../../../support/etcd/transport-fixture.ts";
 
-const decodeJson = <Message>(schema: Schema<Message>, text: string): Message =>
+const decodeJson = <Message>(schema: MessageSchema<Message>, text: string): Message =>
   fromJson(schema, parseJson(text));
 
 function nestedTxn(depth: number): never {
@@ -28,7 +28,11 @@ describe("the message definitions", () => {
     unsignedId: ["uint64"],
   };
 
-  function expectMatch(schema: Schema, type: protobuf.Type, seen = new Set<protobuf.Type>()): void {
+  function expectMatch(
+    schema: MessageSchema,
+    type: protobuf.Type,
+    seen = new Set<protobuf.Type>(),
+  ): void {
     if (seen.has(type)) return;
     seen.add(type);
     for (const field of schema.fields) {

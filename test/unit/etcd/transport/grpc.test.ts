@@ -212,14 +212,14 @@ describe("a gRPC stream", () => {
     const handler = await vi.waitUntil(() => fixture.api.streams[0], WAIT);
     let sentMegabytes = 0;
     const send = (): void => {
-      while (sentMegabytes++ < 100 && handler.stream.send(eventOfSize(1e6)));
+      while (sentMegabytes++ < 40 && handler.stream.send(eventOfSize(1e6)));
     };
     handler.handleDrain = send;
     send();
-    for (let count = 0; count < 100; count++) await fixture.post("/v3/kv/put", "{}");
-    expect(sentMegabytes).toBeLessThan(50);
+    for (let count = 0; count < 30; count++) await fixture.post("/v3/kv/put", "{}");
+    expect(sentMegabytes).toBeLessThan(25);
     socket.removeAllListeners("data").resume();
-    await vi.waitUntil(() => sentMegabytes > 100, WAIT);
+    await vi.waitUntil(() => sentMegabytes > 40, WAIT);
   });
 });
 

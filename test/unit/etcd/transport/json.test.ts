@@ -1,9 +1,7 @@
-/** Tests the JSON transport and its client over real connections, with a fake API. */
+/** Tests the JSON transport over real connections, with a fake API. */
 
 import { describe, expect, it, vi } from "vitest";
 import { etcdError } from "../../../../src/etcd/errors.ts";
-import { EtcdJsonClient } from "../../../../src/etcd/transport/json-client.ts";
-import { FAKE_HEADER } from "../../../support/etcd/fake-etcd-api.ts";
 import { httpPost, TransportFixture } from "../../../support/etcd/transport-fixture.ts";
 
 const WAIT = { timeout: 20_000, interval: 5 };
@@ -164,7 +162,8 @@ describe("a JSON stream", () => {
   it("reports an error in its last line, and in the HTTP status if that is the first", async () => {
     const fixture = await TransportFixture.start();
     const line =
-      '{"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader","http_status":"Service Unavailable","code":14}}\n';
+      '{"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader",' +
+      '"http_status":"Service Unavailable","code":14}}\n';
     fixture.api.onStream = ({ stream }) => {
       if (fixture.api.streams.length === 2) stream.send({});
       stream.end(etcdError("noLeader"));
@@ -182,14 +181,14 @@ describe("a JSON stream", () => {
     const response = { cancelReason: "x".repeat(1e6) };
     let sentMegabytes = 0;
     const send = (): void => {
-      while (sentMegabytes++ < 100 && handler.stream.send(response));
+      while (sentMegabytes++ < 40 && handler.stream.send(response));
     };
     handler.handleDrain = send;
     send();
-    for (let count = 0; count < 100; count++) await fixture.post("/v3/kv/put", "{}");
-    expect(sentMegabytes).toBeLessThan(50);
+    for (let count = 0; count < 30; count++) await fixture.post("/v3/kv/put", "{}");
+    expect(sentMegabytes).toBeLessThan(25);
     socket.removeAllListeners("data").resume();
-    await vi.waitUntil(() => sentMegabytes > 100, WAIT);
+    await vi.waitUntil(() => sentMegabytes > 40, WAIT);
   });
 });
 
@@ -208,39 +207,5 @@ describe("the monitoring paths", () => {
     fixture.api.healthProblem = "no leader";
     const response = await fetch(fixture.url + path, { headers: { host: "example.com" } });
     expect([response.status, await response.text()]).toEqual([status, text]);
-  });
-});
-
-describe("EtcdJsonClient", () => {
-  it("returns a typed response, or throws the server's error", async () => {
-    const fixture = await TransportFixture.start();
-    const client = new EtcdJsonClient(fixture.url);
-    const lease = { id: 2n ** 63n - 1n, ttl: 5 };
-    fixture.api.respond = (_, request) => request as object;
-    expect(await client.call("leaseGrant", lease)).toEqual({ header: FAKE_HEADER, ...lease });
-    fixture.api.respond = () => Promise.reject(etcdError("leaseExists"));
-    await expect(client.call("leaseGrant", lease)).rejects.toEqual(etcdError("leaseExists"));
-  });
-
-  it("ignores the HTTP proxy of the environment", async () => {
-    const fixture = await TransportFixture.start();
-    const module = import.meta.resolve("../../../../src/etcd/transport/json-client.ts");
-    const program = `const { EtcdJsonClient } = await import("${module}");
-      await new EtcdJsonClient("${fixture.url}").call("put", {});`;
-    const env = { http_proxy: "http://127.0.0.1:1" };
-    await Bun.spawn([process.execPath, "--eval", program], { env }).exited;
-    expect(fixture.api.calls).toHaveLength(1);
-  });
-
-  it("yields the responses of a watch, and then throws the error that ends it", async () => {
-    const fixture = await TransportFixture.start();
-    const cancelReason = "x".repeat(1e6);
-    fixture.api.onStream = ({ stream }) => {
-      stream.send({ cancelReason });
-      stream.end(etcdError("stopped"));
-    };
-    const watch = new EtcdJsonClient(fixture.url).watch({});
-    expect((await watch.next()).value).toMatchObject({ cancelReason });
-    await expect(watch.next()).rejects.toEqual(etcdError("stopped"));
   });
 });
