@@ -3,7 +3,7 @@
  * run, so these tests also check that no input can stop the process.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { EtcdError } from "../../src/etcd/errors.ts";
 import { encodeGrpcMessage, GrpcReader, JsonReader } from "../../src/etcd/transport/framing.ts";

@@ -50,7 +50,7 @@ export class TransportFixture {
       };
       const timer = {
         dueMs: this.#clock.monotonicMs() + delayMs,
-        run(): void {
+        run: (): void => {
           cancel();
           run();
         },

@@ -1,6 +1,6 @@
 /** Tests the message definitions of the etcd transports, and the two codecs that use them. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type protobuf from "protobufjs";
 import { describe, expect, it } from "vitest";
 import { etcdError } from "../../../../src/etcd/errors.ts";
