@@ -108,7 +108,7 @@ export interface EtcdCluster {
   readonly servers: readonly EtcdEndpoint[];
   readonly urls: readonly string[];
   /** Returns the server of one node. */
-  server(id: NodeId): EtcdEndpoint;
+  readonly server: (id: NodeId) => EtcdEndpoint;
 }
 
 /**

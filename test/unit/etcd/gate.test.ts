@@ -1,9 +1,9 @@
 /** Tests how `ApiGate` treats calls while no server is running. */
 
 import { describe, expect, it, vi } from "vitest";
-import type { EtcdApi, ResponseStream, StreamHandler } from "../../../src/etcd/api.ts";
+import type { EtcdApi, StreamHandler } from "../../../src/etcd/api.ts";
 import { ApiGate, MAX_GATE_WAIT_MS } from "../../../src/etcd/gate.ts";
-import type { WatchRequest, WatchResponse } from "../../../src/etcd/messages.ts";
+import type { WatchRequest } from "../../../src/etcd/messages.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 import { stub } from "../../support/stub.ts";
 
@@ -15,9 +15,7 @@ function setUp() {
   const stream = { send: vi.fn(), end: vi.fn(), setPaused: vi.fn() };
   const handleRequest = vi.fn();
   const status = vi.fn(() => Promise.resolve({ version: "v" }));
-  const watch = vi.fn((_: ResponseStream<WatchResponse>) =>
-    stub<StreamHandler<WatchRequest>>({ handleRequest }),
-  );
+  const watch = vi.fn(() => stub<StreamHandler<WatchRequest>>({ handleRequest }));
   const server = { status, watch } as unknown as EtcdApi;
   return { time, gate: new ApiGate(time.clock), server, stream, status, watch, handleRequest };
 }
