@@ -255,6 +255,10 @@ describe("the identity of a server", () => {
     expect(etcd.lastIndex).toBe(lastIndex);
   });
 
+  it("has a size even if the store is empty, because JSON omits a field that is 0", async () => {
+    expect((await statusOf(server)).dbSize).toBeGreaterThan(0);
+  });
+
   it("changes before the first write after a recovery, which also compacts the history", async () => {
     const { scenario } = etcd.sim;
     await etcd.put(server, "a", "kept");

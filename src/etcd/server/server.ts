@@ -44,7 +44,12 @@ import {
   type StoreResult,
 } from "../store/commands.ts";
 import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
-import { MAX_REQUEST_BYTES, SIZE_LIMITS, type SizeLimits } from "../store/limits.ts";
+import {
+  MAX_REQUEST_BYTES,
+  OVERHEAD_BYTES,
+  SIZE_LIMITS,
+  type SizeLimits,
+} from "../store/limits.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,
@@ -253,7 +258,8 @@ export class EtcdServer implements EtcdApi {
     const select = (store: Store): StatusResponse => {
       const { hasLeader } = this.#leaderMonitor;
       const { appliedIndex, appliedTerm } = this.#replica;
-      const bytes = store.dataBytes + store.historyBytes;
+      // Clients expect a size above 0, because even an empty etcd has a file.
+      const bytes = OVERHEAD_BYTES + store.dataBytes + store.historyBytes;
       return {
         header: this.#header(),
         version: ETCD_VERSION,
