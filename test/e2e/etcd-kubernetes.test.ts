@@ -1,0 +1,110 @@
+/**
+ * Tests the Kubernetes API server on three nodes with `--etcd`. It is a demanding etcd client: it
+ * keeps a watch open for each resource type, and relies on transactions, leases, compaction and
+ * progress notifications.
+ */
+import { describe, expect, it } from "vitest";
+import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import {
+  KubeApiserverFixture,
+  noKubeApiserverReason,
+} from "../support/etcd/kube-apiserver-fixture.ts";
+
+const CONFIG_MAPS = "/api/v1/namespaces/default/configmaps";
+const SECRETS = "/api/v1/namespaces/default/secrets";
+const CACHED_SECRET_READS =
+  /^apiserver_watch_cache_consistent_read_total\{fallback="false",.*resource="secrets",success="true"/;
+const CREATED = 201;
+const CONFLICT = 409;
+const GONE = 410;
+/** The time that the API server may take to react on a busy machine. */
+const TIMEOUT_MS = 90_000;
+const WRITER_COUNT = 4;
+/** The number of objects that the test creates before it kills the leader, and again afterward. */
+const OBJECTS_PER_PHASE = 60;
+
+/** Log messages which show that etcd lacks a feature, or gave an inconsistent response. */
+const STORAGE_COMPLAINT =
+  /Unimplemented|RequestWatchProgress feature is not supported|Failed to (check|parse).*version|Too large resource version|Cache consistency check failed|PrevKv=nil/i;
+
+/** Creates a ConfigMap. Retries after a failure, whose outcome is unknown. */
+async function createConfigMap(kubernetes: KubeApiserverFixture, name: string): Promise<void> {
+  let attempts = 0;
+  const create = async () => {
+    const status = await kubernetes.statusOf("POST", CONFIG_MAPS, { metadata: { name } });
+    return status === CREATED || (attempts++ > 0 && status === CONFLICT);
+  };
+  await until(`the ConfigMap ${name} is created`, create, TIMEOUT_MS);
+}
+
+describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400_000 }, () => {
+  it("creates, watches and compacts across a leader kill", async () => {
+    // Use a long election timeout, so that a busy machine does not cause an election by itself.
+    const etcd = await startEtcdCluster(createFixture(), 3, "--election-timeout", "1s");
+    const { fixture } = etcd;
+    const kubernetes = await KubeApiserverFixture.start(
+      fixture,
+      `--etcd-servers=${etcd.urls.join(",")}`,
+      "--etcd-compaction-interval=10s",
+    );
+    const events = await kubernetes.watch(
+      CONFIG_MAPS,
+      (await kubernetes.list(CONFIG_MAPS)).revision,
+    );
+
+    // Kill the leader while the other writers have requests in flight.
+    const names: string[] = [];
+    let killedTerm = 0;
+    const killLeader = async () => {
+      const { id, term } = await fixture.leader();
+      killedTerm = term;
+      await fixture.node(id).kill();
+    };
+    const write = async () => {
+      while (names.length < 2 * OBJECTS_PER_PHASE) {
+        const name = `map-${names.length}`;
+        if (names.push(name) === OBJECTS_PER_PHASE) await killLeader();
+        await createConfigMap(kubernetes, name);
+      }
+    };
+    await Promise.all(Array.from({ length: WRITER_COUNT }, write));
+    const survivor = etcd.server((await fixture.leader(killedTerm)).id);
+
+    // No secret has changed, so only a progress notification can bring their watch cache up to
+    // date. Without one, the API server falls back to reading from etcd.
+    const cachedReads = await kubernetes.metric(CACHED_SECRET_READS);
+    const isReadFromCache = async () => {
+      await kubernetes.list(SECRETS);
+      return (await kubernetes.metric(CACHED_SECRET_READS)) > cachedReads;
+    };
+    await until("the watch cache serves a consistent read", isReadFromCache);
+
+    const { revision } = await kubernetes.list(CONFIG_MAPS);
+    await createConfigMap(kubernetes, "before-compaction");
+    const oldList = `${CONFIG_MAPS}?resourceVersion=${revision}&resourceVersionMatch=Exact`;
+    const isGone = async () => (await kubernetes.statusOf("GET", oldList)) === GONE;
+    await until(`revision ${revision} is compacted`, isGone, TIMEOUT_MS, 250);
+    await expect(survivor.post("kv/range", { key: btoa("any"), revision })).rejects.toThrow(
+      "required revision has been compacted",
+    );
+    await createConfigMap(kubernetes, "after-compaction");
+    names.push("before-compaction", "after-compaction");
+
+    // The watch has delivered each object exactly once, in the order of the revisions.
+    const { items } = await kubernetes.list(CONFIG_MAPS);
+    expect(items.map(({ metadata }) => metadata.name).toSorted()).toEqual(names.toSorted());
+    await until(
+      () =>
+        `${names.length} events; the last of ${events.length} is ${JSON.stringify(events.at(-1))}`,
+      () => events.length >= names.length,
+    );
+    const byRevision = items.toSorted(
+      (a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion),
+    );
+    expect(events).toMatchObject(byRevision.map((object) => ({ type: "ADDED", object })));
+
+    await kubernetes.ready();
+    expect(kubernetes.process.lines.filter((line) => STORAGE_COMPLAINT.test(line))).toEqual([]);
+  });
+});
