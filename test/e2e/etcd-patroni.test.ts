@@ -1,0 +1,152 @@
+/**
+ * Tests Patroni and PostgreSQL on three machines that run `raft up --etcd`. Each test has its own
+ * cluster. The tests run concurrently, because they mostly wait for a lease to expire.
+ */
+import { semver } from "bun";
+import { describe, expect, it } from "vitest";
+import { waitForLeader } from "../support/e2e/process-fixture.ts";
+import {
+  type DatabaseMachine,
+  noPatroniReason,
+  PatroniFixture,
+  TTL_SECONDS,
+} from "../support/etcd/patroni-fixture.ts";
+
+/** The line that Patroni logs on the primary after each renewal of its lease. */
+const RENEWAL_LINE = /no action\. I am .*the leader with the lock/;
+
+/** Makes the node on `machine` the Raft leader, and returns its term. */
+async function moveRaftLeader(cluster: PatroniFixture, { host }: DatabaseMachine): Promise<number> {
+  const leader = await cluster.waitUntil(`node ${host.id} is the Raft leader`, async () => {
+    const current = await waitForLeader(cluster.hosts);
+    if (current.id === host.id) return current;
+    await host.run(["transfer-leader", String(host.id)]);
+    return null;
+  });
+  return leader.term;
+}
+
+/** Waits until the primary has renewed its lease `count` more times. It renews once per second. */
+async function waitForRenewals(cluster: PatroniFixture, primary: DatabaseMachine, count: number) {
+  const from = primary.patroniLog.length;
+  await cluster.waitUntil(`${primary.name} renews its lease ${count} times`, () => {
+    expect(demotionsOf(primary)).toEqual([]);
+    return primary.patroniLog.slice(from).filter((line) => RENEWAL_LINE.test(line)).length >= count;
+  });
+}
+
+function demotionsOf(machine: DatabaseMachine): string[] {
+  return machine.patroniLog.filter((line) => /demot/i.test(line));
+}
+
+/** Writes a snapshot of the store, and trims all entries that the snapshot includes. */
+async function snapshotAndTrim({ host }: DatabaseMachine): Promise<void> {
+  await host.mustRun(["kv", "defrag"]);
+  const { stateMachines } = JSON.parse(await host.mustRun(["state-machine", "list", "--json"])) as {
+    stateMachines: [{ snapshotIndex: number }];
+  };
+  const before = stateMachines[0].snapshotIndex + 1;
+  const trimmed = await host.mustRun(["trim", "--before", String(before), "--yes", "--json"]);
+  expect(JSON.parse(trimmed)).toMatchObject({ first: before });
+}
+
+describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_000 }, () => {
+  it("keeps its primary if the Raft leader is killed", async (context) => {
+    const cluster = new PatroniFixture(context);
+    const primary = await cluster.start();
+    const [replica, otherReplica] = cluster.machinesExcept(primary);
+
+    // The primary needs the server on its own machine, so restart that node, as systemd would.
+    const firstTerm = await moveRaftLeader(cluster, primary);
+    const lineCount = primary.patroniLog.length;
+    await primary.killNode();
+    await cluster.waitUntil("Patroni finds the port closed", () =>
+      primary.patroniLog.slice(lineCount).some((line) => line.includes("Connection refused")),
+    );
+    await primary.restartNode();
+    await waitForLeader(cluster.hosts, firstTerm);
+    await waitForRenewals(cluster, primary, 2);
+
+    // A node on another machine may stay down. Continue until the lease has outlived its TTL.
+    const secondTerm = await moveRaftLeader(cluster, replica);
+    await replica.killNode();
+    await waitForLeader(cluster.hosts, secondTerm);
+    await waitForRenewals(cluster, primary, TTL_SECONDS + 2);
+
+    await cluster.waitForReplication(primary, [replica, otherReplica]);
+    expect(cluster.primaryHistory).toEqual([primary.name]);
+  });
+
+  it("promotes a replica if the primary's machine fails after a snapshot and trim", async (context) => {
+    const cluster = new PatroniFixture(context);
+    const primary = await cluster.start();
+    const replicas = cluster.machinesExcept(primary);
+
+    // After the restarts, the remaining servers know the primary's lease only from the snapshot.
+    await snapshotAndTrim(primary);
+    for (const replica of replicas) {
+      await replica.host.node(replica.host.id).stop();
+      await replica.restartNode();
+    }
+    await waitForRenewals(cluster, primary, 2);
+
+    await moveRaftLeader(cluster, primary);
+    await primary.powerOff();
+    const promoted = await cluster.waitForPrimary(replicas);
+    primary.powerOn();
+
+    await cluster.waitForReplication(promoted);
+    expect(cluster.primaryHistory).toEqual([primary.name, promoted.name]);
+  });
+
+  it("demotes a partitioned primary before it promotes a replica", async (context) => {
+    const cluster = new PatroniFixture(context);
+    const primary = await cluster.start();
+    const replicas = cluster.machinesExcept(primary);
+
+    // This is the worst case, because the primary's server can still reach the deposed leader.
+    await moveRaftLeader(cluster, primary);
+    primary.host.dropIncomingFrom(replicas.map(({ host }) => host.address));
+    for (const { host } of replicas) host.dropIncomingFrom([primary.host.address]);
+    const promoted = await cluster.waitForPrimary(replicas);
+    expect(demotionsOf(primary)).not.toEqual([]);
+
+    // Before version 3.0.3, a demoted Patroni that reconnects can overwrite the leader key of its
+    // successor (patroni#2689). It does so with etcd too, so restart it instead.
+    const mustRestart = semver.satisfies(await primary.patroniVersion(), "<3.0.3");
+    if (mustRestart) await primary.killPatroni();
+    for (const host of cluster.hosts) host.dropIncomingFrom([]);
+    if (mustRestart) {
+      await primary.waitForServer();
+      primary.startPatroni();
+    }
+
+    await cluster.waitForReplication(promoted);
+    expect(cluster.primaryHistory).toEqual([primary.name, promoted.name]);
+  });
+
+  it("promotes the last replica after `raft recover`, and switches back on request", async (context) => {
+    const cluster = new PatroniFixture(context);
+    const primary = await cluster.start();
+    const [survivor, lostReplica] = cluster.machinesExcept(primary);
+
+    await Promise.all([primary.powerOff(), lostReplica.powerOff()]);
+    await survivor.host.runUntil(["recover", "--yes"], 0);
+    await survivor.restartNode();
+    await cluster.waitForPrimary([survivor]);
+
+    await primary.host.mustRun(["wipe", String(primary.host.id), "--yes"]);
+    primary.powerOn();
+    await survivor.host.runUntil(["members", "add", String(primary.host.id)], 0);
+    await cluster.waitForReplication(survivor, [primary]);
+    expect(cluster.primaryHistory).toEqual([primary.name, survivor.name]);
+
+    await cluster.waitUntil(`Patroni lists ${primary.name} as a running replica`, async () => {
+      const members = await survivor.patronictl("list", "--format", "tsv");
+      return new RegExp(`${primary.name}\t.*\tReplica\t(running|streaming)`).test(members);
+    });
+    await survivor.patronictl("switchover", "--candidate", primary.name, "--force");
+    await cluster.waitForReplication(primary, [survivor]);
+    expect(cluster.primaryHistory).toEqual([primary.name, survivor.name, primary.name]);
+  });
+});
