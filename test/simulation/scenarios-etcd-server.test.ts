@@ -1,6 +1,7 @@
 /** Tests the keys, watches, errors and life cycle of etcd servers, on a simulated cluster. */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import { COMPARE_TARGET } from "../../src/etcd/messages.ts";
 import { DEFAULT_CALL, REQUEST_TIMEOUT_MS } from "../../src/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/etcd/server/server.ts";
 import { MAX_REQUEST_BYTES } from "../../src/etcd/store/limits.ts";
@@ -49,6 +50,20 @@ describe("reading keys", () => {
     etcd.sim.isolate(other, "heal");
     expect((await wait(reads)).map(({ header }) => header.revision)).toEqual([2, 2]);
     expect(etcd.lastIndex).toBe(lastIndex);
+  });
+
+  it("does not confirm a lost lock to a transaction that has only conditions", async () => {
+    const { header } = await etcd.put(server, "lock");
+    const other = await etcd.startServer();
+    etcd.sim.isolate(server);
+    await wait(other.api.deleteRange(deleteRequest("lock"), DEFAULT_CALL));
+    const isOwner = condition("lock", {
+      target: COMPARE_TARGET.create,
+      createRevision: header.revision,
+    });
+    const check = server.api.txn(txnRequest([], [], [isOwner]), DEFAULT_CALL);
+    etcd.sim.isolate(server, "heal");
+    expect((await wait(check)).succeeded).toBe(false);
   });
 
   it("gives the same results on an old and a new server after a compaction and a trim", async () => {

@@ -50,18 +50,27 @@ export function isReadOnlyTxn({ success, failure }: TxnRequest): boolean {
   );
 }
 
-/** Returns true if a transaction has only serializable ranges, and so may read a stale store. */
+/**
+ * Returns true if a transaction has only serializable ranges, and so may read a stale store. Unlike
+ * in etcd, it needs at least one, because a client that sends only conditions has not asked for that.
+ */
 export function isSerializableTxn({ success, failure }: TxnRequest): boolean {
-  return [...success, ...failure].every(({ requestRange }) => requestRange?.serializable === true);
+  const operations = [...success, ...failure];
+  return operations.length > 0 && operations.every((each) => each.requestRange?.serializable);
 }
 
-function validateTxnParts(request: TxnRequest, maxOperations: number): EtcdErrorName | null {
+/** The number of operations that a transaction and all of its nested ones may still use. */
+interface OperationBudget {
+  remaining: number;
+}
+
+function validateTxnParts(request: TxnRequest, budget: OperationBudget): EtcdErrorName | null {
   const { compare, success, failure } = request;
-  const remaining = maxOperations - Math.max(compare.length, success.length, failure.length);
-  if (remaining < 0) return "tooManyOperations";
+  budget.remaining -= Math.max(compare.length, success.length, failure.length);
+  if (budget.remaining < 0) return "tooManyOperations";
   if (compare.some(({ key }) => key.length === 0)) return "emptyKey";
   for (const operation of [...success, ...failure]) {
-    const error = validateOperation(operation, remaining);
+    const error = validateOperation(operation, budget);
     if (error !== null) return error;
   }
   return null;

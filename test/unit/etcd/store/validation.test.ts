@@ -86,4 +86,8 @@ describe("isSerializableTxn", () => {
     expect(isSerializableTxn(txnRequest([stale], [stale]))).toBe(true);
     expect(isSerializableTxn(txnRequest([stale], [op.range("a")]))).toBe(false);
   });
+
+  it("is false for conditions alone, with which a client checks that it still holds a lock", () => {
+    expect(isSerializableTxn(txnRequest([], [], [condition("lock")]))).toBe(false);
+  });
 });
