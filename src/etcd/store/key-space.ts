@@ -140,6 +140,11 @@ export class KeySpace {
     return count;
   }
 
+  /** Counts the keys in a range that exist at any retained revision. */
+  countRetained(range: KeyRange): number {
+    return countKeys(this.#retained, toInterval(range));
+  }
+
   /** Iterates over the events from a revision on. A compaction invalidates the iterator. */
   *eventsFrom(revision: Revision): Generator<WatchEvent> {
     for (let position = this.#positionOf(revision); position < this.#events.length; position++)

@@ -7,10 +7,16 @@
 export const MAX_REQUEST_BYTES = 1_000_000;
 
 /**
- * The number of operations that a transaction may have. As in etcd, a transaction uses the length
- * of its longest list, and each nested transaction may use the rest.
+ * The number of operations that a transaction may have, including all nested transactions. As in
+ * etcd, each transaction counts as the length of its longest list.
  */
 export const MAX_TXN_OPERATIONS = 128;
+
+/**
+ * The size of the versions that the key ranges of one transaction may cover, in bytes. It is enough
+ * to compare, read and delete all keys of a full store.
+ */
+export const MAX_TXN_READ_BYTES = 150_000_000;
 
 /** The shortest TTL of a lease, in seconds. A shorter one is raised to this value. */
 export const MIN_LEASE_TTL_SECONDS = 2;

@@ -55,7 +55,8 @@ export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResp
   return { kvs, more, count };
 }
 
-function hasFilter(request: RangeRequest): boolean {
+/** Returns true if a range selects keys by their create or mod revision. */
+export function hasFilter(request: RangeRequest): boolean {
   return (
     request.minModRevision !== 0 ||
     request.maxModRevision !== 0 ||

@@ -26,12 +26,15 @@ import { toKeyString } from "./keys.ts";
 import { LeaseRegistry, type StoreLease } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
+  MAX_TXN_READ_BYTES,
   MIN_LEASE_TTL_SECONDS,
   OVERHEAD_BYTES,
   type SizeLimits,
 } from "./limits.ts";
 import { readRange } from "./range.ts";
+import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
+import { isReadOnlyTxn } from "./validation.ts";
 
 /** Everything that is needed to rebuild a `Store`. */
 export interface StoreContents extends KeySpaceContents {
@@ -114,12 +117,8 @@ export class Store {
 
   /** Evaluates a transaction that has passed `validateTxn` and `isReadOnlyTxn`. */
   readTxn(request: TxnRequest): TxnResponse | EtcdErrorName {
-    const plan = planTxn(this.#keys, request);
-    assert(
-      plan.operations.every(({ requestRange }) => requestRange),
-      "a transaction that writes must be proposed as a command",
-    );
-    return this.#txn(request, plan);
+    assert(isReadOnlyTxn(request), "a transaction that writes must be proposed as a command");
+    return this.#txn(request);
   }
 
   /**
@@ -190,7 +189,7 @@ export class Store {
       case "deleteRange":
         return this.#deleteRange(command.request);
       case "txn":
-        return this.#txn(command.request, planTxn(this.#keys, command.request));
+        return this.#txn(command.request);
       case "compact":
         return this.#compact(command.revision);
       case "grant":
@@ -257,7 +256,9 @@ export class Store {
     return { header: this.#header(), deleted: kvs.length, prevKvs: request.prevKv ? kvs : [] };
   }
 
-  #txn(request: TxnRequest, plan: TxnPlan): TxnResponse | EtcdErrorName {
+  #txn(request: TxnRequest): TxnResponse | EtcdErrorName {
+    if (readsMoreThan(this.#keys, request, MAX_TXN_READ_BYTES)) return "tooManyOperations";
+    const plan = planTxn(this.#keys, request);
     const error = this.#check(plan.operations);
     if (error !== null) return error;
     return { ...this.#runBranch(request, plan), header: this.#header() };

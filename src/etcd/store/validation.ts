@@ -38,7 +38,7 @@ export function validateDeleteRange(request: DeleteRangeRequest): EtcdErrorName 
 
 /** Returns the error for an invalid Txn request, or null if it is valid. */
 export function validateTxn(request: TxnRequest): EtcdErrorName | null {
-  const error = validateTxnParts(request, MAX_TXN_OPERATIONS);
+  const error = validateTxnParts(request, { remaining: MAX_TXN_OPERATIONS });
   if (error !== null) return error;
   return collectWrites(request.success) && collectWrites(request.failure) ? null : "duplicateKey";
 }
@@ -76,11 +76,11 @@ function validateTxnParts(request: TxnRequest, budget: OperationBudget): EtcdErr
   return null;
 }
 
-function validateOperation(operation: RequestOp, maxOperations: number): EtcdErrorName | null {
+function validateOperation(operation: RequestOp, budget: OperationBudget): EtcdErrorName | null {
   if (operation.requestRange) return validateRange(operation.requestRange);
   if (operation.requestPut) return validatePut(operation.requestPut);
   if (operation.requestDeleteRange) return validateDeleteRange(operation.requestDeleteRange);
-  if (operation.requestTxn) return validateTxnParts(operation.requestTxn, maxOperations);
+  if (operation.requestTxn) return validateTxnParts(operation.requestTxn, budget);
   // This is etcd's error for an empty operation.
   return "keyNotFound";
 }

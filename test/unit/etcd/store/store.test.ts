@@ -117,6 +117,54 @@ describe("a transaction", () => {
   });
 });
 
+describe("the keys that a transaction may read", () => {
+  const times = <Item>(length: number, item: Item): Item[] => Array<Item>(length).fill(item);
+  /** Returns a store in which the keys from "b" up to "z" count 10 MB, and "a" has no value. */
+  const largeStore = () =>
+    storeWith("a=", ..."bcdefghijk".split("").map((key) => `${key}=${"v".repeat(999_899)}`));
+
+  it("are limited to 150 MB, also without writes", () => {
+    const { store } = largeStore();
+    const read = (count: number) => store.readTxn(txnRequest(times(count, op.range("b", "z"))));
+    expect(typeof read(15)).toBe("object");
+    expect(read(16) === "tooManyOperations").toBe(true);
+  });
+
+  it.each([
+    ["conditions", op.txn([], [], times(16, condition("b", { rangeEnd: bytes("z") })))],
+    ["deletions", op.txn(times(16, op.delete("b", "z")))],
+    [
+      "sorted ranges",
+      op.txn(times(16, op.range("b", "z", { limit: 1, sortTarget: SORT_TARGET.value }))),
+    ],
+    ["filtered ranges", op.txn(times(16, op.range("b", "z", { limit: 1, minModRevision: 99 })))],
+    [
+      "limited ranges that a deletion can shift",
+      op.txn([op.delete("a"), ...times(16, op.range("a", "z", { limit: 1 }))]),
+    ],
+  ])("include those of %s, which are rejected before any write", (_, operation) => {
+    const fixture = largeStore();
+    expect(fixture.txn([op.put("0"), operation]) === "tooManyOperations").toBe(true);
+    expect(fixture.store.revision).toBe(12);
+  });
+
+  it("include deleted keys for a range at an old revision, also after a snapshot", () => {
+    const fixture = new StoreFixture();
+    for (let batch = 0; batch < 120; batch++)
+      fixture.txn(Array.from({ length: 100 }, (_, at) => op.put(`k${batch}.${at}`)));
+    fixture.delete("k", "l");
+    const request = txnRequest(times(128, op.range("k", "l", { revision: 1 })));
+    expect(fixture.store.readTxn(request)).toBe("tooManyOperations");
+    fixture.reload();
+    expect(fixture.store.readTxn(request)).toBe("tooManyOperations");
+  });
+
+  it.each([{ limit: 1 }, { countOnly: true }])("exclude those that %j skips", (fields) => {
+    const result = largeStore().txn([op.put("0"), ...times(127, op.range("a", "z", fields))]);
+    expect(succeeded(result).responses).toHaveLength(128);
+  });
+});
+
 describe("a compaction", () => {
   it("retains a deletion at its revision, also in a snapshot", () => {
     const fixture = storeWith("a=1", "b=1");

@@ -42,7 +42,7 @@ describe("validateTxn", () => {
     ["129 operations", ranges(129), "tooManyOperations"],
     ["1 operation and 127 nested ones", [op.txn(ranges(127))], null],
     ["1 operation and 128 nested ones", [op.txn([], ranges(128))], "tooManyOperations"],
-    ["siblings that each use the rest", [op.txn(ranges(126)), op.txn(ranges(126))], null],
+    ["siblings with 128 operations in all", [op.txn(ranges(63)), op.txn(ranges(63))], null],
     ["two puts of a key", [op.put("a"), op.put("a")], "duplicateKey"],
     ["two puts of a key and an empty key", [op.put("a"), op.put("a"), op.range("")], "emptyKey"],
     ["a put in a deleted range", [op.put("b"), op.delete("a", "c")], "duplicateKey"],
@@ -64,6 +64,12 @@ describe("validateTxn", () => {
   it.each(cases)("decides as etcd does on %s", (_, operations, error) => {
     expect(validateTxn(txnRequest(operations))).toBe(error);
     expect(validateTxn(txnRequest([], operations))).toBe(error);
+  });
+
+  it("adds up the nested transactions of both branches, unlike etcd", () => {
+    const nested = op.txn(ranges(64));
+    expect(validateTxn(txnRequest([nested, nested]))).toBe("tooManyOperations");
+    expect(validateTxn(txnRequest([nested], [nested]))).toBe("tooManyOperations");
   });
 
   it("rejects very deep nesting without overflowing the stack", () => {
