@@ -21,7 +21,7 @@ export const KV_RATE_SETTINGS = {
   valueBytes: 100,
   /** The number of rounds among which `--seconds` is divided. One more round warms up. */
   rounds: 5,
-  /** The duration of the first puts, during which the runtime compiles, as a multiple of `--seconds`. */
+  /** The duration of each warm-up, during which the runtime compiles, as a multiple of `--seconds`. */
   warmUpFactor: 1.5,
 } as const;
 
@@ -60,7 +60,9 @@ export async function measureKvRates(context: ScenarioContext): Promise<RunResul
   const stores = await startStores(context);
   for (const { client } of stores) {
     await Promise.all(Array.from({ length: keys }, client.put));
-    await runCalls(64, warmUpFactor * context.seconds, client.put);
+    // The code that runs once per batch is called often enough only with one put in flight.
+    for (const inFlight of [1, 64])
+      await runCalls(inFlight, warmUpFactor * context.seconds, client.put);
   }
   const measurements: Measurement[] = [];
   for (const workload of WORKLOADS) {
