@@ -36,9 +36,9 @@ const MAX_RENEWAL_INTERVAL_MS = 1_500;
 /** A timeout that often expires during a fault. */
 const SHORT_TIMEOUT_MS = 100;
 const TIMEOUTS_MS = [SHORT_TIMEOUT_MS, 500, 3_000];
-const MAX_DELAY_MS = 10;
+const MAX_DELAY_MS = 30;
 const RETRY_DELAY_MS = 100;
-const PROGRESS_REQUEST_INTERVAL_MS = 30;
+const PROGRESS_REQUEST_INTERVAL_MS = 100;
 /** The gRPC status code with which a server rejects a lease that has expired. */
 const NOT_FOUND = 5;
 

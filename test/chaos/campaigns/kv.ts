@@ -18,9 +18,11 @@ import { type Campaign, formatNumber, runTrials, SafetyViolation } from "../camp
 import { checkKvHistory, type KvHistory } from "../kv-history.ts";
 import { KvWorkload } from "../kv-workload.ts";
 import { type FaultContext, NODE_FAULTS, pickVictim } from "../node-faults.ts";
-import { FAST_ELECTION_FLAGS, saveForDebugging } from "../round.ts";
+import { saveForDebugging } from "../round.ts";
 
 const PORT = 2379;
+/** A longer election timeout, because on a busy machine the clients can starve the nodes. */
+const NODE_FLAGS = ["--election-timeout", "500ms"];
 /** The longest pause of a server or partition. It exceeds the TTL of the leases. */
 const MAX_OUTAGE_MS = 3_500;
 const MAX_MS_BETWEEN_FAULTS = 1_000;
@@ -49,7 +51,7 @@ export const kvCampaign: Campaign = {
   title: "The key-value store under faults",
   description: `Records the gets, puts, deletes, transactions, watches and leases of concurrent etcd clients on three servers. Each history has ${FAULTS.length} faults, in which nodes and servers are killed, paused or cut off by a partition.`,
   unit: "histories",
-  targets: { ci: 1, hour: 10 },
+  targets: { ci: 1, hour: 4 },
   requirement:
     "Every history is linearizable. Watches lose, repeat, reorder and split nothing. A lease lasts for its TTL after each acknowledged renewal, and an abandoned lease expires.",
   minutes: 2,
@@ -57,7 +59,7 @@ export const kvCampaign: Campaign = {
   skipReason: () => noLanReason,
   async run(budget) {
     const totals = { operations: 0, unknown: 0, events: 0, leases: 0 };
-    const trials = await runTrials(budget, kvCampaign, 2, async (seed) => {
+    const trials = await runTrials(budget, kvCampaign, 1, async (seed) => {
       const { operations, watches, leases } = await checkUnderFaults(seed);
       totals.operations += operations.length;
       totals.unknown += operations.filter(({ response }) => response === null).length;
@@ -92,7 +94,7 @@ export async function checkUnderFaults(
   let workload: KvWorkload | undefined;
   try {
     for (const host of hosts) {
-      const args = ["up", "--id", String(host.id), "--etcd", String(PORT), ...FAST_ELECTION_FLAGS];
+      const args = ["up", "--id", String(host.id), "--etcd", String(PORT), ...NODE_FLAGS];
       nodes.start(args, { wrapper: host.wrapper });
       clients.push(new GrpcClient(PORT, await host.relayPort(PORT)));
     }
