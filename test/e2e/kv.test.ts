@@ -2,11 +2,10 @@
 
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { noProcReason } from "../bench/process-use.ts";
 import { createFixture, ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
 import {
@@ -14,6 +13,14 @@ import {
   startEtcdCluster,
   startEtcdServer,
 } from "../support/etcd/etcd-fixture.ts";
+
+/** Runs an HTTP server until the test ends, and returns its port. */
+async function serve(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  return String((server.address() as AddressInfo).port);
+}
 
 describe("raft kv", () => {
   // The tests share one cluster, and each uses its own keys.
@@ -145,13 +152,11 @@ describe("raft kv", () => {
     expect((await kv("get", "stray")).code).toBe(9);
 
     const requests: string[] = [];
-    const impostor = createServer(({ method, url }, response) => {
+    const port = await serve(({ method, url }, response) => {
       requests.push(`${method} ${url}`);
       response.end("{}");
-    }).listen(0, "127.0.0.1");
-    onTestFinished(() => void impostor.close());
-    await once(impostor, "listening");
-    const env = { RAFT_ETCD_PORT: String((impostor.address() as AddressInfo).port) };
+    });
+    const env = { RAFT_ETCD_PORT: port };
     const { code, stderr } = await fixture.run(["kv", "put", "stray", "x"], { env });
     expect([code, stderr]).toEqual([3, expect.stringContaining("belongs to another program")]);
     expect(requests).toEqual(["GET /raft"]);
@@ -199,18 +204,19 @@ describe("raft kv", () => {
     expect(watch.stderrLines.at(-1)).toBe(`Resumed at revision ${from + 1}.`);
   });
 
-  it.skipIf(noProcReason())(
-    "exits with 5 if a write is not answered, and with 4 for a read",
-    async () => {
-      await put("unknown", "old");
-      await fixture.node(1).pause();
-      onTestFinished(() => fixture.node(1).resume());
-      const write = await kv("put", "unknown", "new", "--timeout", "1s");
-      expect(write.stderr).toMatch(/the outcome is unknown[^]*raft kv get.* unknown\n/);
-      expect(write.code).toBe(5);
-      expect((await kv("get", "unknown", "--timeout", "500ms")).code).toBe(4);
-    },
-  );
+  it("exits with 5 and sends a write only once if it is not answered, and with 4 for a read", async () => {
+    const paths: unknown[] = [];
+    const port = await serve(({ url, socket }, response) => {
+      if (url === "/raft") return response.end(JSON.stringify({ raftCluster: fixture.cluster }));
+      paths.push(url);
+      return socket.destroy();
+    });
+    const write = await kv("put", "color", "red", "--etcd", port);
+    expect(write.stderr).toMatch(/the outcome is unknown[^]*raft kv get.* color\n/);
+    expect(write.code).toBe(5);
+    expect((await kv("get", "color", "--etcd", port)).code).toBe(4);
+    expect(paths).toEqual(["/v3/kv/txn", "/v3/kv/range"]);
+  });
 });
 
 describe("raft kv with raft up --local", () => {

@@ -13,8 +13,8 @@ import { CommandError, EXIT } from "../exit-codes.ts";
 const RETRY_DELAY_MS = 100;
 /** No attempt begins this close to the timeout, which could turn it into an unknown outcome. */
 const MIN_ATTEMPT_MS = 1_000;
-/** The server's share of the remaining time. It must give up first, to report the reason. */
-const SERVER_TIMEOUT_SHARE = 0.9;
+/** The time after the timeout in which the server can still report why the request has failed. */
+const RESPONSE_GRACE_MS = 2_000;
 
 /** The gRPC status codes with which the server rejects a request that can never succeed. */
 const REJECTIONS: ReadonlySet<number> = new Set([3, 5, 7, 8, 9, 11, 12]);
@@ -85,13 +85,13 @@ export async function callServer<Response>(
 ): Promise<Response> {
   const { port, timeoutMs } = server;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const timeout = AbortSignal.timeout(timeoutMs);
+  const timeout = AbortSignal.timeout(timeoutMs + RESPONSE_GRACE_MS);
   const abort = AbortSignal.any([signal, timeout]);
   for (;;) {
     signal.throwIfAborted();
     let failure: FailureJson;
     try {
-      const serverMs = Math.ceil(SERVER_TIMEOUT_SHARE * (deadlineMs - clock.monotonicMs()));
+      const serverMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
       // Without the first header, the server reports a missing leader as a timeout.
       const headers = { "grpc-metadata-hasleader": "true", "grpc-timeout": `${serverMs}m` };
       const response = await sendRequest(port, `/v3/${method}`, request, abort, headers);

@@ -48,7 +48,7 @@ export async function createServerFinder(
   const target = readTarget(args, context, candidates, true);
   return async () => {
     const ports = new Set([...knownPorts(), specifiedPort || DEFAULT_ETCD_PORT]);
-    const probes = [...ports].map((port) => probe(port, timeoutMs));
+    const probes = [...ports].map((port) => probe(port, Math.max(timeoutMs, CLIENT_TIMEOUT_MS)));
     const isOwn = (occupant: Occupant): boolean =>
       occupant.type === "server" && occupant.cluster === target.cluster;
     // Take the first match, so that a port that does not respond causes no delay.
