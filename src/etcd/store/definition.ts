@@ -18,7 +18,7 @@ export interface StoreDefinitionOptions {
    * Called at the end of each command, including those that a starting replica replays. It is not
    * called for the contents of a snapshot. It may read the store. If it throws, the replica stops.
    */
-  readonly onApplied?: (change: StoreChange, store: Store) => void;
+  readonly onApplied?: (change: StoreChange) => void;
   /** Smaller limits for a test. All replicas must have the same limits. */
   readonly limits?: SizeLimits;
 }
@@ -30,7 +30,7 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
     initial: () => new Store(limits),
     apply(store, command, context) {
       const { result, change } = store.apply(decodeCommand(command), context);
-      onApplied?.(change, store);
+      onApplied?.(change);
       return result;
     },
     snapshot: (store) => encodeSnapshot(store.contents()),

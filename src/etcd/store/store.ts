@@ -50,8 +50,6 @@ export interface StoreChange {
   readonly renewedLease: StoreLease | null;
   /** The ID of the lease that was revoked or has expired, or null. */
   readonly removedLeaseId: LeaseId | null;
-  /** True if the command has raised `compactRevision`. */
-  readonly isCompacted: boolean;
 }
 
 /**
@@ -157,7 +155,7 @@ export class Store {
     command: StoreCommand,
     context: ApplyContext,
   ): { readonly result: StoreResult; readonly change: StoreChange } {
-    const { revision, compactRevision, historyBytes } = this;
+    const { revision, historyBytes } = this;
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
@@ -173,7 +171,6 @@ export class Store {
       events,
       renewedLease: this.#renewedLease,
       removedLeaseId: this.#removedLeaseId,
-      isCompacted: this.compactRevision !== compactRevision,
     };
     return { result, change };
   }

@@ -23,19 +23,19 @@ describe("the store", () => {
         const actual: unknown[] = [];
         const expected: unknown[] = [];
         for (const [command, range] of steps) {
-          const { revision, compactRevision } = model;
+          const { revision } = model;
           const result = model.apply(command, fixture.index + 1);
           if (command.type === "txn" && isReadOnlyTxn(command.request))
             expect(store.readTxn(command.request)).toEqual(result);
           actual.push([
             ...[fixture.apply(command), store.range(range)],
-            ...[fixture.change.events, fixture.change.isCompacted, store.compactRevision],
+            ...[fixture.change.events, store.compactRevision],
             ...[store.dataBytes, store.historyBytes],
             store.leases().map((lease) => [lease, store.leaseKeys(lease.id)]),
           ]);
           expected.push([
             ...[result, model.range(range), model.eventsFrom(revision + 1)],
-            ...[model.compactRevision !== compactRevision, model.compactRevision],
+            model.compactRevision,
             ...[model.dataBytes, model.historyBytes()],
             model.leases.map((lease) => [lease, model.leaseKeys(lease.id)]),
           ]);

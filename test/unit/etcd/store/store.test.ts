@@ -189,7 +189,6 @@ describe("a compaction", () => {
     expect(fixture.store).toMatchObject({ historyBytes: 17_000_000, compactRevision: -1 });
     fixture.put("b");
     expect(fixture.store).toMatchObject({ historyBytes: 8_000_000, compactRevision: 11 });
-    expect(fixture.change.isCompacted).toBe(true);
   });
 
   it("lets an up-to-date watch see all of a deletion that exceeds the history", () => {
@@ -277,7 +276,7 @@ describe("the cluster ID", () => {
 
     fixture.index = 999_999;
     fixture.apply({ type: "setClusterId", clusterId: "new" });
-    expect(fixture.change).toMatchObject({ events: [], isCompacted: true });
+    expect(fixture.change.events).toEqual([]);
     expect(fixture.store).toMatchObject({ clusterId: "new", revision: 1e6, compactRevision: 1e6 });
     expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
     expect(fixture.list()).toEqual(["a=2"]);
