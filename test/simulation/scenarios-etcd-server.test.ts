@@ -1,10 +1,10 @@
 /** Tests the keys, watches, errors and life cycle of etcd servers, on a simulated cluster. */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import { MAX_REQUEST_BYTES } from "../../src/etcd/api.ts";
 import { COMPARE_TARGET } from "../../src/etcd/messages.ts";
 import { DEFAULT_CALL, REQUEST_TIMEOUT_MS } from "../../src/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/etcd/server/server.ts";
-import { MAX_REQUEST_BYTES } from "../../src/etcd/store/limits.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import {
   LEADER_CALL,

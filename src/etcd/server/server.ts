@@ -7,6 +7,7 @@ import {
   ETCD_VERSION,
   type EtcdApi,
   type EtcdCall,
+  MAX_REQUEST_BYTES,
   type ResponseStream,
   type StreamHandler,
 } from "../api.ts";
@@ -44,12 +45,7 @@ import {
   type StoreResult,
 } from "../store/commands.ts";
 import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
-import {
-  MAX_REQUEST_BYTES,
-  OVERHEAD_BYTES,
-  SIZE_LIMITS,
-  type SizeLimits,
-} from "../store/limits.ts";
+import { OVERHEAD_BYTES, SIZE_LIMITS, type SizeLimits } from "../store/limits.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,

@@ -3,9 +3,6 @@
  * the same values, and a later release must not change them for existing commands.
  */
 
-/** The largest request, in bytes. Its command is about as large, and so fits into a log entry. */
-export const MAX_REQUEST_BYTES = 1_000_000;
-
 /**
  * The number of operations that a transaction may have, including all nested transactions. As in
  * etcd, each transaction counts as the length of its longest list.

@@ -1,13 +1,12 @@
 /** Splits the body of a request into messages, wherever the boundaries of its chunks are. */
 
 import { gunzipSync } from "node:zlib";
+import { MAX_REQUEST_BYTES } from "../api.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
 import { fromJson, invalidJson, parseJson } from "./json-codec.ts";
 import { decodeProtobuf, encodeProtobuf } from "./protobuf-codec.ts";
 import type { MessageSchema } from "./schema.ts";
 
-/** The maximum size of a request in Protocol Buffers, after decompression. */
-export const MAX_REQUEST_BYTES = 1_000_000;
 /** The maximum size of a request in JSON, which leaves space for base64 and field names. */
 const MAX_JSON_BYTES = 2 * MAX_REQUEST_BYTES;
 /** The size of the prefix of a gRPC message: a flag for compression, and a 32-bit length. */
