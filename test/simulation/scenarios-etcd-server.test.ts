@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { MAX_REQUEST_BYTES } from "../../src/etcd/api.ts";
 import { COMPARE_TARGET } from "../../src/etcd/messages.ts";
-import { DEFAULT_CALL, REQUEST_TIMEOUT_MS } from "../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/etcd/server/server.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import {
@@ -132,7 +132,7 @@ describe("the error of a call", () => {
     expect(await etcd.outcome(shortRead)).toBe("4 context deadline exceeded");
     expect(etcd.nowMs - startedMs).toBeCloseTo(1_000, -2);
     expect(await wait(Promise.all([write, read]))).toEqual([TIMEOUT, TIMEOUT]);
-    expect(etcd.nowMs - startedMs).toBeCloseTo(REQUEST_TIMEOUT_MS, -3);
+    expect(etcd.nowMs - startedMs).toBeCloseTo(MAX_CLUSTER_WAIT_MS, -3);
   });
 
   it.each(["store", "disk"])("is etcd's for exceeded space if the %s is full", async (full) => {

@@ -5,7 +5,7 @@ import type { EtcdCall } from "../api.ts";
 import { EtcdError, etcdError, type EtcdErrorName, GRPC_STATUS } from "../errors.ts";
 
 /** The longest time for which a call waits for the cluster. It equals etcd's default. */
-export const REQUEST_TIMEOUT_MS = 7_000;
+export const MAX_CLUSTER_WAIT_MS = 7_000;
 
 /** A call without a timeout of its own, which waits while there is no leader. */
 export const DEFAULT_CALL: EtcdCall = { requiresLeader: false, timeoutMs: null };
@@ -36,7 +36,7 @@ const ERROR_NAMES: Partial<Readonly<Record<RaftErrorCode, EtcdErrorName>>> = {
 
 /** Returns the time for which a call may wait for the cluster, in milliseconds. */
 export function timeoutOf({ timeoutMs }: EtcdCall): number {
-  return Math.max(1, Math.min(timeoutMs ?? Infinity, REQUEST_TIMEOUT_MS));
+  return Math.max(1, Math.min(timeoutMs ?? Infinity, MAX_CLUSTER_WAIT_MS));
 }
 
 /**
@@ -56,7 +56,7 @@ export function toEtcdError(error: unknown, call: EtcdCall): EtcdError {
   // etcd reports a missing leader only to a client that has asked for this. Other calls time out.
   const isTimeout = name === "timeout" || (name === "noLeader" && !call.requiresLeader);
   if (!isTimeout) return etcdError(name);
-  return timeoutOf(call) < REQUEST_TIMEOUT_MS
+  return timeoutOf(call) < MAX_CLUSTER_WAIT_MS
     ? new EtcdError(GRPC_STATUS.deadlineExceeded, "context deadline exceeded")
     : etcdError("timeout");
 }
