@@ -38,6 +38,7 @@ const ERRORS = {
   leaseNotFound: [GRPC_STATUS.notFound, "requested lease not found"],
   leaseExists: [GRPC_STATUS.failedPrecondition, "lease already exists"],
   leaseTtlTooLarge: [GRPC_STATUS.outOfRange, "too large lease TTL"],
+  authNotEnabled: [GRPC_STATUS.failedPrecondition, "authentication is not enabled"],
   noLeader: [GRPC_STATUS.unavailable, "no leader"],
   timeout: [GRPC_STATUS.unavailable, "request timed out"],
   stopped: [GRPC_STATUS.unavailable, "server stopped"],
@@ -61,4 +62,15 @@ export class EtcdError extends Error {
 export function etcdError(name: EtcdErrorName): EtcdError {
   const [status, text] = ERRORS[name];
   return new EtcdError(status, `etcdserver: ${text}`);
+}
+
+/** Returns the error for a call that has reached the timeout that its client has set. */
+export function deadlineError(): EtcdError {
+  return new EtcdError(GRPC_STATUS.deadlineExceeded, "context deadline exceeded");
+}
+
+/** Returns the error for a feature that this server lacks. `advice` names the alternative. */
+export function unsupportedError(feature: string, advice: string): EtcdError {
+  const message = `raft's etcd server does not support ${feature}. ${advice}`;
+  return new EtcdError(GRPC_STATUS.unimplemented, message);
 }

@@ -2,7 +2,7 @@
 
 import { isRaftError, type RaftErrorCode } from "../../index.ts";
 import type { EtcdCall } from "../api.ts";
-import { EtcdError, etcdError, type EtcdErrorName, GRPC_STATUS } from "../errors.ts";
+import { deadlineError, EtcdError, etcdError, type EtcdErrorName, GRPC_STATUS } from "../errors.ts";
 
 /** The longest time for which a call waits for the cluster. It equals etcd's default. */
 export const MAX_CLUSTER_WAIT_MS = 7_000;
@@ -57,6 +57,6 @@ export function toEtcdError(error: unknown, call: EtcdCall): EtcdError {
   const isTimeout = name === "timeout" || (name === "noLeader" && !call.requiresLeader);
   if (!isTimeout) return etcdError(name);
   return timeoutOf(call) < MAX_CLUSTER_WAIT_MS
-    ? new EtcdError(GRPC_STATUS.deadlineExceeded, "context deadline exceeded")
+    ? deadlineError()
     : etcdError("timeout");
 }

@@ -11,7 +11,7 @@ import {
   type ResponseStream,
   type StreamHandler,
 } from "../api.ts";
-import { EtcdError, etcdError, type EtcdErrorName, GRPC_STATUS } from "../errors.ts";
+import { type EtcdError, etcdError, type EtcdErrorName, unsupportedError } from "../errors.ts";
 import type {
   AlarmRequest,
   CompactionRequest,
@@ -275,10 +275,7 @@ export class EtcdServer implements EtcdApi {
 
   async alarm({ action }: AlarmRequest, call: EtcdCall): Promise<EmptyResponse> {
     if (action === RAISE_ALARM)
-      throw new EtcdError(
-        GRPC_STATUS.unimplemented,
-        'this server does not support alarms. Run "raft status" to check the cluster.',
-      );
+      throw unsupportedError("alarms", "To check the cluster, use 'raft status'.");
     return this.#read(() => ({ header: this.#header() }), call, true);
   }
 

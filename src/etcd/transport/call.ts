@@ -6,7 +6,7 @@
 import type { Readable, Writable } from "node:stream";
 import type { Clock } from "../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
-import { EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
+import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
 import type { MessageSchema } from "./schema.ts";
@@ -192,7 +192,7 @@ class Call implements ResponseStream<unknown> {
     const { timeoutMs } = this.#options;
     if (timeoutMs !== null) {
       this.#cancelDeadline = clock.after(timeoutMs, () =>
-        this.end(new EtcdError(GRPC_STATUS.deadlineExceeded, "context deadline exceeded")),
+        this.end(deadlineError()),
       );
     }
     try {

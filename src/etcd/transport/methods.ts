@@ -1,7 +1,7 @@
 /** Lists etcd's methods with their gRPC paths and JSON paths, including the rejected methods. */
 
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
-import { EtcdError, GRPC_STATUS } from "../errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS, unsupportedError } from "../errors.ts";
 import type { MessageSchema } from "./schema.ts";
 import * as schemas from "./schemas.ts";
 
@@ -152,38 +152,38 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   // A client that has a password continues without it if it receives exactly this error.
   [
     /^\/etcdserverpb\.Auth\/Authenticate$|^auth\/authenticate$/,
-    new EtcdError(GRPC_STATUS.failedPrecondition, "etcdserver: authentication is not enabled"),
+    etcdError("authNotEnabled"),
   ],
   [
     /^\/etcdserverpb\.Auth\/|^auth\//,
-    unsupported(
+    unsupportedError(
       "users and roles",
       "Every program on this machine has full access. To protect the traffic between machines, create a cluster key with 'raft key new'.",
     ),
   ],
   [
     /^\/etcdserverpb\.Cluster\/Member|^cluster\/member\//,
-    unsupported("membership changes", "Use 'raft members' instead."),
+    unsupportedError("membership changes", "Use 'raft members' instead."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Snapshot$|^maintenance\/snapshot$/,
-    unsupported("snapshot files", "Use 'raft backup' instead."),
+    unsupportedError("snapshot files", "Use 'raft backup' instead."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/MoveLeader$|^maintenance\/transfer-leadership$/,
-    unsupported("MoveLeader", "Use 'raft transfer-leader' instead."),
+    unsupportedError("MoveLeader", "Use 'raft transfer-leader' instead."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Hash(KV)?$|^maintenance\/hash(kv)?$/,
-    unsupported("Hash and HashKV", "To check a node's data for corruption, use 'raft verify'."),
+    unsupportedError("Hash and HashKV", "To check a node's data for corruption, use 'raft verify'."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Downgrade$|^maintenance\/downgrade$/,
-    unsupported("Downgrade", "To change the version, see 'raft help operations'."),
+    unsupportedError("Downgrade", "To change the version, see 'raft help operations'."),
   ],
   [
     /^\/v3lockpb\.Lock\/|^\/v3electionpb\.Election\/|^(lock|election)\//,
-    unsupported(
+    unsupportedError(
       "the Lock and Election services",
       "Use 'raft lock', or a client that builds locks from leases and transactions, as 'etcdctl lock' does.",
     ),
@@ -221,9 +221,4 @@ function streaming<Request, Response>(
   open: StreamingMethod<NoInfer<Request>, NoInfer<Response>>["open"],
 ): StreamingMethod<Request, Response> {
   return { kind: "streaming", grpcPath, jsonPaths, request, response, open };
-}
-
-function unsupported(feature: string, advice: string): EtcdError {
-  const message = `raft's etcd server does not support ${feature}. ${advice}`;
-  return new EtcdError(GRPC_STATUS.unimplemented, message);
 }
