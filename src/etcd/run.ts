@@ -28,8 +28,11 @@ export type EtcdEvent =
   | { readonly type: "listening"; readonly port: number; readonly url: string }
   /** A replica has caught up. */
   | { readonly type: "serving"; readonly client: RaftClient }
-  /** A replica cannot start. Reported once for each cause, although the attempts continue. */
-  | { readonly type: "waiting"; readonly error: RaftError }
+  /**
+   * A replica cannot start. Reported once for each cause, although the attempts continue. Unless the
+   * cause is temporary, an operator must act.
+   */
+  | { readonly type: "waiting"; readonly error: RaftError; readonly isTemporary: boolean }
   /** The replica has stopped, and all connections were closed. A new replica follows. */
   | { readonly type: "replica stopped"; readonly error: RaftError }
   | { readonly type: "snapshot failed"; readonly error: RaftError }
@@ -77,7 +80,7 @@ export async function runEtcd(options: RunEtcdOptions): Promise<"stopped" | "del
       await sleep(clock, MIN_RETRY_DELAY_MS, signal);
     }
   } finally {
-    // Close the port first, so that the server can still answer the pending calls.
+    // The listener waits for the pending calls, so the server must run until it has closed.
     await listener.close();
     await runner.closeServer();
     await client?.close();
@@ -169,7 +172,7 @@ class ServerRunner {
     this.#gate.shut(
       isTemporary ? undefined : new EtcdError(GRPC_STATUS.unavailable, `raft: ${error.summary}`),
     );
-    if (this.#reportedCode !== error.code) onEvent({ type: "waiting", error });
+    if (this.#reportedCode !== error.code) onEvent({ type: "waiting", error, isTemporary });
     this.#reportedCode = error.code;
   }
 

@@ -3,7 +3,7 @@
 
 import { hostname } from "node:os";
 import type { RaftClient } from "../../client/client.ts";
-import { ignoreRaftError, isClusterReplaced, type RaftError } from "../../client/errors.ts";
+import { ignoreRaftError, type RaftError } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
@@ -134,7 +134,7 @@ class EventReporter {
         this.#log({ event: "etcd.serving", message: "the etcd server has loaded the store" });
         return void this.#warnOfGrowth(event.client).catch(ignoreRaftError);
       case "waiting":
-        return this.#handleWaiting(event.error);
+        return this.#handleWaiting(event.error, event.isTemporary);
       case "replica stopped": {
         const reason = formatErrorSummary(event.error, this.#target.suggestions);
         const message = `the etcd server has closed its connections and will load the store again: ${reason}`;
@@ -169,8 +169,7 @@ class EventReporter {
     this.#parent?.reportListening();
   }
 
-  #handleWaiting(error: RaftError): void {
-    const isTemporary = error.isRetryable || isClusterReplaced(error);
+  #handleWaiting(error: RaftError, isTemporary: boolean): void {
     // A node reports by itself that its cluster has no leader.
     if (isTemporary && this.#parent !== null) return;
     const failure = explainClientError(error, this.#context, this.#target, null, !isTemporary);
