@@ -13,8 +13,9 @@ export const MAX_GATE_WAIT_MS = 3_000;
 const MAX_WAITING_CALLS = 1_024;
 
 /**
- * Forwards each call to the current server. Without a server, a call waits for one, and then fails
- * without any effect. A stream that does not require a leader waits without a limit, as in etcd.
+ * Forwards each call to the current server. If there is none, the call waits, and fails without any
+ * effect unless one starts in time. A stream that does not require a leader waits without a limit,
+ * as in etcd.
  */
 export class ApiGate {
   /** The methods for the transports. */

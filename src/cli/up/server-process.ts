@@ -25,7 +25,10 @@ import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot-json.ts";
 
-/** The environment variable in which a child process receives its `ParentInfo` as JSON. */
+/**
+ * The environment variable in which a child process receives its `ParentInfo` as JSON. Its name
+ * must not change, because the parent and the child can be of different releases.
+ */
 const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
 
 /** The servers by their command, which is also the prefix of their log events. */

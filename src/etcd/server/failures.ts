@@ -12,7 +12,7 @@ export const DEFAULT_CALL: EtcdCall = { requiresLeader: false, timeoutMs: null }
 
 /**
  * The error of etcd for each code of the library. Clients may conclude from any error except
- * "timeout" that a write had no effect, so every code that leaves this open maps to "timeout".
+ * "timeout" that a write had no effect, so every code with an unknown outcome maps to "timeout".
  */
 const ERROR_NAMES: Partial<Readonly<Record<RaftErrorCode, EtcdErrorName>>> = {
   OUTCOME_UNKNOWN: "timeout",

@@ -15,7 +15,7 @@ import type { StoreLease } from "../store/lease-registry.ts";
  * not coincide, and usually only the first of them proposes an expiry.
  */
 export const TICK_MS = 250;
-/** The number of expiries that one server has in flight. */
+/** The maximum number of expiries that one server has in flight. */
 export const MAX_EXPIRY_BATCH = 500;
 
 interface LeaseTimer {

@@ -65,7 +65,10 @@ import { WatchStream } from "./watch-stream.ts";
 
 /** The number of reads and writes in flight at which the server rejects further ones. */
 export const MAX_PENDING_CALLS = 10_000;
-/** The size of the writes in flight. The rest of the client's queue is for leases and snapshots. */
+/**
+ * The maximum total size of the writes in flight. The rest of the `RaftClient`'s queue is for
+ * renewals, expiries and snapshots.
+ */
 const MAX_PENDING_BYTES = 60_000_000;
 /** The time within which a healthy server completes a linearizable read. */
 const HEALTH_TIMEOUT_MS = 2_000;

@@ -6,7 +6,7 @@
  *     sends each new revision  <---------------------------------------  reads the store's history
  *                                  reaches the end of the history
  *
- * A lagging watch is only a revision number, so a slow client costs no memory.
+ * A lagging watch is only a revision number, so no events are queued for a slow client.
  */
 
 import type { ResponseStream, StreamHandler } from "../api.ts";
