@@ -104,6 +104,39 @@ describe("raft etcd", () => {
     expect(watch.stderrLines.join("\n")).toContain("the store has been replaced");
   });
 
+  it("warns that a log with user entries will grow, and gives the command for a policy", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["send", "entry"]);
+    const { owner } = await startEtcdServer(fixture);
+    await owner.waitForLine(/etcd\.retention_unset.*it will grow/);
+    await owner.waitForLine(/raft.* retention 1GB/);
+  });
+
+  it("uses no revision twice after the restore of an older backup", async () => {
+    type Response = { header: { cluster_id: string; revision: string } };
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    const server = await startEtcdServer(fixture);
+    await server.ready();
+    await server.post("kv/put", BLUE);
+    const directory = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", directory]);
+    const lost = await server.post<Response>("kv/put", { ...COLOR, value: btoa("red") });
+
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", directory, "--id", "2"]);
+    await fixture.up(2).ready();
+    await server.owner.waitForLine(/etcd\.replica_stopped/);
+    await server.ready();
+    const restored = await server.post<Response>("kv/range", COLOR);
+    expect(restored).toMatchObject({ kvs: [BLUE] });
+    expect(restored.header.cluster_id).not.toBe(lost.header.cluster_id);
+    expect(Number(restored.header.revision)).toBeGreaterThan(Number(lost.header.revision));
+    const { revision } = lost.header;
+    await expect(server.post("kv/range", { ...COLOR, revision })).rejects.toThrow("compacted");
+  });
+
   it.skipIf(noPreviousReleaseReason)(
     "waits until a member of release 1.0.0 is upgraded",
     async () => {

@@ -108,6 +108,12 @@ describe("the error of a call", () => {
     expect(etcd.lastIndex).toBe(lastIndex);
   });
 
+  it("names the alternative if a client raises an alarm", async () => {
+    const request = { action: 1 };
+    const outcome = await etcd.outcome(server.api.alarm(request, DEFAULT_CALL));
+    expect(outcome).toMatch(/^12 .*does not support alarms.*'raft status'/);
+  });
+
   it("is a timeout if a write has taken effect but its response is lost", async () => {
     const { machines, network } = etcd.sim.scenario.cluster;
     await etcd.put(server, "a", "1");
