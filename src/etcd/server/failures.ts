@@ -56,7 +56,5 @@ export function toEtcdError(error: unknown, call: EtcdCall): EtcdError {
   // etcd reports a missing leader only to a client that has asked for this. Other calls time out.
   const isTimeout = name === "timeout" || (name === "noLeader" && !call.requiresLeader);
   if (!isTimeout) return etcdError(name);
-  return timeoutOf(call) < MAX_CLUSTER_WAIT_MS
-    ? deadlineError()
-    : etcdError("timeout");
+  return timeoutOf(call) < MAX_CLUSTER_WAIT_MS ? deadlineError() : etcdError("timeout");
 }

@@ -191,9 +191,7 @@ class Call implements ResponseStream<unknown> {
     if (this.#method.kind === "unary") return;
     const { timeoutMs } = this.#options;
     if (timeoutMs !== null) {
-      this.#cancelDeadline = clock.after(timeoutMs, () =>
-        this.end(deadlineError()),
-      );
+      this.#cancelDeadline = clock.after(timeoutMs, () => this.end(deadlineError()));
     }
     try {
       const handler = this.#method.open(api, this, this.#options);

@@ -150,10 +150,7 @@ export const METHODS = {
 /** The errors for the other methods. Each pattern matches both gRPC paths and JSON paths. */
 const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   // A client that has a password continues without it if it receives exactly this error.
-  [
-    /^\/etcdserverpb\.Auth\/Authenticate$|^auth\/authenticate$/,
-    etcdError("authNotEnabled"),
-  ],
+  [/^\/etcdserverpb\.Auth\/Authenticate$|^auth\/authenticate$/, etcdError("authNotEnabled")],
   [
     /^\/etcdserverpb\.Auth\/|^auth\//,
     unsupportedError(
@@ -175,7 +172,10 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Hash(KV)?$|^maintenance\/hash(kv)?$/,
-    unsupportedError("Hash and HashKV", "To check a node's data for corruption, use 'raft verify'."),
+    unsupportedError(
+      "Hash and HashKV",
+      "To check a node's data for corruption, use 'raft verify'.",
+    ),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Downgrade$|^maintenance\/downgrade$/,
