@@ -1,5 +1,5 @@
 /**
- * Defines the requests and responses of etcd's v3 API as plain values, independent of gRPC and JSON.
+ * Defines the requests and responses of etcd's v3 API as plain values, independent of any encoding.
  *
  * The names and meanings of the fields follow etcd's API reference
  * (https://etcd.io/docs/v3.5/dev-guide/api_reference_v3/). As in Protocol Buffers, an omitted field

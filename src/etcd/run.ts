@@ -29,8 +29,8 @@ export type EtcdEvent =
   /** A replica has caught up. */
   | { readonly type: "serving"; readonly client: RaftClient }
   /**
-   * A replica cannot start. Reported once for each cause, although the attempts continue. Unless the
-   * cause is temporary, an operator must act.
+   * A replica cannot start. Reported once for each cause, although the attempts continue. An
+   * operator must act unless the cause is temporary.
    */
   | { readonly type: "waiting"; readonly error: RaftError; readonly isTemporary: boolean }
   /** The replica has stopped, and all connections were closed. A new replica follows. */

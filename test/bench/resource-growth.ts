@@ -55,12 +55,13 @@ function measureResource(resource: string, samples: readonly Sample[]): readonly
     Math.max(
       ...samples.slice(from, from + WINDOW_SAMPLES).map((sample) => sample[resource]![position]!),
     );
-  const { early, late } = samples[0]!
-    [resource]!.map((_, i) => ({
-      early: peak(WINDOW_SAMPLES, i),
-      late: peak(SAMPLES - WINDOW_SAMPLES, i),
-    }))
-    .reduce((worst, next) => (next.late / next.early > worst.late / worst.early ? next : worst));
+  const peaks = samples[0]![resource]!.map((_, i) => ({
+    early: peak(WINDOW_SAMPLES, i),
+    late: peak(SAMPLES - WINDOW_SAMPLES, i),
+  }));
+  const { early, late } = peaks.reduce((worst, next) =>
+    next.late / next.early > worst.late / worst.early ? next : worst,
+  );
   const aim = { atMost: MAX_PERCENT_OF_EARLY_USE };
   return [
     measurement(`${resource} after warm-up`, early, "MB"),

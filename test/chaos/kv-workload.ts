@@ -136,7 +136,11 @@ export class KvWorkload {
     const messages: WatchMessage[] = [];
     const reader = new Loops([(signal) => watch(server, "/", messages, signal)]);
     const isRead = () => reachedBy(messages) >= last.revision;
-    await until("a new watch returns all changes", isRead).finally(() => reader.stop());
+    try {
+      await until("a new watch returns all changes", isRead);
+    } finally {
+      await reader.stop();
+    }
     const changes = messages.flatMap(({ events }) => events);
     return { operations: this.#operations, watches: this.#watches, leases: this.#leases, changes };
   }

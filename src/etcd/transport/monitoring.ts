@@ -1,6 +1,7 @@
 /**
  * Serves `/version`, `/health`, `/livez` and `/readyz` in etcd's formats
- * (https://etcd.io/docs/v3.5/op-guide/monitoring/). They reveal no data, so any `Host` may use them.
+ * (https://etcd.io/docs/v3.5/op-guide/monitoring/). They reveal no data, so any `Host` is
+ * accepted.
  */
 
 import type { ServerResponse } from "node:http";

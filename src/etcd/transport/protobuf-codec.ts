@@ -1,5 +1,6 @@
 /**
- * Converts messages to and from Protocol Buffers (https://protobuf.dev/programming-guides/encoding).
+ * Converts messages to and from Protocol Buffers
+ * (https://protobuf.dev/programming-guides/encoding).
  *
  * protobufjs reads and writes the wire format. Its reflection layer is not used, because it returns
  * its own message and integer classes, which would need a second conversion for every call.
