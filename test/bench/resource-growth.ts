@@ -43,7 +43,7 @@ export async function collectSamples(
 }
 
 /**
- * Compares the peak use of each resource in the last fifth of the soak with that in the second fifth,
+ * Compares each resource's peak use in the last fifth of the soak with that in the second fifth,
  * and reports the process whose use grew most. In the first fifth, the log and the caches fill.
  */
 export function measureGrowth(samples: readonly Sample[]): readonly Measurement[] {

@@ -98,7 +98,8 @@ export class KvWorkload {
   async waitForProgress(): Promise<void> {
     await Promise.all(
       this.#servers.map((server, i) => {
-        const put = () => this.#call(server, { conditions: [], steps: [this.#put(KEYS[0]!)] });
+        const put = () =>
+          this.#call(server, { conditions: [], steps: [this.#put(KEYS[0]!)] }, RECOVERY_TIMEOUT_MS);
         return until(
           `server ${i + 1} acknowledges a put`,
           () => put().catch(ignoreOutage),

@@ -1,4 +1,4 @@
-/** Tests the checker for histories of the key-value store on one valid history and its corruptions. */
+/** Tests the checker for key-value histories on one valid history and its corruptions. */
 import { describe, expect, it } from "vitest";
 import {
   checkKvHistory,

@@ -1,5 +1,5 @@
 /**
- * A minimal gRPC client that calls one method of etcd's API. It writes HTTP/2 frames itself, because a
+ * A minimal gRPC client that calls one method. It writes HTTP/2 frames itself, because a
  * general HTTP/2 client needs several times as much CPU per request and would be the bottleneck.
  *
  *     +-----------------+
@@ -32,7 +32,7 @@ const DEFAULT_WINDOW_BYTES = 65_535;
 /** The largest frame payload that every HTTP/2 server must accept. */
 const MAX_FRAME_PAYLOAD_BYTES = 16_384;
 /**
- * The flow-control window that this client grants the server. It is enough for millions of responses.
+ * The flow-control window that this client grants. It is enough for millions of responses.
  */
 const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
 const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");

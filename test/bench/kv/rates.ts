@@ -1,6 +1,6 @@
 /**
  * Measures the key-value store beside a real etcd, with the same client. Both clusters run at the
- * same time and take turns in short rounds, so that a change in the speed of the machine affects both.
+ * same time and take turns in short rounds, so that a change in the machine's speed hits both.
  */
 import type { LoadStats } from "../../../src/bench/types.ts";
 import { noEtcdReason, realEtcdVersion, startRealEtcd } from "../../support/etcd/real-etcd.ts";
@@ -21,14 +21,14 @@ export const KV_RATE_SETTINGS = {
   valueBytes: 100,
   /** The number of rounds among which `--seconds` is divided. One more round warms up. */
   rounds: 5,
-  /** The duration of each warm-up, during which the runtime compiles, as a multiple of `--seconds`. */
+  /** The duration of each warm-up, as a multiple of `--seconds`. */
   warmUpFactor: 1.5,
 } as const;
 
 interface Workload {
   readonly call: "put" | "get" | "watch";
   readonly inFlight: number;
-  /** The aim for the ratio to etcd: of the latency with one call in flight, otherwise of the rate. */
+  /** The aim for the ratio to etcd's latency with one call in flight, and otherwise to its rate. */
   readonly aim?: Measurement["aim"];
 }
 

@@ -1,4 +1,4 @@
-/** Starts the key-value store, and calls it or a real etcd with requests that are encoded in advance. */
+/** Starts the key-value store, and calls it or a real etcd with requests encoded in advance. */
 import { randomBytes } from "node:crypto";
 import type { Acknowledgment } from "../../../src/bench/types.ts";
 import { EtcdEndpoint } from "../../support/etcd/etcd-fixture.ts";

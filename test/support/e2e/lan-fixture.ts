@@ -81,7 +81,7 @@ export class LanHost extends ProcessFixture {
     removeNamespace(this.#namespace);
   }
 
-  /** Returns the path of a Unix socket that forwards to a TCP port on the host's loopback interface. */
+  /** Returns the path of a Unix socket that forwards to a loopback TCP port of this host. */
   async relayPort(port: number): Promise<string> {
     const path = join(this.directory, `${port}.sock`);
     const script = fileURLToPath(new URL("port-relay.ts", import.meta.url));

@@ -1,6 +1,6 @@
 /**
  * A program that forwards the connections of a Unix socket to a loopback port. If it runs in a
- * network namespace, clients outside can reach a server that listens only on that loopback interface.
+ * network namespace, clients outside can reach a server that listens only on loopback.
  *
  *     bun port-relay.ts PATH PORT
  */
