@@ -1,6 +1,6 @@
 /**
- * Bounds the time and memory of a transaction before it runs. Every replica evaluates a command, also
- * after a restart, so one that exhausted the memory would stop all servers permanently.
+ * Bounds the time and memory of a transaction before it runs. Every replica evaluates a command,
+ * also after a restart, so one that exhausted the memory would stop all servers permanently.
  */
 
 import {

@@ -52,7 +52,7 @@ export function isReadOnlyTxn({ success, failure }: TxnRequest): boolean {
 
 /**
  * Returns true if a transaction has only serializable ranges, and so may read a stale store. Unlike
- * in etcd, it needs at least one, because a client that sends only conditions has not asked for that.
+ * in etcd, it needs at least one, because conditions alone do not ask for a stale read.
  */
 export function isSerializableTxn({ success, failure }: TxnRequest): boolean {
   const operations = [...success, ...failure];
