@@ -4,13 +4,16 @@
  * The program is `etcd` from the PATH, unless the variable `RAFT_TEST_ETCD` has the path of another.
  */
 import { spawn } from "node:child_process";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { freePorts } from "../../bench/free-ports.ts";
 import { READY_TIMEOUT_MS, RunningProcess } from "../e2e/running-process.ts";
 import { until } from "../e2e/wait.ts";
 import { checkInstalled, findCommand, versionOf } from "../programs.ts";
 
 const ETCD = process.env["RAFT_TEST_ETCD"] ?? "etcd";
+
+/** The `etcdctl` that belongs to the selected etcd: a path, or a name to find in the PATH. */
+export const ETCDCTL = join(dirname(ETCD), "etcdctl");
 
 /** The options of {@link startRealEtcd}. */
 export interface RealEtcdOptions {

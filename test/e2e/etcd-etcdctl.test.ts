@@ -1,0 +1,169 @@
+/** Runs etcd's own command-line client, and thereby its Go library, against three real nodes. */
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import type { NodeId } from "../../src/index.ts";
+import { ProcessFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { type EtcdCluster, startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { ETCDCTL } from "../support/etcd/real-etcd.ts";
+import { checkInstalled } from "../support/programs.ts";
+
+const skipReason = checkInstalled(ETCDCTL, "etcd-client");
+if (skipReason !== null) console.warn(`skipped: etcdctl (${skipReason})`);
+
+describe.skipIf(skipReason !== null)("etcdctl", () => {
+  let fixture: ProcessFixture;
+  let etcd: EtcdCluster;
+
+  beforeAll(async () => {
+    fixture = new ProcessFixture();
+    etcd = await startEtcdCluster(fixture);
+  });
+  afterAll(() => fixture.end());
+
+  /** Returns the arguments for a command line, whose words must not contain spaces. */
+  const argsFor = (id: NodeId, line: string) => [
+    // Given a URL, etcdctl 3.4 sends it as the `:authority` of maintenance calls, which is invalid.
+    ...["--endpoints", etcd.server(id).address],
+    ...["--command-timeout", "20s", "--dial-timeout", "20s"],
+    ...line.split(" "),
+  ];
+  const start = (id: NodeId, line: string) =>
+    fixture.start(argsFor(id, line), { program: ETCDCTL });
+  const run = (id: NodeId, line: string, stdin = "") =>
+    fixture.run(argsFor(id, line), { program: ETCDCTL, stdin });
+  const output = (id: NodeId, line: string, stdin = "") =>
+    fixture.mustRun(argsFor(id, line), { program: ETCDCTL, stdin });
+  const revisionAfter = async (line: string): Promise<number> =>
+    JSON.parse(await output(1, `${line} -w json`)).header.revision;
+  const grant = async (ttl: number) => (await output(1, `lease grant ${ttl}`)).split(" ")[1]!;
+  const waitForKeys = (prefix: string, count: number) =>
+    until(`${count} keys start with ${prefix}`, async () => {
+      return JSON.parse(await output(1, `get --prefix ${prefix} -w json`)).count === count;
+    });
+
+  it("puts, gets and deletes keys through different servers", async () => {
+    expect(await output(1, "put kv/a 1")).toBe("OK\n");
+    expect(await output(2, "put kv/b 2")).toBe("OK\n");
+    expect(await output(3, "put kv/a 3 --prev-kv")).toBe("OK\nkv/a\n1\n");
+    expect(await output(1, "get kv/ --prefix")).toBe("kv/a\n3\nkv/b\n2\n");
+    expect(await output(2, "get kv/ --prefix --sort-by MODIFY --limit 1 --order ASCEND")).toBe(
+      "kv/b\n2\n",
+    );
+    expect(await output(3, "del kv/ --prefix --prev-kv")).toBe("2\nkv/a\n3\nkv/b\n2\n");
+    expect(await output(1, "get kv/a")).toBe("");
+  });
+
+  it("runs the branch of a transaction that its condition selects", async () => {
+    const txn = 'version("txn") = "0"\n\nput txn first\n\nget txn\n\n';
+    expect(await output(1, "txn", txn)).toBe("SUCCESS\n\nOK\n");
+    expect(await output(2, "txn", txn)).toBe("FAILURE\n\ntxn\nfirst\n");
+  });
+
+  it("watches past and new events", async () => {
+    const revision = await revisionAfter("put watch/a 1");
+    const watch = start(2, `watch watch/ --prefix --prev-kv --rev ${revision}`);
+    await waitForText(watch, /PUT\nwatch\/a\n1/);
+    await output(3, "del watch/a");
+    await waitForText(watch, /^PUT\nwatch\/a\n1\nDELETE\nwatch\/a\n1\nwatch\/a\n$/);
+    await watch.kill();
+  });
+
+  it("continues a watch without a gap after its server is killed", async () => {
+    const watch = start(3, `watch resume --rev ${await revisionAfter("put resume 1")}`);
+    await waitForText(watch, /resume\n1/);
+    await etcd.server(3).kill();
+    await output(1, "put resume 2");
+    await watch.waitForLine(/^2$/);
+    expect(watch.stdoutLines).toEqual(["PUT", "resume", "1", "PUT", "resume", "2"]);
+    await watch.kill();
+    await etcd.server(3).ready();
+  });
+
+  it("grants, renews, lists and revokes a lease", async () => {
+    const id = await grant(600);
+    await output(2, `put leased 1 --lease ${id}`);
+    expect(await output(3, `lease keep-alive --once ${id}`)).toContain("keepalived with TTL(600)");
+    expect(await output(1, `lease timetolive --keys ${id}`)).toMatch(
+      /granted with TTL\(600s\), remaining\(\d+s\), attached keys\(\[leased\]\)/,
+    );
+    expect(await output(2, "lease list")).toContain(id);
+    expect(await output(3, `lease revoke ${id}`)).toBe(`lease ${id} revoked\n`);
+    expect(await output(1, "get leased")).toBe("");
+    expect(await output(2, `lease timetolive ${id}`)).toContain("already expired");
+  });
+
+  it("compacts the history, and then reports an old revision as compacted", async () => {
+    const old = await revisionAfter("put compact 1");
+    await output(1, "put compact 2");
+    expect(await output(2, `get compact --rev ${old}`)).toBe("compact\n1\n");
+    expect(await output(3, `compaction ${old + 1}`)).toBe(`compacted revision ${old + 1}\n`);
+    for (const line of [`get compact --rev ${old}`, `watch compact --rev ${old}`])
+      expect((await run(3, line)).stderr).toContain("required revision has been compacted");
+  });
+
+  it("passes a lock to the next client when the holder releases it", async () => {
+    const holder = start(1, "lock mutex");
+    await holder.waitForLine(/^mutex\//);
+    const next = start(2, "lock mutex echo acquired");
+    await waitForKeys("mutex/", 2);
+    expect(next.stdoutLines).toEqual([]);
+    await holder.stop("SIGINT");
+    expect((await next.exited).code).toBe(0);
+    expect(next.stdoutLines).toEqual(["acquired"]);
+  });
+
+  it("passes a lock on when the lease of a killed holder expires", async () => {
+    const holder = start(1, "lock --ttl 3 abandoned");
+    await holder.waitForLine(/^abandoned\//);
+    await holder.kill();
+    expect(await output(2, "lock abandoned echo acquired")).toBe("acquired\n");
+  });
+
+  it("elects the next candidate when the leader resigns, and tells an observer", async () => {
+    const first = start(1, "elect president ada");
+    await first.waitForLine(/^ada$/);
+    const observer = start(3, "elect --listen president");
+    await observer.waitForLine(/^ada$/);
+    const second = start(2, "elect president grace");
+    await waitForKeys("president/", 2);
+    expect(second.stdoutLines).toEqual([]);
+    await first.stop("SIGINT");
+    await second.waitForLine(/^grace$/);
+    await observer.waitForLine(/^grace$/);
+    await Promise.all([second.stop("SIGINT"), observer.kill()]);
+  });
+
+  it("lists only the server that it asks as a member", async () => {
+    const { members } = JSON.parse(await output(2, "member list -w json"));
+    expect(members).toMatchObject([{ clientURLs: [etcd.server(2).url] }]);
+    expect(await output(2, "member list")).toContain(", started, ");
+  });
+
+  it("reports the status and health of an endpoint, and no alarms", async () => {
+    const { address } = etcd.server(1);
+    expect(await output(1, "endpoint status")).toMatch(
+      new RegExp(`^${address}, [0-9a-f]+, 3\\.5\\.13, `),
+    );
+    const health = await run(1, "endpoint health");
+    expect(health.stdout + health.stderr).toContain(`${address} is healthy`);
+    expect(await output(1, "alarm list")).toBe("");
+    expect(await output(1, "alarm disarm")).toBe("");
+  });
+
+  it("defragments", async () => {
+    expect(await output(1, "defrag")).toContain("Finished defragmenting");
+  });
+
+  it.each([
+    ["auth enable", "raft key new"],
+    ["user list", "raft key new"],
+    ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
+    ["member remove 1", "raft members"],
+    ["snapshot save snapshot.db", "raft backup"],
+    ["move-leader 1", "raft transfer-leader"],
+    ["endpoint hashkv", "raft verify"],
+  ])("rejects '%s', and names '%s'", async (line, advice) => {
+    const { code, stderr } = await run(1, line);
+    expect(stderr).toContain(`'${advice}'`);
+    expect(code).not.toBe(0);
+  });
+});
