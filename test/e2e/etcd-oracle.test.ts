@@ -1,6 +1,6 @@
 /**
- * Compares three real nodes with a real etcd. Both receive the same requests, and must give the same
- * responses, events and errors, apart from those in test/support/etcd/oracle/differences.ts.
+ * Compares three real nodes with a real etcd. Both receive the same requests, and must give the
+ * same responses, events and errors, apart from those in test/support/etcd/oracle/differences.ts.
  *
  * Each seed is a history of 200 steps. The full run has over 100,000 requests:
  *

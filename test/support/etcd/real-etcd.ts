@@ -1,7 +1,7 @@
 /**
  * Starts a real etcd on the loopback interface, for tests and benchmarks to compare with.
  *
- * The program is `etcd` from the PATH, unless the variable `RAFT_TEST_ETCD` has the path of another.
+ * The program is `etcd` from the PATH, unless `RAFT_TEST_ETCD` has the path of another.
  */
 import { spawn } from "node:child_process";
 import { dirname, join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Names the cases that a call has reached, judging by the response of etcd, and lists the cases that
- * the random histories must reach.
+ * Names the cases that a call has reached, judging by the response of etcd, and lists the cases
+ * that the random histories must reach.
  */
 import type { Message, Outcome } from "./endpoint.ts";
 import type { CallStep } from "./steps.ts";

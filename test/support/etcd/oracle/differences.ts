@@ -1,6 +1,7 @@
 /**
  * Lists every permitted difference between our server and etcd, and removes them from responses.
- * Any other difference fails the comparison. `raft help etcd` must list those that users can notice.
+ * Any other difference fails the comparison. `raft help etcd` must list those that users can
+ * notice.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Message } from "./endpoint.ts";

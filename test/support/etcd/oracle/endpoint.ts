@@ -1,4 +1,4 @@
-/** Sends the requests of a history to one server, and turns the responses into comparable values. */
+/** Sends the requests of a history to one server, and makes the responses comparable. */
 import type * as rpc from "etcd3";
 import protobuf from "protobufjs";
 import { DEFAULT_TIMEOUT_MS } from "../../e2e/wait.ts";

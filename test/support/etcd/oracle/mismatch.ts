@@ -11,7 +11,7 @@ export class Mismatch extends Error {
   }
 }
 
-/** Formats a value as one line of ASCII, with sorted fields and without the ends of long strings. */
+/** Formats a value as one line of ASCII, with sorted fields and shortened strings. */
 export function format(value: unknown): string {
   const shorten = (_: string, field: unknown): unknown => {
     if (typeof field === "string" && field.length > 120)

@@ -46,7 +46,7 @@ export interface StoreView {
  */
 export type History = readonly ((store: StoreView) => Step)[];
 
-/** The ID of the lease that gets a short TTL. No key is attached, because it may expire any time. */
+/** The ID of the lease that gets a short TTL. It has no keys, because it may expire soon. */
 export const SHORT_LEASE_ID = "99";
 
 /** The largest number of keys that Go's `sort.Sort` leaves in their order if they are equal. */

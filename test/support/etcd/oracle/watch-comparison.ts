@@ -108,7 +108,7 @@ export class WatchComparison {
     else if (startRevision > store.revision + 1) this.#options.cover("Watch: future start");
   }
 
-  /** Compares the errors of a watch that starts too early. See the difference `compactedWatchId`. */
+  /** Compares the errors of a watch that starts too early. See `DIFFERENCES.compactedWatchId`. */
   async #endCompacted(id: string): Promise<void> {
     const transcript = this.#etcd.transcript(id);
     await this.#waitForEtcd(() => transcript.at(-1)!["canceled"]);
@@ -161,8 +161,8 @@ export class WatchComparison {
   }
 
   /**
-   * Waits until etcd has started the watches of old revisions. It starts all of them together, every
-   * 100 ms, so this creates one more and waits for its first event or its error.
+   * Waits until etcd has started the watches of old revisions. It starts all of them together,
+   * every 100 ms, so this creates one more and waits for its first event or its error.
    */
   async #waitForCatchUp(): Promise<void> {
     const stream = this.#options.etcd.stream("Watch/Watch");
