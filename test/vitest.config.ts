@@ -28,6 +28,12 @@ const mainPaths = [
   "test/e2e/{backup,retention,key-change}.test.ts",
 ];
 
+/**
+ * End-to-end tests that wait for a minute or more. Their project starts first, because Vitest
+ * orders projects by name, so the other tests run during the wait.
+ */
+const longWaits = ["test/e2e/etcd-patroni.test.ts"];
+
 /** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-*,raft-bench,resource-usage,simulate}.test.ts",
@@ -70,11 +76,12 @@ export default defineConfig({
       },
       { ...common, name: "full:simulation", include: longSimulations, sequence: { groupOrder: 0 } },
       { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
+      { ...onExecutable, name: "full:apps", include: longWaits, sequence: { groupOrder: 1 } },
       {
         ...onExecutable,
         name: "full:e2e",
         include: endToEnd,
-        exclude: [...mainPaths, ...exclusive],
+        exclude: [...mainPaths, ...longWaits, ...exclusive],
         sequence: { groupOrder: 1 },
       },
       {

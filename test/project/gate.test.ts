@@ -49,7 +49,7 @@ describe("the Vitest projects", () => {
   });
 
   it.each([
-    ["true", ["quick:e2e", "full:e2e", "full:exclusive"]],
+    ["true", ["quick:e2e", "full:apps", "full:e2e", "full:exclusive"]],
     ["", []],
   ])("retry only end-to-end tests, and only in CI (CI=%j)", async (ci, expected) => {
     const retried = (await loadProjects(ci)).filter(({ retry = 0 }) => retry > 0);
