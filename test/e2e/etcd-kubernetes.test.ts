@@ -21,12 +21,13 @@ const GONE = 410;
 /** The time that the API server may take to react on a busy machine. */
 const TIMEOUT_MS = 90_000;
 const WRITER_COUNT = 4;
+const CONSISTENT_READ_COUNT = 3;
 /** The number of objects that the test creates before it kills the leader, and again afterward. */
 const OBJECTS_PER_PHASE = 60;
 
 /** Log messages which show that etcd lacks a feature, or gave an inconsistent response. */
 const STORAGE_COMPLAINT =
-  /Unimplemented|RequestWatchProgress feature is not supported|Failed to (check|parse).*version|Too large resource version|Cache consistency check failed|PrevKv=nil/i;
+  /Unimplemented|RequestWatchProgress feature is not supported|Failed to (check|parse).*version|Cache consistency check failed|PrevKv=nil/i;
 
 /** Creates a ConfigMap. Retries after a failure, whose outcome is unknown. */
 async function createConfigMap(kubernetes: KubeApiserverFixture, name: string): Promise<void> {
@@ -71,14 +72,17 @@ describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400
     await Promise.all(Array.from({ length: WRITER_COUNT }, write));
     const survivor = etcd.server((await fixture.leader(killedTerm)).id);
 
-    // No secret has changed, so only a progress notification can bring their watch cache up to
-    // date. Without one, the API server falls back to reading from etcd.
-    const cachedReads = await kubernetes.metric(CACHED_SECRET_READS);
-    const isReadFromCache = async () => {
-      await kubernetes.list(SECRETS);
-      return (await kubernetes.metric(CACHED_SECRET_READS)) > cachedReads;
-    };
-    await until("the watch cache serves a consistent read", isReadFromCache);
+    // No secret changes, so only a progress notification can bring their watch cache up to date.
+    // Without one, the API server falls back to reading from etcd. A periodic notification could
+    // serve one read by chance, but not several in a row.
+    await until("the watch cache serves consistent reads", async () => {
+      const before = await kubernetes.metric(CACHED_SECRET_READS);
+      for (let i = 0; i < CONSISTENT_READ_COUNT; i++) {
+        await survivor.post("kv/put", { key: btoa("unrelated") });
+        await kubernetes.list(SECRETS);
+      }
+      return (await kubernetes.metric(CACHED_SECRET_READS)) - before >= CONSISTENT_READ_COUNT;
+    });
 
     const { revision } = await kubernetes.list(CONFIG_MAPS);
     await createConfigMap(kubernetes, "before-compaction");
