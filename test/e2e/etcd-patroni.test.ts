@@ -106,9 +106,12 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
 
     // This is the worst case, because the primary's server can still reach the deposed leader.
     await moveRaftLeader(cluster, primary);
+    const beforeRenewalMs = performance.now();
+    await waitForRenewals(cluster, primary, 2);
     primary.host.dropIncomingFrom(replicas.map(({ host }) => host.address));
     for (const { host } of replicas) host.dropIncomingFrom([primary.host.address]);
     const promoted = await cluster.waitForPrimary(replicas);
+    expect(performance.now() - beforeRenewalMs).toBeGreaterThan(TTL_SECONDS * 1_000);
     expect(demotionsOf(primary)).not.toEqual([]);
 
     // Before version 3.0.3, a demoted Patroni that reconnects can overwrite the leader key of its
