@@ -6,8 +6,7 @@ import { definitionOf, GrpcClient, GrpcError } from "../grpc-client.ts";
 import type { CallMethod, CallStep, Encoding } from "./steps.ts";
 
 /** A message as JSON would hold it. Its fields depend on the method. */
-// oxlint-disable-next-line typescript/no-explicit-any
-export type Message = Record<string, any>;
+export type Message = Record<string, any>; // oxlint-disable-line typescript/no-explicit-any
 
 /** The result of a call. */
 export interface Outcome {

@@ -200,8 +200,10 @@ class StepGenerator {
     const target = this.#enum(this.#chance(0.02) ? 7 : 5);
     return {
       ...(this.#chance(0.7) ? { key: this.#key() } : this.#keyRange()),
+      // oxlint-disable typescript/no-unsafe-enum-assignment -- Unknown values are intended.
       target,
       result: this.#enum(this.#chance(0.02) ? 6 : 4),
+      // oxlint-enable typescript/no-unsafe-enum-assignment
       // Sometimes the operand is missing, or belongs to another target.
       ...operands[this.#chance(0.9) ? target : between(this.#random, 0, 5)],
     };

@@ -221,7 +221,8 @@ function revisionOf(item: Message | undefined): number {
 /** Returns true if a watch should report an item of the watch of all keys. */
 function isReported({ request, startRevision }: OpenWatch, item: Message): boolean {
   if (revisionOf(item) < Math.max(startRevision, 1)) return false;
-  if (request.filters?.includes(item["type"] === "Put" ? 0 : 1)) return false;
+  const filters: readonly unknown[] = request.filters ?? [];
+  if (filters.includes(item["type"] === "Put" ? 0 : 1)) return false;
   const key: string = item["kv"].key;
   const start = request.key?.toString("latin1") || "\0";
   const end = request.range_end?.toString("latin1") ?? "";
