@@ -96,6 +96,7 @@ describe("raft etcd", () => {
     await fixture.mustRun(["kv", "put", "color", "red"]);
 
     await fixture.node(1).stop();
+    expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "etcd"');
     await fixture.mustRun(["recover", "--yes"]);
     await fixture.restart(1).ready();
     await server.owner.waitForLine(/etcd\.replica_stopped/);

@@ -52,7 +52,7 @@ describe("an old member, after raft recover has rebuilt the cluster from a corru
 
     await fixture.restart(1).waitForLine(/may have the only intact copy of older entries/);
     const status = await fixture.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy/);
-    const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n.*\n.* wipe 1/.exec(status) ?? [];
+    const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n[^]* wipe 1/.exec(status) ?? [];
     await fixture.node(1).stop();
     expect(parseLog(await fixture.mustRun(save.split(" ")))[0]?.entry).toBe("precious");
   });

@@ -468,7 +468,7 @@ function formatDiscardAdvice(
     (row) => !lost.includes(row),
   );
   return joinLines(
-    "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so save their logs before you wipe those nodes.",
+    "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so copy their data directories before you wipe those nodes.",
     advice(
       `No node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${id}, delete all entries before index ${nextFileFrom}, including the intact ones:`,
       suggestions.command(`trim --before ${nextFileFrom}`),

@@ -12,6 +12,7 @@ import { absolutePath } from "../../lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/wipe.ts";
+import { inspectStateMachines } from "../../storage/offline/inspect.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
@@ -28,6 +29,7 @@ import {
   type LocalNode,
 } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
+import { formatStateMachineNames } from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
@@ -172,6 +174,8 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
   const { identity, entries, lastUsedMs } = data;
   const createdMs = identity?.createdAtMs ?? null;
   lines.push(`  Log:       ${entries === null ? "unreadable" : formatEntryCount(entries)}`);
+  const rows = inspectStateMachines(node.directory)?.stateMachines ?? [];
+  if (rows.length > 0) lines.push(`  Contains:  ${formatStateMachineNames(rows)}`);
   if (identity !== null)
     lines.push(
       `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${formatDayAndTime(createdMs)}`}`,

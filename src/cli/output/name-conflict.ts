@@ -136,6 +136,11 @@ function formatRemoval(
   const lines = [
     `To keep cluster ${keptId} and permanently delete ${removed.length === 1 ? "cluster" : "clusters"} ${removedIds}:`,
   ];
+  const removedReports = removed.flatMap(({ reports }) => reports);
+  if (removedReports.some(({ stateMachines = [] }) => stateMachines.length > 0))
+    lines.push(
+      "  The saved files omit state machines and etcd keys. To keep them, copy each data directory before you delete it.",
+    );
   const step = (node: PeerName, action: string, ...commands: string[]): void =>
     void lines.push(
       `  On ${formatHost(node)}, ${action}:`,
