@@ -97,12 +97,19 @@ describe("raft etcd", () => {
 
     await fixture.node(1).stop();
     expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "etcd"');
-    await fixture.mustRun(["recover", "--yes"]);
-    await fixture.restart(1).ready();
+    expect(await fixture.mustRun(["recover", "--yes"])).toContain("with --etcd PORT");
+    await fixture.restart(1).waitForLine(/etcd\.not_started.*with --etcd PORT/);
     await server.owner.waitForLine(/etcd\.replica_stopped/);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("red\n");
     expect(await watch.exited).toMatchObject({ code: 8 });
     expect(watch.stderrLines.join("\n")).toContain("the store has been replaced");
+  });
+
+  it("says how to get a server for a local cluster with a key", async () => {
+    const keyFile = join(temporaryDirectory("key"), "raft.key");
+    const fixture = createFixture({ env: { RAFT_KEY_FILE: keyFile } });
+    await fixture.mustRun(["key", "new"]);
+    await fixture.start(["up", "--local", "1"]).waitForLine(/etcd\.not_started.*add --etcd PORT/);
   });
 
   it("warns that a log with user entries will grow, and gives the command for a policy", async () => {
@@ -126,7 +133,7 @@ describe("raft etcd", () => {
     const lost = await server.post<Response>("kv/put", { ...COLOR, value: btoa("red") });
 
     await fixture.node(1).stop();
-    await fixture.mustRun(["restore", directory, "--id", "2"]);
+    expect(await fixture.mustRun(["restore", directory, "--id", "2"])).toContain("with --etcd PORT");
     await fixture.up(2).ready();
     await server.owner.waitForLine(/etcd\.replica_stopped/);
     await server.ready();

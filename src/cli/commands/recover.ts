@@ -60,6 +60,7 @@ import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
   formatComplete,
+  formatEtcdReminder,
   formatIncomplete,
   formatStateMachineNames,
   incompleteRows,
@@ -197,7 +198,7 @@ export async function recoverCluster(
       throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
     }
     const usable = stored && { ...stored, firstIndex: Math.max(stored.firstIndex, intactFrom) };
-    const lines = [formatRecovered(result), ...formatComplete(usable), startAdvice];
+    const lines = [formatRecovered(result), ...formatComplete(usable), ...formatEtcdReminder(usable), startAdvice];
     await terminal.writeOutput(`${lines.join("\n")}\n`);
     return 0;
   } finally {

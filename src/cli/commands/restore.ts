@@ -45,6 +45,7 @@ import { type OfflineSource, openOfflineLog, withCorruptionReport } from "../hos
 import { isUserDataDirectory } from "../host/paths.ts";
 import {
   formatComplete,
+  formatEtcdReminder,
   formatIncomplete,
   successorAdvice,
 } from "../output/stored-state-machines.ts";
@@ -155,9 +156,11 @@ async function restoreCluster(
     keyPath === null
       ? "It has no authentication."
       : `Nodes and clients authenticate with the key in ${keyPath}.`;
+  const stored = inspectStateMachines(directory);
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
-    ...formatComplete(inspectStateMachines(directory)),
+    ...formatComplete(stored),
+    ...formatEtcdReminder(stored),
     advice("To start the node:", suggestions.up(node)),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);

@@ -52,6 +52,7 @@ import {
   readLogSettings,
   shortenPlainLine,
 } from "../output/logger.ts";
+import { hasKeyValueStore } from "../output/stored-state-machines.ts";
 import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { type Servers, startServers } from "../up/server-process.ts";
@@ -190,6 +191,34 @@ function warnOfOtherClusters(
   }
 }
 
+/** The interval at which a starting node is asked whether its log has been committed. */
+const COMMIT_POLL_MS = 200;
+
+/**
+ * Mentions `--etcd` if the log with which the node has started contains the key-value store. The
+ * option is easy to forget in a restart, because suggested commands do not include it.
+ */
+async function remindOfEtcd(
+  node: RunningNode,
+  log: Logger,
+  { clock }: CommandContext,
+): Promise<void> {
+  const ended = node.ended.then(() => "ended" as const);
+  let report = node.report();
+  const { lastIndex } = report;
+  // A report lists only the state machines whose creation is known to be committed.
+  while (report.commitIndex < Math.min(lastIndex, report.lastIndex)) {
+    if ((await Promise.race([ended, sleep(clock, COMMIT_POLL_MS)])) === "ended") return;
+    report = node.report();
+  }
+  if (!hasKeyValueStore(report.stateMachines)) return;
+  log({
+    event: "etcd.not_started",
+    message:
+      "the cluster has a key-value store, which this node does not serve; to serve it, restart the node with --etcd PORT",
+  });
+}
+
 /** Starts the node and its optional servers, logs its events, and waits until it stops. */
 async function runNode(
   settings: UpSettings,
@@ -237,6 +266,8 @@ async function runNode(
     const inherited = { peers: [ownAddress, ...peers], loopbackOnly, logLevel };
     servers = startServers(settings.servers, inherited, node, context, log);
   }
+  if (!isChild && !settings.servers.some(({ command }) => command === "etcd"))
+    void remindOfEtcd(node, log, context);
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });

@@ -30,6 +30,18 @@ export function formatComplete(stored: StoredStateMachines | null): readonly str
     : [`The log has the complete state of ${formatStateMachineNames(rows)}.`];
 }
 
+/** Reports whether one of the state machines is the key-value store of the etcd servers. */
+export function hasKeyValueStore(rows: readonly { readonly name: string }[] = []): boolean {
+  return rows.some(({ name }) => name === "etcd");
+}
+
+/** Returns a reminder of `--etcd`, which suggested commands omit, if the log has the store. */
+export function formatEtcdReminder(stored: StoredStateMachines | null): readonly string[] {
+  return hasKeyValueStore(stored?.stateMachines)
+    ? ["If the nodes served the key-value store with --etcd PORT, add that option again."]
+    : [];
+}
+
 /**
  * Returns a warning that names the incomplete state machines, or nothing if there are none.
  *

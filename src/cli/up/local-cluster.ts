@@ -50,6 +50,12 @@ export async function runLocalCluster(
     log({ event: "node.already_running", message });
     return 0;
   }
+  if (!settings.servers.some(({ command }) => command === "etcd"))
+    log({
+      event: "etcd.not_started",
+      message:
+        "not serving the key-value store, because the cluster has a key; to serve it to every user of this machine, add --etcd PORT",
+    });
   const inherited = { peers: [], loopbackOnly: true, logLevel };
   const servers = startServers(settings.servers, inherited, null, context, log);
   // The servers must be listening when the nodes report that they are ready.
