@@ -177,7 +177,10 @@ function formatUnknownOption(text: string, command: CommandSyntax, executable: s
   const alternative = optionAdvice(option, command);
   if (alternative !== null) return `unknown option ${shellQuote(option)}\n${alternative}`;
   const suggestions = suggestOption(option, command, executable);
-  if (suggestions.length > 0 || command.positionals.freeText === undefined)
+  const { dashAdvice, freeText } = command.positionals;
+  if (suggestions.length === 0 && dashAdvice !== undefined)
+    return `unknown option ${shellQuote(option)}\n${dashAdvice}`;
+  if (suggestions.length > 0 || freeText === undefined)
     return `unknown option ${shellQuote(option)}${didYouMean(suggestions)}`;
   const asEntry = advice(
     'To append an entry that starts with a dash, put "--" before it:',

@@ -116,6 +116,13 @@ const OPTION_ADVICE: Guesses = {
     "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",
   "A node logs to standard error. To write to a file, redirect it with '2>> FILE'. Alternatively, use '-d' to run the node in the background, with a log file next to its data directory.":
     "up --log-file, up --logfile, up --log-output, up --log-outputs",
+  "To read an earlier revision, use 'etcdctl get KEY --rev REVISION'. To watch from one, use 'kv watch KEY --from REVISION'.":
+    "kv --rev",
+  "This command uses only a server on this machine, and finds its port by itself. To choose the port, use '--etcd PORT'.":
+    "kv --endpoints, kv --endpoint",
+  "For JSON output, use '--json'. Its fields differ from those of etcdctl.": "kv -w, kv --write-out",
+  "'kv get KEY' already prints only the value. To omit the final newline, add '--raw'.":
+    "kv --print-value-only",
 };
 
 /** Returns advice for an unknown option that has no direct equivalent, or null. */

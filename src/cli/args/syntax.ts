@@ -14,6 +14,8 @@ export interface PositionalSyntax {
   readonly suggestFor?: (argument: string) => string | null;
   /** True if an argument such as -5 is a value instead of an option. Implied by `freeText`. */
   readonly acceptsNegativeNumbers?: boolean;
+  /** A sentence for the error about an unknown option, which may have been meant as an argument. */
+  readonly dashAdvice?: string;
   /** Settings for a command whose arguments are log entries, which may be any text. */
   readonly freeText?: {
     /**

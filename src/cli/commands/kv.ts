@@ -12,6 +12,9 @@ import { watchKeys } from "../kv/watch.ts";
 /** The default timeout of `defrag`, which appends the whole store to the log. */
 const DEFRAG_TIMEOUT_MS = 60_000;
 
+const DASH_ADVICE =
+  'To use a key or a value that starts with a dash, put "--" after all options and before the key.';
+
 const ACTIONS = {
   put: putKey,
   get: getKeys,
@@ -27,11 +30,12 @@ export const kvCommand: RaftCommand = {
   notes: [
     "This command needs an etcd server of the cluster on this machine. `raft up --etcd PORT` and `raft etcd` start one, and so does `raft up --local 3` without a key. The command finds the port by itself, and never uses a real etcd or the server of another cluster.",
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, including any final newline. Every change to the store gets the next revision number.",
+    "A put without --ttl makes an expiring key permanent, as in etcd. To renew a key, put it again with --ttl before it expires. Add --if-value with the same value, so that you do not overwrite another client's change.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal. With --prefix, it prints one line per key: the key, a tab and the value, always escaped. Reads are linearizable.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "`kv watch KEY` prints one line per change until you press Ctrl-C: the revision, put or delete, the key and the new value, escaped and separated by tabs. If the server restarts, the watch resumes without losing or repeating a change. If that is impossible, it exits with code 8.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. Servers also do this automatically.",
-    'To use a key or a value that starts with a dash, put "--" before the key.',
+    `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
     usage: "put|get|delete|watch|defrag [KEY [VALUE]]",
@@ -39,12 +43,13 @@ export const kvCommand: RaftCommand = {
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
     acceptsNegativeNumbers: true,
+    dashAdvice: DASH_ADVICE,
   },
   args: {
     prefix: FLAGS.prefix,
     ttl: customFlag(
       "ttl",
-      "For put: delete the key after this time, in whole seconds and at least 2s",
+      "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s",
       "never",
     ),
     ...pickFlags("if-absent", "if-value", "if-revision"),
@@ -98,7 +103,7 @@ export const kvCommand: RaftCommand = {
   hasSideEffects: true,
   readOnlySubcommands: ["get", "watch"],
   async run(args, context) {
-    const request = readKvRequest(args, context.executable);
+    const request = readKvRequest(args, context);
     const defaultMs = request.action === "defrag" ? DEFRAG_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS;
     const timeoutMs = args.read("timeout", parseTimeout, defaultMs);
     const findServer = await createServerFinder(args, timeoutMs, context);

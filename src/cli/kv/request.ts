@@ -1,11 +1,12 @@
 /** Validates the command line of `raft kv`, and converts it to a request. Performs no I/O. */
 
 import { formatList } from "../../base/lists.ts";
-import { type Parsed, parseDuration, parseFailure } from "../../base/parse.ts";
+import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FLAGS } from "../args/options.ts";
+import type { CommandContext } from "../command.ts";
 
 /** The arguments that follow each subcommand. */
 export const KV_ARGUMENTS = {
@@ -35,6 +36,7 @@ const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 /** The shortest lease that the server grants. */
 const MIN_TTL_MS = 2_000;
 const MAX_TTL_MS = 365 * 24 * 3_600_000;
+const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { m: 60, h: 3_600, d: 86_400 };
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
 const REPLACEMENT_CHARACTER = "\ufffd";
 
@@ -62,10 +64,14 @@ export interface KvRequest {
 }
 
 /** Reads the request, and adds any mistakes to the problems of `args`. */
-export function readKvRequest(args: ArgumentReader, executable: string): KvRequest {
+export function readKvRequest(
+  args: ArgumentReader,
+  { argv, executable }: Pick<CommandContext, "argv" | "executable">,
+): KvRequest {
+  const literals = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
   const [first, key = "", value = ""] = args.positionals;
   const action = first as Action;
-  checkPositionals(args, action, executable);
+  checkPositionals(args, action, literals, executable);
   for (const [flag, actions] of ACTIONS_BY_FLAG) {
     if (!args.isSpecified(flag) || actions.includes(action)) continue;
     const commands = actions.map((each) => `'kv ${each}'`);
@@ -82,7 +88,7 @@ export function readKvRequest(args: ArgumentReader, executable: string): KvReque
   return {
     action,
     key,
-    value: value === "-" ? null : value,
+    value: value === "-" && literals.length === 0 ? null : value,
     isPrefix: args.isEnabled("prefix"),
     condition: readCondition(args),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),
@@ -92,7 +98,8 @@ export function readKvRequest(args: ArgumentReader, executable: string): KvReque
   };
 }
 
-function checkPositionals(args: ArgumentReader, action: Action, executable: string): void {
+/** Checks the key and the value. `literals` holds the arguments after "--". */
+function checkPositionals(args: ArgumentReader, action: Action, literals: readonly string[], executable: string): void {
   const names: readonly string[] = KV_ARGUMENTS[action];
   const given = args.positionals.slice(1);
   const [key, value] = given;
@@ -100,7 +107,9 @@ function checkPositionals(args: ArgumentReader, action: Action, executable: stri
   const fromInput = `${executable} kv put KEY - < FILE`;
   const extra = given[names.length];
   if (extra !== undefined) {
-    const hint = action === "put" ? "\nPut quotes around a value that contains spaces." : "";
+    const quoteHint = action === "put" ? "\nPut quotes around a value that contains spaces." : "";
+    const isLateOption = /^--?[a-z]/.test(extra) && literals.includes(extra);
+    const hint = isLateOption ? '\nOptions must come before "--".' : quoteHint;
     args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
   } else if (key === undefined && names.length > 0) {
     const all = advice("To select all keys:", `${executable} kv ${action} --prefix ""`);
@@ -124,16 +133,27 @@ function checkPositionals(args: ArgumentReader, action: Action, executable: stri
 
 function readCondition(args: ArgumentReader): Condition | null {
   const value = args.text("if-value");
-  const revision = args.readInteger("if-revision", "a revision", 1, Number.MAX_SAFE_INTEGER);
+  const revision = args.read("if-revision", parseConditionRevision, null);
   if (value !== null) return { type: "value", value };
   if (revision !== null) return { type: "revision", revision };
   return args.isEnabled("if-absent") ? { type: "absent" } : null;
 }
 
+function parseConditionRevision(text: string): Parsed<number> {
+  // In etcd's transactions, a key that does not exist has revision 0.
+  if (text === "0")
+    return parseFailure("revisions start at 1\nTo put a key only if it does not exist, use --if-absent.");
+  return parseInteger(text, "a revision", 1, Number.MAX_SAFE_INTEGER);
+}
+
 function parseTtlSeconds(text: string): Parsed<number> {
   // A number without a unit would be in milliseconds, whereas users of etcd expect seconds.
   if (/^\d+$/.test(text)) return parseFailure(`add a unit, such as ${text}s for seconds`);
-  const duration = parseDuration(text, MIN_TTL_MS, MAX_TTL_MS);
+  const [, amount, unit = ""] = /^(\d{1,12}(?:\.\d{1,6})?)(ms|[smhd])$/.exec(text) ?? [];
+  if (amount === undefined) return parseFailure("expected a duration such as 30s, 5m, 12h or 1d");
+  const factor = SECONDS_PER_UNIT[unit];
+  const normalized = factor === undefined ? text : `${(Number(amount) * factor).toFixed(3)}s`;
+  const duration = parseDuration(normalized, MIN_TTL_MS, MAX_TTL_MS);
   if (!duration.ok) return duration;
   if (duration.value % 1_000 !== 0) return parseFailure("expected a whole number of seconds");
   return { ok: true, value: duration.value / 1_000 };

@@ -10,8 +10,20 @@ async function read(line: string) {
   const parsed = await parseLine(kvCommand, line.split(" "));
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
   const args = new ArgumentReader(parsed.args, {});
-  return { request: readKvRequest(args, "raft"), problems: args.problems };
+  return { request: readKvRequest(args, { argv: line.split(" "), executable: "raft" }), problems: args.problems };
 }
+
+describe("an unknown option of raft kv", () => {
+  it.each([
+    ["get k --rev=2", "etcdctl get KEY --rev"],
+    ["get k --endpoints 127.0.0.1:2379", "--etcd PORT"],
+    ["get k -w json", "use '--json'"],
+    ["get k --print-value-only", "already prints only the value"],
+    ["put -x 1", "starts with a dash"],
+  ])("gets advice in the command line %j", async (line, advice) => {
+    expect(JSON.stringify(await parseLine(kvCommand, line.split(" ")))).toContain(advice);
+  });
+});
 
 describe("readKvRequest", () => {
   it.each([
@@ -28,6 +40,10 @@ describe("readKvRequest", () => {
     ["put k v --ttl 60", "add a unit, such as 60s"],
     ["put k v --ttl 1s", "must be from 2s"],
     ["put k v --ttl 2500ms", "whole number of seconds"],
+    ["put k v --ttl 1w", "such as 30s, 5m, 12h or 1d"],
+    ["put k v --ttl 366d", "must be from 2s"],
+    ["put k v --if-revision 0", "use --if-absent"],
+    ["put -- k v --ttl 5s", 'Options must come before "--"'],
   ])("rejects the command line %j", async (line, problem) => {
     expect((await read(line)).problems).toEqual([expect.stringContaining(problem)]);
   });
@@ -35,6 +51,10 @@ describe("readKvRequest", () => {
   it.each([
     ["put k ", { value: "" }],
     ["put k -", { value: null }],
+    ["put -- k -", { value: "-" }],
+    ["put k v --ttl 5m", { ttlSeconds: 300 }],
+    ["put k v --ttl 1.1h", { ttlSeconds: 3_960 }],
+    ["put k v --ttl 1d", { ttlSeconds: 86_400 }],
     ["put -- -k --json", { key: "-k", value: "--json", format: "text" }],
     ["put k v --ttl 3000ms", { ttlSeconds: 3 }],
     ["delete k --if-value=", { condition: { type: "value", value: "" } }],
