@@ -174,6 +174,15 @@ describe("raft kv", () => {
     });
   });
 
+  it("ends a watch after --count changes, even within one revision", async () => {
+    const from = await put("count/a", "1");
+    await put("count/b", "2");
+    await mustKv("delete", "--prefix", "count/");
+    expect(await mustKv("watch", "--prefix", "count/", "--from", `${from}`, "--count", "3")).toBe(
+      `${from}\tput\tcount/a\t1\n${from + 1}\tput\tcount/b\t2\n${from + 2}\tdelete\tcount/a\n`,
+    );
+  });
+
   it("fails a watch whose first revision has been compacted", async () => {
     const revision = await put("old", "x");
     await server.post("kv/compaction", { revision });

@@ -231,6 +231,7 @@ export const FLAGS = {
     "For put and delete: change the key only if it has this value (compare-and-swap)",
     "none",
   ),
+  count: valueFlag("N", "For watch: exit after printing this many changes", "unlimited"),
   "if-revision": valueFlag(
     "REVISION",
     "For put and delete: change the key only if it was last written at this revision",

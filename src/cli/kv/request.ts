@@ -27,6 +27,7 @@ const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]
   ["if-value", ["put", "delete"]],
   ["if-revision", ["put", "delete"]],
   ["from", ["watch"]],
+  ["count", ["watch"]],
   ["raw", ["get"]],
   ["yes", ["delete"]],
 ];
@@ -58,6 +59,8 @@ export interface KvRequest {
   readonly ttlSeconds: number | null;
   /** The first revision that `watch` prints. Null to start with the next change. */
   readonly fromRevision: number | null;
+  /** The number of changes after which `watch` exits. Null for no limit. */
+  readonly count: number | null;
   readonly format: "text" | "json" | "raw";
   /** True if the user has confirmed in advance with --yes. */
   readonly isConfirmed: boolean;
@@ -93,6 +96,7 @@ export function readKvRequest(
     condition: readCondition(args),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),
     fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
+    count: args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER),
     format: args.isEnabled("json") ? "json" : args.isEnabled("raw") ? "raw" : "text",
     isConfirmed: args.isEnabled("yes"),
   };

@@ -4,7 +4,7 @@ import type { Readable } from "node:stream";
 import { printable, printableJson } from "../../base/text.ts";
 import { sleep } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { callServer, type KvServer, sendRequest } from "./connection.ts";
 import type { FindServer } from "./find-server.ts";
 import {
@@ -35,7 +35,7 @@ interface WatchJson {
 }
 
 /**
- * Prints the changes to a key or a prefix until the process ends.
+ * Prints the changes to a key or a prefix until the requested count is reached, if there is one.
  *
  * @throws {CommandError} If there is no server at the start, or if events would be missed.
  */
@@ -43,7 +43,7 @@ export async function watchKeys(
   request: KvRequest,
   findServer: FindServer,
   context: CommandContext,
-): Promise<never> {
+): Promise<ExitCode> {
   const { terminal, clock } = context;
   const range = rangeOf(request.key, request.isPrefix);
   let server: KvServer | null = await findServer();
@@ -55,6 +55,7 @@ export async function watchKeys(
   if (terminal.stderrIsTerminal)
     terminal.printMessage(`Watching from revision ${nextRevision}. Press Ctrl-C to stop.`);
   let isConnected = true;
+  let remaining = request.count ?? Infinity;
   for (;;) {
     const create = { ...range, start_revision: nextRevision, progress_notify: true };
     for await (const message of server === null ? [] : openWatch(server, create, context)) {
@@ -62,10 +63,12 @@ export async function watchKeys(
       if (!isConnected) terminal.printMessage(`Resumed at revision ${nextRevision}.`);
       isConnected = true;
       if (message.created === true) continue;
-      const { events = [] } = message;
+      const events = message.events?.slice(0, remaining) ?? [];
       await terminal.writeOutput(
         events.map((event) => `${formatEvent(event, request)}\n`).join(""),
       );
+      remaining -= events.length;
+      if (remaining === 0) return 0;
       // A message without events reports that the watch has reached the revision in its header.
       const reached = Number(events.at(-1)?.kv.mod_revision ?? message.header.revision);
       nextRevision = Math.max(nextRevision, reached + 1);
