@@ -133,7 +133,9 @@ describe("raft etcd", () => {
     const lost = await server.post<Response>("kv/put", { ...COLOR, value: btoa("red") });
 
     await fixture.node(1).stop();
-    expect(await fixture.mustRun(["restore", directory, "--id", "2"])).toContain("with --etcd PORT");
+    expect(await fixture.mustRun(["restore", directory, "--id", "2"])).toContain(
+      "with --etcd PORT",
+    );
     await fixture.up(2).ready();
     await server.owner.waitForLine(/etcd\.replica_stopped/);
     await server.ready();

@@ -237,6 +237,10 @@ describe("raft kv with raft up --local", () => {
     expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("blue\n");
+    const wrongPort = await fixture.run(["kv", "get", "color", "--etcd", "1"]);
+    const [, port] = /"local" on port 1\n.* Use --etcd (\d+)\./.exec(wrongPort.stderr) ?? [];
+    expect([wrongPort.code, port]).toEqual([3, expect.any(String)]);
+    await demo.waitForLine(new RegExp(`to etcd clients at http://127.0.0.1:${port}`));
     await demo.waitForLine(/raft retention 1GB/);
     expect(await demo.stop("SIGINT")).toBe(130);
 

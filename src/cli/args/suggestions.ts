@@ -120,7 +120,8 @@ const OPTION_ADVICE: Guesses = {
     "kv --rev",
   "This command uses only a server on this machine, and finds its port by itself. To choose the port, use '--etcd PORT'.":
     "kv --endpoints, kv --endpoint",
-  "For JSON output, use '--json'. Its fields differ from those of etcdctl.": "kv -w, kv --write-out",
+  "For JSON output, use '--json'. Its fields differ from those of etcdctl.":
+    "kv -w, kv --write-out",
   "'kv get KEY' already prints only the value. To omit the final newline, add '--raw'.":
     "kv --print-value-only",
 };

@@ -1,6 +1,7 @@
 /** Finds an etcd server on this machine that belongs to the cluster which the command addresses. */
 
 import { isClusterName } from "../../base/limits.ts";
+import { formatList } from "../../base/lists.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, DEFAULT_ETCD_PORT } from "../args/options.ts";
@@ -44,6 +45,9 @@ export async function createServerFinder(
   if (candidates.length === 0 && args.text("cluster") === null) {
     const found = await Promise.all(knownPorts().map((port) => probe(port, CLIENT_TIMEOUT_MS)));
     candidates = found.flatMap((occupant) => (occupant.type === "server" ? occupant.cluster : []));
+    // If the specified port is wrong, the error should name the cluster that the user has meant.
+    const running = listRunningClusters(machine);
+    if (candidates.length === 0 && new Set(running).size === 1) candidates = running;
   }
   const target = readTarget(args, context, candidates, true);
   return async () => {
@@ -56,8 +60,11 @@ export async function createServerFinder(
       const checks = probes.map((each) => each.then((found) => isOwn(found) && resolve(found)));
       void Promise.all(checks).then(() => resolve(null));
     });
-    if (match === null) throw noServerError(target, await Promise.all(probes), specifiedPort);
-    return { port: match.port, timeoutMs, suggestions: target.suggestions };
+    if (match !== null) return { port: match.port, timeoutMs, suggestions: target.suggestions };
+    const otherPorts = listEtcdPorts(machine).filter((port) => !ports.has(port));
+    const others = await Promise.all(otherPorts.map((port) => probe(port, CLIENT_TIMEOUT_MS)));
+    const ownPorts = others.filter(isOwn).map(({ port }) => port);
+    throw noServerError(target, await Promise.all(probes), specifiedPort, ownPorts);
   };
 }
 
@@ -78,23 +85,31 @@ async function probe(port: number, timeoutMs: number): Promise<Occupant> {
   }
 }
 
+/** Explains a failed search. `ownPorts` holds the other ports on which the cluster has a server. */
 function noServerError(
   { cluster, suggestions }: ClusterTarget,
   occupants: readonly Occupant[],
   specifiedPort: number,
+  ownPorts: readonly number[],
 ): CommandError {
   const port = specifiedPort || DEFAULT_ETCD_PORT;
   const isFree = occupants.some((each) => each.port === port && each.type === "nothing");
   const start = !isFree ? "etcd 0" : port === DEFAULT_ETCD_PORT ? "etcd" : `etcd ${port}`;
   const where = specifiedPort === 0 ? "on this machine" : `on port ${specifiedPort}`;
-  const lines = [
-    `found no etcd server of cluster "${cluster}" ${where}`,
-    ...occupants.flatMap(describeOccupant),
+  const useAdvice = [
+    `Nothing was changed. This machine serves that cluster on ${ownPorts.length === 1 ? "port" : "ports"} ${formatList(ownPorts.map(String))}. Use --etcd ${ownPorts[0]}.`,
+  ];
+  const startAdvice = [
     advice(
       `Nothing was changed. To start a server${isFree ? "" : " on a free port"}, run this in another terminal:`,
       suggestions.command(start),
     ),
     `To start one together with a node, add --etcd ${isFree ? port : "PORT"} to 'raft up'.`,
+  ];
+  const lines = [
+    `found no etcd server of cluster "${cluster}" ${where}`,
+    ...occupants.flatMap(describeOccupant),
+    ...(ownPorts.length > 0 ? useAdvice : startAdvice),
   ];
   return new CommandError(lines.join("\n"), EXIT.unreachable, { code: "NO_SERVER" });
 }

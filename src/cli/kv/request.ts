@@ -103,7 +103,12 @@ export function readKvRequest(
 }
 
 /** Checks the key and the value. `literals` holds the arguments after "--". */
-function checkPositionals(args: ArgumentReader, action: Action, literals: readonly string[], executable: string): void {
+function checkPositionals(
+  args: ArgumentReader,
+  action: Action,
+  literals: readonly string[],
+  executable: string,
+): void {
   const names: readonly string[] = KV_ARGUMENTS[action];
   const given = args.positionals.slice(1);
   const [key, value] = given;
@@ -146,7 +151,9 @@ function readCondition(args: ArgumentReader): Condition | null {
 function parseConditionRevision(text: string): Parsed<number> {
   // In etcd's transactions, a key that does not exist has revision 0.
   if (text === "0")
-    return parseFailure("revisions start at 1\nTo put a key only if it does not exist, use --if-absent.");
+    return parseFailure(
+      "revisions start at 1\nTo put a key only if it does not exist, use --if-absent.",
+    );
   return parseInteger(text, "a revision", 1, Number.MAX_SAFE_INTEGER);
 }
 

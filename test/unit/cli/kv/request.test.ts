@@ -10,7 +10,10 @@ async function read(line: string) {
   const parsed = await parseLine(kvCommand, line.split(" "));
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
   const args = new ArgumentReader(parsed.args, {});
-  return { request: readKvRequest(args, { argv: line.split(" "), executable: "raft" }), problems: args.problems };
+  return {
+    request: readKvRequest(args, { argv: line.split(" "), executable: "raft" }),
+    problems: args.problems,
+  };
 }
 
 describe("an unknown option of raft kv", () => {
