@@ -19,7 +19,6 @@ async function runSection(fixture: ProcessFixture, guide: string, title: string)
     const [name = ""] = command;
     const substitutions: Record<string, string> = {
       "/mnt/nas/raft": join(fixture.directory, "backup"),
-      DIR: fixture.dataDirOf(2),
     };
     const args = command.map((arg) => substitutions[arg] ?? arg);
     // The node runs as a child of the test, so that it cannot outlive the test.
