@@ -148,6 +148,15 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
       expect(await comparison.ours.call(put)).toEqual(invalidArgument("request is too large"));
     });
 
+    it(DIFFERENCES.nestedOperations.description, async () => {
+      const nested = { request_txn: { compare: Array.from({ length: 100 }, () => ({ key })) } };
+      const txn = call("KV/Txn", { success: [nested], failure: [nested] });
+      expect((await comparison.etcd.call(txn)).status).toBe(0);
+      expect(await comparison.ours.call(txn)).toEqual(
+        invalidArgument("too many operations in txn request"),
+      );
+    });
+
     it(DIFFERENCES.unknownSortTarget.description, async () => {
       const range = call("KV/Range", { key, sort_target: 7 });
       expect(await comparison.ours.call(range)).toEqual(invalidArgument("invalid sort option"));

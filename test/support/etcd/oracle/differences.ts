@@ -88,6 +88,13 @@ export const DIFFERENCES = {
   requestSize: {
     description: "A request may have 1,000,000 bytes, instead of 1.5 MiB.",
   },
+  nestedOperations: {
+    description:
+      "All nested transactions share the limit of 128 operations, even in both branches.",
+  },
+  malformedJson: {
+    description: "The error for malformed JSON has the same HTTP status, but another text.",
+  },
   unknownSortTarget: {
     description: "An unknown sort target is rejected. etcd crashes.",
   },
