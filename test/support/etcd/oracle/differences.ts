@@ -92,6 +92,12 @@ export const DIFFERENCES = {
     description:
       "All nested transactions share the limit of 128 operations, even in both branches.",
   },
+  transactionCost: {
+    description: "The ranges of one transaction may cover at most 150 MB.",
+  },
+  conditionsOnly: {
+    description: "A transaction without operations is linearizable. In etcd, it may be stale.",
+  },
   malformedJson: {
     description: "The error for malformed JSON has the same HTTP status, but another text.",
   },
