@@ -76,6 +76,14 @@ export class DiskQuorum {
     this.#quorumLimitBytes = limitBytes === UNKNOWN_LIMIT ? Infinity : limitBytes;
   }
 
+  /**
+   * Recomputes the limit if it is not known yet. Call in every iteration of the event loop, because
+   * a fast client could otherwise use up the headroom of a small disk in a node's first second.
+   */
+  updateIfUnknown(nowMs: MonotonicMs): void {
+    if (this.#quorumLimitBytes >= Number.MAX_SAFE_INTEGER) this.update(nowMs);
+  }
+
   /** Returns the number of bytes that a quorum can still store, or Infinity if that is unknown. */
   availableBytes(): number {
     return Math.max(0, this.#quorumLimitBytes - this.#deps.log.state.summary.recordBytes);

@@ -408,6 +408,7 @@ export class Replica {
     if (nowMs >= this.#leases.nextDeadlineMs()) this.#leases.expireLeases(nowMs);
     if (nowMs >= this.#trimmer.nextDeadlineMs()) this.#trimmer.tick(nowMs);
     if (this.#pendingChanges.length > 0) this.#respondToEffectiveChanges();
+    this.#diskQuorum.updateIfUnknown(nowMs);
     this.#corruptionTracker.tick(nowMs);
     if (nowMs >= this.scrubber.nextDeadlineMs()) this.scrubber.tick();
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);

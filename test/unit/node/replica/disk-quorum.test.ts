@@ -14,21 +14,30 @@ function createLeader(voterCount: number, availableBytes = Infinity) {
     return { id: i + 1, role: "voter" as const, incarnation: String(i + 1) };
   });
   const log = { state: { summary: { recordBytes: 1_000, stateMachines: NO_STATE_MACHINES } } };
+  const directory = { availableBytes };
   const disks = new DiskQuorum(
     stub<DiskQuorumDependencies>({
       core: { configuration: { index: 1, members } },
       log,
-      directory: { availableBytes },
+      directory,
       self: { id: 1, incarnation: "1" },
     }),
   );
   /** Delivers a member's report that its disk is full when the log reaches `fullAtBytes`. */
   const receiveReport = (id: number, fullAtBytes: number, nowMs = 0): void =>
     disks.handleReport(String(id), fullAtBytes, nowMs);
-  return { disks, log, receiveReport };
+  return { disks, log, directory, receiveReport };
 }
 
 describe("DiskQuorum", () => {
+  it("uses the first measurement of the disk without waiting for the periodic update", () => {
+    const { disks, directory } = createLeader(1);
+    disks.update(0);
+    directory.availableBytes = 500;
+    disks.updateIfUnknown(1);
+    expect(disks.availableBytes()).toBe(500);
+  });
+
   it("reports that the cluster is out of disk space only when a majority of the voters have full disks", () => {
     const { disks, log, receiveReport } = createLeader(3);
     disks.update(0);
