@@ -19,6 +19,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   bench: ["--seconds", "0.3"],
   once: [],
   "state-machine": [],
+  kv: ["get", "color"],
   stop: ["1"],
 };
 
@@ -30,7 +31,7 @@ const COMMANDS_LIKE_ONCE = ["lock", "consume"];
 
 describe("--json output", () => {
   it("has exactly the fields that the command's --help lists", async () => {
-    const fixture = await startCluster(1);
+    const fixture = await startCluster(1, "--etcd", "0");
     const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
     const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
     expect([...Object.keys(ARGS_BY_COMMAND), ...COMMANDS_LIKE_ONCE].toSorted()).toEqual(
@@ -45,6 +46,7 @@ describe("--json output", () => {
     await fixture.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
     const client = await fixture.client();
     await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
     for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
       const [line = ""] = (await fixture.mustRun([name, "--json", ...args])).split("\n");
       const help = await fixture.mustRun([name, "--help"]);
