@@ -44,7 +44,7 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["reset", "raft wipe ID"],
   ["status --endpoints=10.0.0.7", "--peers"],
   ["up -dev", "--local"],
-  ["help put", "raft help send"],
+  ["help put", "raft help send", "raft help kv"],
   // A value without its option.
   ["trim 20", "--before 20"],
   // Names that get no suggestion, because a wrong suggestion would be worse than none.
