@@ -2,7 +2,7 @@
  * `npm run bench` measures the compiled executable on this machine. It runs real nodes on the
  * loopback interface with default settings, including fdatasync and encryption.
  *
- *     npm run bench                              Run the default scenarios (about ten minutes)
+ *     npm run bench                              Run the default scenarios
  *     npm run bench -- --all                     Run all scenarios (more than four hours)
  *     npm run bench -- closed-1000 closed-64     Run the named scenarios
  *
