@@ -17,6 +17,7 @@ const vitest = [process.execPath, "--bun", bin("vitest"), "run", "--pool=threads
 const checks: [name: string, command: string[]][] = [
   ["types", [bin("tsc"), "--noEmit", "-p", "tsconfig.json"]],
   ["types of the Raft core, without runtime APIs", [bin("tsc"), "--noEmit", "-p", "src/raft"]],
+  ["types of the page, with browser APIs", [bin("tsc"), "--noEmit", "-p", "src/ui/page"]],
   ["lint", [bin("oxlint"), "-c", "build/oxlint.json", "--type-aware", ...folders]],
   ["format", [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md"]],
   ["unused exports", [bin("knip"), "--config", "build/knip.json", "--no-progress"]],

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path/posix";
 import { forEachFile, type Rule } from "./rule.ts";
 import { findAll, importSpecifiers, stripCommentsAndStrings } from "./source-text.ts";
 
-const FOUNDATION = ["protocol", "raft", "os", "base"];
+const FOUNDATION = ["protocol", "trace", "raft", "os", "base"];
 const NETWORK = ["discovery", "transport"];
 
 /** The other folders of src that each folder may import. `src/README.md` draws these layers. */
@@ -12,7 +12,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   base: [],
   os: ["base"],
   raft: ["base"],
-  protocol: ["raft", "base"],
+  trace: ["raft", "base"],
+  protocol: ["trace", "raft", "base"],
   state: ["protocol", "raft", "base"],
   storage: ["state", ...FOUNDATION],
   transport: FOUNDATION,
@@ -29,10 +30,11 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   supervisor: ["client", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],
+  ui: ["client", "diagnostics", "transport", ...FOUNDATION],
   sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
-    ...["etcd", "storage", "state", ...NETWORK, ...FOUNDATION],
+    ...["etcd", "ui", "storage", "state", ...NETWORK, ...FOUNDATION],
   ],
 };
 

@@ -1,0 +1,82 @@
+/** Defines the steps of a replay. Each step has everything that the page needs to draw it. */
+
+import type { LogIndex, NodeId, Term } from "../base/types.ts";
+import type { TermRun } from "../raft/types.ts";
+import type { EntryLabel, NodeState } from "./events.ts";
+
+/** A recording whose events are ordered by cause and grouped into steps. */
+export interface Replay {
+  readonly steps: readonly Step[];
+  /** The parts of the timeline, in order. Together they cover all steps. */
+  readonly periods: readonly Period[];
+  /** Returns the label of an entry, or undefined if the recording does not have it. */
+  readonly labelOf: (index: LogIndex, term: Term) => EntryLabel | undefined;
+}
+
+/** One thing that happened, and the state of the cluster after it. */
+export interface Step {
+  /** An ID that stays the same if the replay is built again from a longer recording. */
+  readonly id: string;
+  /** The time on the recording's clock, in milliseconds. It never decreases from step to step. */
+  readonly timeMs: number;
+  /** The node that acts in this step. Null for a client, the network or a note. */
+  readonly actor: NodeId | null;
+  /** What happened and why, as one sentence that ends with the section of the paper, if any. */
+  readonly sentence: string;
+  /** The messages of this step in the notation of Figure 2, as `--trace` prints them. */
+  readonly details: readonly string[];
+  /** The reason why the timeline can jump to this step, or null if it is an ordinary step. */
+  readonly landmark: "election" | "fault" | "note" | null;
+  /** The scenario's explanation of the current phase. Null if there is none. */
+  readonly note: { readonly title: string; readonly text: string } | null;
+  readonly scene: Scene;
+}
+
+/** A picture of the cluster. The live view and the replay both draw one. */
+export interface Scene {
+  /** The nodes, by ascending ID. Steps share the objects of the nodes that have not changed. */
+  readonly nodes: readonly NodeView[];
+  /** The messages that are sent, received or dropped in this step. */
+  readonly arrows: readonly Arrow[];
+  /** The pairs of nodes that are known to be unable to communicate. */
+  readonly cuts: readonly (readonly [NodeId, NodeId])[];
+}
+
+/** One node in a scene. */
+export interface NodeView {
+  readonly id: NodeId;
+  /** The latest known state, also if the node is down. Null if no state is known. */
+  readonly state: NodeState | null;
+  /** The reason why the node is not taking part, or null if it is running. */
+  readonly down: "crashed" | "stopped" | "killed" | "unreachable" | null;
+  /** True if the node still acts as leader, although another node leads a later term. */
+  readonly isOldLeader: boolean;
+  /**
+   * The entries that the node has most recently deleted from its log (§5.3), so that the page can
+   * strike them out. The runs cover `firstIndex` to `lastIndex`.
+   */
+  readonly overwritten: {
+    readonly firstIndex: LogIndex;
+    readonly lastIndex: LogIndex;
+    readonly termRuns: readonly TermRun[];
+  } | null;
+}
+
+/** A message between two nodes. */
+export interface Arrow {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  /** At most 12 characters, such as "vote?", "yes" or "entry 3". */
+  readonly label: string;
+  /** Whether the message is on its way, has arrived, or was dropped by the network. */
+  readonly phase: "sent" | "received" | "dropped";
+}
+
+/** A part of the timeline in which the cluster has one leader, or none. */
+export interface Period {
+  /** The position of the period's first step in `Replay.steps`. */
+  readonly firstStep: number;
+  readonly stepCount: number;
+  readonly term: Term;
+  readonly leader: NodeId | null;
+}

@@ -1,0 +1,114 @@
+/**
+ * Defines the JSON that the server of `raft ui` and its page exchange. The page and the server are
+ * always from the same executable, so this is not a public API.
+ *
+ * The printed address ends in `#token=TOKEN`. The page sends that token with every request under
+ * `/api`, as `Authorization: Bearer TOKEN`, and the server responds with status 401 without it.
+ */
+
+import type { LogIndex, NodeId, Term } from "../base/types.ts";
+import type { EntryLabel, NodeState, TraceEvent } from "../trace/events.ts";
+import type { NodeView } from "../trace/steps.ts";
+
+/**
+ * The ID of the `<script type="application/json">` element in which a simulation's page has its
+ * `Recording`. The page of a running cluster has no such element, and polls the server instead.
+ */
+export const RECORDING_ELEMENT_ID = "recording";
+
+/** The response to `GET /api/live?cursor=N`. The first request of a page has the cursor 0. */
+export interface LiveUpdate {
+  readonly cluster: string;
+  /** The time on the clock of `events` and `samples`, in milliseconds. */
+  readonly nowMs: number;
+  /** The members and any other running nodes, by ascending ID. */
+  readonly nodes: readonly LiveNode[];
+  readonly health: Health;
+  /** One sample per second for the last minute, oldest first. */
+  readonly samples: readonly Sample[];
+  /** The newest committed client entries, newest first. */
+  readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
+  /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
+  readonly locks: readonly LockRow[] | null;
+  /** The state machines. Null if no node has reported them. */
+  readonly stateMachines: readonly StateMachineRow[] | null;
+  /** The labels of the newest entries in every node's log. */
+  readonly labels: readonly EntryLabel[];
+  /** True if a node is currently too busy to record every replication event. */
+  readonly isSampling: boolean;
+  /** The events that the server has collected since `cursor`. */
+  readonly events: readonly TraceEvent[];
+  /** The cursor for the next request. */
+  readonly cursor: number;
+  /** The number of events after the requested cursor that the server no longer has. */
+  readonly droppedEvents: number;
+}
+
+/** One node in the live view. */
+export interface LiveNode {
+  readonly id: NodeId;
+  /** The host name that the node reports, or null if unknown. It may contain any character. */
+  readonly host: string | null;
+  readonly address: string | null;
+  /** The role that `raft status` shows, such as "follower", "learner" or "unreachable". */
+  readonly role: string;
+  /** The latest known state. Null if the node has never reported one. */
+  readonly state: NodeState | null;
+  readonly down: NodeView["down"];
+}
+
+/** The verdict of `raft status`. */
+export interface Health {
+  /** "unavailable" means that nodes respond but have no leader. "unreachable" means that none do. */
+  readonly level: "healthy" | "degraded" | "unavailable" | "unreachable";
+  /** The verdict as one line of text. */
+  readonly summary: string;
+  /** The problems with their remedies. A line that is a command to paste has `isCommand` set. */
+  readonly problems: readonly (readonly { readonly text: string; readonly isCommand: boolean }[])[];
+}
+
+/** The activity of the cluster in one second. A null value was not measured. */
+export interface Sample {
+  readonly timeMs: number;
+  /** The number of entries that were committed, per second. */
+  readonly commitRate: number | null;
+  /** The leader's mean time from receiving an append to committing it, in milliseconds. */
+  readonly latencyMs: number | null;
+}
+
+/** A lock, a consumer or a run-once job. */
+export interface LockRow {
+  readonly name: string;
+  readonly kind: string;
+  /** The user and host name of the holder, or null if the lease is not held. */
+  readonly holder: string | null;
+  /** The fencing token of the holder. */
+  readonly token: LogIndex | null;
+}
+
+/** A replicated state machine. */
+export interface StateMachineRow {
+  readonly name: string;
+  /** The last index that the latest snapshot includes, or null if there is no snapshot. */
+  readonly snapshotIndex: LogIndex | null;
+  readonly snapshotBytes: number | null;
+}
+
+/** The body of `POST /api/action`. */
+export type Action =
+  | { readonly type: "append"; readonly text: string }
+  /** Transfers leadership to node `to`, or to a voter that the leader chooses. */
+  | { readonly type: "transfer"; readonly to: NodeId | null }
+  /**
+   * Stops the leader, provided that it is still node `id` in `term`, which the user has confirmed.
+   * With `kill`, the leader exits without transferring leadership first.
+   */
+  | { readonly type: "stop"; readonly id: NodeId; readonly term: Term; readonly kill: boolean };
+
+/** The response to `POST /api/action`. */
+export interface ActionResult {
+  /** "unknown" means that the action may or may not have taken effect. */
+  readonly outcome: "done" | "failed" | "unknown";
+  /** The result or the error, for the user. It may have several lines. */
+  readonly message: string;
+}
