@@ -1,0 +1,44 @@
+/** Answers questions about the recorded state of nodes, for the replay and for the live view. */
+
+import type { LogIndex, Term } from "../base/types.ts";
+import type { NodeState } from "./events.ts";
+
+/**
+ * Returns the term of the entry at `index`. Returns undefined if the log does not have that entry,
+ * or if the entry is too old to be listed.
+ */
+export function termAt(
+  log: Pick<NodeState, "termRuns" | "lastIndex">,
+  index: LogIndex,
+): Term | undefined {
+  if (index > log.lastIndex) return undefined;
+  for (let position = log.termRuns.length - 1; position >= 0; position--) {
+    const run = log.termRuns[position]!;
+    if (run.firstIndex <= index) return run.term;
+  }
+  return undefined;
+}
+
+/**
+ * Returns the latest term that has had a leader according to `states`, or 0 if they show none. A
+ * follower that knows its leader is evidence too.
+ */
+export function latestLeaderTerm(states: readonly (NodeState | null)[]): Term {
+  let term = 0;
+  for (const state of states) {
+    if (state === null) continue;
+    const hasLeader = state.role === "leader" || state.leader !== null;
+    // Only a leader creates entries, so the term of an entry has had a leader.
+    term = Math.max(term, hasLeader ? state.term : (state.termRuns.at(-1)?.term ?? 0));
+  }
+  return term;
+}
+
+/**
+ * Checks whether a node still acts as leader although a later term has had a leader (§5.1).
+ *
+ * @param leaderTerm - The result of `latestLeaderTerm` for all nodes.
+ */
+export function isOldLeader(state: NodeState | null, leaderTerm: Term): boolean {
+  return state?.role === "leader" && state.term < leaderTerm;
+}
