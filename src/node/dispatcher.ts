@@ -21,7 +21,8 @@ import type { Replica } from "./replica/replica.ts";
 import type { RequestRouter } from "./request-router.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 import type { Shutdown } from "./shutdown.ts";
-import { MessageTrace } from "./trace.ts";
+import { toTracedMessage } from "../protocol/traced-message.ts";
+import { formatMessage } from "../trace/format.ts";
 import type { NodeOptions } from "./types.ts";
 
 /** The dependencies of `Dispatcher`. */
@@ -51,7 +52,7 @@ export class Dispatcher {
   readonly #deps: DispatcherDependencies;
   /** The per-host limit on the handshakes that discovery beacons can trigger. */
   readonly #dialLimiter = new HostRateLimiter();
-  readonly #messageTrace = new MessageTrace();
+  readonly #heartbeats = new Map<string, string>();
 
   constructor(deps: DispatcherDependencies) {
     this.#deps = deps;
@@ -91,8 +92,11 @@ export class Dispatcher {
     const replica = this.#deps.replica();
     if (options.verbose && frame.type === "raft" && replica !== null) {
       const { message, bytes } = frame;
-      const text = this.#messageTrace.line(options.id, remote.identity.id, message, bytes);
-      if (text !== null) this.#deps.emit({ type: "trace", source: "message", text });
+      const text = `${remote.identity.id} -> ${options.id}  ${formatMessage(toTracedMessage(message, bytes))}`;
+      const key = `${remote.identity.id} ${message.type}`;
+      const isRepeated = message.type.startsWith("heartbeat") && this.#heartbeats.get(key) === text;
+      this.#heartbeats.set(key, text);
+      if (!isRepeated) this.#deps.emit({ type: "trace", source: "message", text });
     }
     replica?.handleFrame(connection, remote.identity, frame, nowMs);
   }

@@ -22,7 +22,7 @@ import type { NodeEnd } from "./events.ts";
 import { MemberWatch } from "./member-watch.ts";
 import { collectMetrics } from "./metrics.ts";
 import { Replica } from "./replica/replica.ts";
-import { formatCoreEvent } from "./trace.ts";
+import { formatCoreEvent } from "../trace/format.ts";
 import type { NodeMetrics, NodeStats, RunningNode, NodeOptions } from "./types.ts";
 
 /** One running node. It owns the replica and all other components. */
@@ -201,6 +201,8 @@ export class RaftNode implements RunningNode {
   /** Informs clients, non-members and the event listener of a change in the Raft core. */
   #handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
     const { maintenance, peers, announcer, router, bootstrapper, shutdown } = this.#components;
+    // A vote decision or a yield changes nothing that the other components depend on.
+    if (event.type === "vote" || event.type === "yield") return;
     maintenance.handleCoreEvent();
     if (event.type === "leader") {
       const hasLeader = event.leader !== null;

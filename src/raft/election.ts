@@ -8,7 +8,8 @@ import { resetElectionTimer, electionBackoff } from "./election-timer.ts";
 import { votingDisabledReason } from "./eligibility.ts";
 import { isVoteFor } from "./hard-state.ts";
 import { isVoter } from "./membership.ts";
-import type { PreVoteReply, RequestVoteReply, RequestVote } from "./messages.ts";
+import type { PreVote, PreVoteReply, RequestVoteReply, RequestVote } from "./messages.ts";
+import type { VoteDecision } from "./ready.ts";
 import { formatHigherTerm } from "./reasons.ts";
 import { becomeFollower, countVotes } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
@@ -28,14 +29,14 @@ export function handleRequestVote(
   request: RequestVote,
 ): void {
   const isDeferrable = request.term >= state.hardState.term && !request.isLeadershipTransfer;
-  if (state.isAbstaining || (isDeferrable && hasLiveLeader(state, from))) {
-    return sendVoteReply(state, from, request, "deferred");
-  }
+  const deferral = decideDeferral(state, from, isDeferrable);
+  if (deferral !== null) return sendVoteReply(state, from, request, deferral);
   if (request.term > state.hardState.term) {
     const reason = `node ${from.id} started an election for term ${request.term}`;
     becomeFollower(state, request.term, null, reason);
   }
-  if (!canVoteFor(state, from, request)) return sendVoteReply(state, from, request, "rejected");
+  const decision = decideVote(state, from, request);
+  if (decision.result === "rejected") return sendVoteReply(state, from, request, decision);
   if (state.hardState.votedFor === null) {
     state.hardState.vote({ id: from.id, incarnation: from.incarnation, bootId: from.bootId });
   }
@@ -43,7 +44,7 @@ export function handleRequestVote(
     becomeFollower(state, request.term, null, `voted for node ${from.id} in term ${request.term}`);
   }
   resetElectionTimer(state, electionBackoff(state));
-  sendVoteReply(state, from, request, "granted");
+  sendVoteReply(state, from, request, decision);
 }
 
 /**
@@ -102,7 +103,7 @@ export function hasLiveLeader(state: CoreState, candidate: NodeIdentity): boolea
  * Checks whether the candidate's log is at least as up to date as the local log (§5.4.1). The log
  * with the higher last term is more up to date. If the terms are equal, the longer log is.
  */
-export function isUpToDate(
+function isUpToDate(
   state: CoreState,
   candidate: { readonly lastLogTerm: Term; readonly lastLogIndex: LogIndex },
 ): boolean {
@@ -117,22 +118,70 @@ export function isSenderVoter(state: CoreState, from: NodeIdentity): boolean {
 }
 
 /**
- * Checks whether this node may vote for the candidate. A node votes for at most one candidate per
+ * Decides whether this node leaves a request for a vote or a pre-vote unconsidered. Returns null if
+ * the node considers the request.
+ *
+ * @param isDeferrable - False if a live leader is no reason to defer this request.
+ */
+export function decideDeferral(
+  state: CoreState,
+  from: NodeIdentity,
+  isDeferrable: boolean,
+): VoteDecision | null {
+  if (state.isAbstaining) return { result: "deferred", reason: "abstaining" };
+  if (!isDeferrable || state.leader === null || !hasLiveLeader(state, from)) return null;
+  return { result: "deferred", reason: "live leader", leader: state.leader.id };
+}
+
+/** Grants a request if the candidate's log is up to date, and otherwise rejects it (§5.4.1). */
+export function decideByLog(state: CoreState, request: RequestVote | PreVote): VoteDecision {
+  const logs = {
+    candidateLastTerm: request.lastLogTerm,
+    candidateLastIndex: request.lastLogIndex,
+    voterLastTerm: state.log.lastTerm,
+    voterLastIndex: state.log.lastIndex,
+  };
+  return isUpToDate(state, request)
+    ? { result: "granted", reason: "log up to date", ...logs }
+    : { result: "rejected", reason: "log outdated", ...logs };
+}
+
+/** Emits the event that explains this node's reply to a request for a vote or a pre-vote. */
+export function emitDecision(
+  state: CoreState,
+  from: NodeIdentity,
+  { type, term }: RequestVote | PreVote,
+  decision: VoteDecision,
+): void {
+  const isPreVote = type === "preVote";
+  state.outbox.addEvent({ type: "vote", isPreVote, candidate: from.id, term, ...decision });
+}
+
+/**
+ * Decides whether this node votes for the candidate. A node votes for at most one candidate per
  * term (§5.2), and repeats its vote if that candidate asks again.
  */
-function canVoteFor(state: CoreState, from: NodeIdentity, request: RequestVote): boolean {
-  if (request.term < state.hardState.term || votingDisabledReason(state) !== null) return false;
-  const votedFor = state.hardState.votedFor;
-  if (votedFor !== null) return isVoteFor(votedFor, from);
-  return state.leader === null && isUpToDate(state, request);
+function decideVote(state: CoreState, from: NodeIdentity, request: RequestVote): VoteDecision {
+  const { term: currentTerm, votedFor } = state.hardState;
+  if (request.term < currentTerm) return { result: "rejected", reason: "stale term", currentTerm };
+  const detail = votingDisabledReason(state);
+  if (detail !== null) return { result: "rejected", reason: "voting disabled", detail };
+  if (votedFor !== null) {
+    if (isVoteFor(votedFor, from)) return { result: "granted", reason: "repeated request" };
+    return { result: "rejected", reason: "already voted", votedFor: votedFor.id };
+  }
+  if (state.leader !== null)
+    return { result: "rejected", reason: "term has leader", leader: state.leader.id };
+  return decideByLog(state, request);
 }
 
 function sendVoteReply(
   state: CoreState,
   from: NodeIdentity,
   request: RequestVote,
-  result: RequestVoteReply["result"],
+  decision: VoteDecision,
 ): void {
   const { term } = state.hardState;
-  reply(state, from, { type: "voteReply", term, round: request.round, result });
+  emitDecision(state, from, request, decision);
+  reply(state, from, { type: "voteReply", term, round: request.round, result: decision.result });
 }

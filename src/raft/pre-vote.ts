@@ -7,9 +7,17 @@
  */
 
 import type { NodeIdentity } from "../base/types.ts";
-import { recordVote, isSenderVoter, hasLiveLeader, isUpToDate } from "./election.ts";
+import {
+  decideByLog,
+  decideDeferral,
+  emitDecision,
+  hasLiveLeader,
+  isSenderVoter,
+  recordVote,
+} from "./election.ts";
 import { canCampaign, votingDisabledReason } from "./eligibility.ts";
 import type { PreVoteReply, PreVote } from "./messages.ts";
+import type { VoteDecision } from "./ready.ts";
 import { formatHigherTerm } from "./reasons.ts";
 import { becomeFollower, becomePreCandidate, countVotes, voteResendMs } from "./roles.ts";
 import { type CoreState, reply } from "./state.ts";
@@ -19,7 +27,9 @@ import { type CoreState, reply } from "./state.ts";
  * this node's term, vote or election timer.
  */
 export function handlePreVote(state: CoreState, from: NodeIdentity, request: PreVote): void {
-  const result = decidePreVote(state, from, request);
+  const decision = decidePreVote(state, from, request);
+  const { result } = decision;
+  emitDecision(state, from, request, decision);
   reply(state, from, {
     type: "preVoteReply",
     // A rejection carries this node's term, so that a pre-candidate with an outdated term can adopt
@@ -35,16 +45,14 @@ export function handlePreVote(state: CoreState, from: NodeIdentity, request: Pre
 }
 
 /** Decides whether this node would vote for the pre-candidate in the requested term. */
-function decidePreVote(
-  state: CoreState,
-  from: NodeIdentity,
-  request: PreVote,
-): PreVoteReply["result"] {
-  if (state.isAbstaining) return "deferred";
-  if (request.term > state.hardState.term && hasLiveLeader(state, from)) return "deferred";
-  if (request.term <= state.hardState.term || votingDisabledReason(state) !== null)
-    return "rejected";
-  return isUpToDate(state, request) ? "granted" : "rejected";
+function decidePreVote(state: CoreState, from: NodeIdentity, request: PreVote): VoteDecision {
+  const currentTerm = state.hardState.term;
+  const deferral = decideDeferral(state, from, request.term > currentTerm);
+  if (deferral !== null) return deferral;
+  if (request.term <= currentTerm) return { result: "rejected", reason: "stale term", currentTerm };
+  const detail = votingDisabledReason(state);
+  if (detail !== null) return { result: "rejected", reason: "voting disabled", detail };
+  return decideByLog(state, request);
 }
 
 /** Handles a voter's reply to PreVote. Only a rejection can make this node adopt a higher term. */
@@ -75,7 +83,9 @@ function maybeYield(state: CoreState, from: NodeIdentity): void {
   if (candidacy === null || !candidacy.isPreVote || candidacy.hasYielded) return;
   if (from.id > state.self.id) return;
   candidacy.hasYielded = true;
-  candidacy.yieldUntilMs = state.nowMs + voteResendMs(state);
+  const durationMs = voteResendMs(state);
+  candidacy.yieldUntilMs = state.nowMs + durationMs;
+  state.outbox.addEvent({ type: "yield", to: from.id, durationMs });
 }
 
 /** Resumes a pre-vote that was paused for a node with a lower ID, if the pause has expired. */

@@ -90,7 +90,7 @@ export interface SendAction {
   readonly commitIndex: LogIndex;
 }
 
-/** A change in the state of the Raft core that the node may log or react to. */
+/** A decision or state change of the Raft core that the node may log or react to. */
 export type CoreEvent =
   /** The role of this node changed. `votes` lists the nodes that elected a new leader. */
   | {
@@ -107,6 +107,19 @@ export type CoreEvent =
       readonly term: Term;
       readonly reason: string;
     }
+  /** This node decided on a request for a vote (§5.2) or a pre-vote (thesis §9.6). */
+  | ({
+      readonly type: "vote";
+      readonly isPreVote: boolean;
+      readonly candidate: NodeId;
+      /** The term for which the candidate requested the vote. */
+      readonly term: Term;
+    } & VoteDecision)
+  /**
+   * This pre-candidate paused its campaign for `durationMs`, so that the pre-candidate `to`, which
+   * has a lower ID, can win without a split vote.
+   */
+  | { readonly type: "yield"; readonly to: NodeId; readonly durationMs: number }
   /** A configuration was appended, was committed, or was restored by a log truncation. */
   | {
       readonly type: "configuration";
@@ -138,3 +151,38 @@ export type CoreEvent =
     }
   /** The local log and the log of node `peer` have different entries at the committed `index`. */
   | { readonly type: "diverged"; readonly peer: NodeId; readonly index: LogIndex };
+
+/** A voter's decision on a request for a vote or a pre-vote, and the rule that determined it. */
+export type VoteDecision =
+  /** The candidate's log is at least as up to date as the voter's (§5.4.1). */
+  | ({ readonly result: "granted"; readonly reason: "log up to date" } & LogComparison)
+  /** The voter has already voted for this candidate in this term, and repeats its reply. */
+  | { readonly result: "granted"; readonly reason: "repeated request" }
+  /** The voter's log is more up to date than the candidate's (§5.4.1). */
+  | ({ readonly result: "rejected"; readonly reason: "log outdated" } & LogComparison)
+  /**
+   * The requested term is below the voter's term (§5.1). A pre-vote is also rejected if the terms
+   * are equal, because it asks about a term that has not begun yet.
+   */
+  | { readonly result: "rejected"; readonly reason: "stale term"; readonly currentTerm: Term }
+  /** The voter has voted for another candidate in this term, possibly for itself (§5.2). */
+  | { readonly result: "rejected"; readonly reason: "already voted"; readonly votedFor: NodeId }
+  /** The voter has not voted in this term, but knows that the term already has a leader. */
+  | { readonly result: "rejected"; readonly reason: "term has leader"; readonly leader: NodeId }
+  /** The voter's log is corrupt or incomplete. `detail` is a clause such as "its disk lost ...". */
+  | { readonly result: "rejected"; readonly reason: "voting disabled"; readonly detail: string }
+  /**
+   * The voter is the leader, or has heard from the leader within the shortest election timeout
+   * (thesis §4.2.3).
+   */
+  | { readonly result: "deferred"; readonly reason: "live leader"; readonly leader: NodeId }
+  /** The voter does not vote, because a restored or recovered cluster may have replaced its own. */
+  | { readonly result: "deferred"; readonly reason: "abstaining" };
+
+/** The last entries of the two logs that a voter compares (§5.4.1). */
+export interface LogComparison {
+  readonly candidateLastTerm: Term;
+  readonly candidateLastIndex: LogIndex;
+  readonly voterLastTerm: Term;
+  readonly voterLastIndex: LogIndex;
+}

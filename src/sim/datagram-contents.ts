@@ -5,8 +5,9 @@
 
 import { type Address, formatAddress } from "../base/hosts.ts";
 import { isDiscoveryDatagram } from "../discovery/beacon.ts";
-import { formatMessage } from "../node/trace.ts";
 import type { WireFrame } from "../protocol/frames.ts";
+import { toTracedMessage } from "../protocol/traced-message.ts";
+import { formatMessage } from "../trace/format.ts";
 import { isStartOfAppend, decodeBody } from "../transport/codec.ts";
 
 /** The names of the frames that are not part of the Raft algorithm. */
@@ -51,7 +52,7 @@ export class DatagramContents {
   }
 
   #format(frame: WireFrame, link: string): string {
-    if (frame.type === "raft") return formatMessage(frame.message, frame.bytes);
+    if (frame.type === "raft") return formatMessage(toTracedMessage(frame.message, frame.bytes));
     if (frame.type !== "chunk") return FRAME_NAMES[frame.type];
     const stream = `${link} ${frame.stream}`;
     if (frame.index === 0) {

@@ -5,10 +5,10 @@
  * dissertation for PreVote and TimeoutNow.
  */
 
-import type { LogIndex, NodeId } from "../base/types.ts";
-import { readRecordHeader } from "../protocol/record.ts";
+import type { LogIndex } from "../base/types.ts";
 import type { AppendEntriesReply, RaftMessage } from "../raft/messages.ts";
-import type { CoreEvent } from "../raft/ready.ts";
+import type { CoreEvent, VoteDecision } from "../raft/ready.ts";
+import type { NodeTraceEvent, TracedMessage } from "./events.ts";
 
 const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
   preVote: "PreVote",
@@ -24,38 +24,41 @@ const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
   lostData: "Data loss notice",
 };
 
-/** Formats the messages that one node receives. */
-export class MessageTrace {
-  readonly #heartbeats = new Map<string, string>();
-
+/** A line of text about an event. */
+export interface TraceLine {
   /**
-   * Returns the line for a received message, or null for a heartbeat or heartbeat reply that is
-   * identical to the previous one from the same sender.
-   *
-   * @param records - The encoded records of an AppendEntries message.
+   * The subject of the line. A "message" line is complete: "1 -> 2  TimeoutNow  term=3". A "core"
+   * line is a clause whose subject is the node: "becomes leader in term 3: ...".
    */
-  line(to: NodeId, from: NodeId, message: RaftMessage, records?: Uint8Array): string | null {
-    const { type } = message;
-    const line = `${from} -> ${to}  ${formatMessage(message, records)}`;
-    if (type !== "heartbeat" && type !== "heartbeatReply") return line;
-    const key = `${from} ${type}`;
-    if (this.#heartbeats.get(key) === line) return null;
-    this.#heartbeats.set(key, line);
-    return line;
-  }
+  readonly source: "message" | "core";
+  readonly text: string;
 }
 
 /**
- * Formats a message as its name and fields: "RequestVote reply  term=3 voteGranted=true".
- *
- * @param records - The encoded records of an AppendEntries message.
+ * Formats a node's event as the message that the node received, if any, followed by the changes in
+ * its core. A message appears only when it is received, so most other events have no lines.
  */
-export function formatMessage(message: RaftMessage, records?: Uint8Array): string {
-  const fields = [`term=${message.term}`, ...formatFields(message, records)];
+export function formatNodeEvent(event: NodeTraceEvent): readonly TraceLine[] {
+  const lines: TraceLine[] = [];
+  if (event.type === "receive") {
+    const text = `${event.from} -> ${event.node}  ${formatMessage(event.message)}`;
+    lines.push({ source: "message", text });
+  }
+  for (const change of event.changes) {
+    // The role event has already reported that this node is the leader.
+    const isRedundant = change.type === "leader" && change.leader === event.node;
+    if (!isRedundant) lines.push({ source: "core", text: formatCoreEvent(change) });
+  }
+  return lines;
+}
+
+/** Formats a message as its name and fields: "RequestVote reply  term=3 voteGranted=true". */
+export function formatMessage(message: TracedMessage): string {
+  const fields = [`term=${message.term}`, ...formatFields(message)];
   return `${MESSAGE_NAMES[message.type]}  ${fields.join(" ")}`;
 }
 
-function formatFields(message: RaftMessage, records: Uint8Array | undefined): readonly string[] {
+function formatFields(message: TracedMessage): readonly string[] {
   switch (message.type) {
     case "preVote":
     case "vote":
@@ -69,7 +72,7 @@ function formatFields(message: RaftMessage, records: Uint8Array | undefined): re
       return [
         `prevLogIndex=${message.prevLogIndex}`,
         `prevLogTerm=${message.prevLogTerm}`,
-        `entries=${formatEntries(message.prevLogIndex, records)}`,
+        `entries=${formatEntries(message.prevLogIndex, message.lastIndex)}`,
         `leaderCommit=${message.leaderCommit}`,
       ];
     case "appendReply":
@@ -110,15 +113,7 @@ function formatAppendResult(reply: AppendEntriesReply): readonly string[] {
 }
 
 /** Returns the indexes of the entries: "[40..44]", "[40]" or "[]". */
-function formatEntries(prevLogIndex: LogIndex, records: Uint8Array = new Uint8Array(0)): string {
-  let lastIndex = prevLogIndex;
-  let offset = 0;
-  while (offset < records.length) {
-    const header = readRecordHeader(records, offset);
-    if (typeof header === "string") return "corrupt";
-    lastIndex = header.lastIndex;
-    offset += header.bytes;
-  }
+function formatEntries(prevLogIndex: LogIndex, lastIndex: LogIndex): string {
   if (lastIndex === prevLogIndex) return "[]";
   return lastIndex === prevLogIndex + 1 ? `[${lastIndex}]` : `[${prevLogIndex + 1}..${lastIndex}]`;
 }
@@ -137,6 +132,12 @@ export function formatCoreEvent(event: CoreEvent): string {
       return event.leader === null
         ? `no longer knows a leader (term ${event.term})`
         : `recognizes node ${event.leader} as the leader of term ${event.term}`;
+    case "vote": {
+      const request = event.isPreVote ? "pre-vote" : "vote";
+      return `${VOTE_VERBS[event.result]} the ${request} for node ${event.candidate} in term ${event.term}: ${formatVoteReason(event)}`;
+    }
+    case "yield":
+      return `pauses its PreVote for ${event.durationMs} ms in favor of node ${event.to}, which has a lower ID`;
     case "configuration": {
       const { configuration, reason } = event;
       const members = configuration.members.map(
@@ -166,3 +167,30 @@ const CONFIGURATION_VERBS = {
   committed: "commits",
   "rolled back": "reverts to",
 } as const;
+
+const VOTE_VERBS = { granted: "grants", rejected: "rejects", deferred: "defers" } as const;
+
+function formatVoteReason(decision: VoteDecision): string {
+  switch (decision.reason) {
+    case "log up to date":
+      return "the candidate's log is up to date";
+    case "repeated request":
+      return "it has already voted for this candidate";
+    case "log outdated":
+      return decision.voterLastTerm === decision.candidateLastTerm
+        ? `its log ends at index ${decision.voterLastIndex}, but the candidate's ends at index ${decision.candidateLastIndex}`
+        : `its last entry has term ${decision.voterLastTerm}, but the candidate's has term ${decision.candidateLastTerm}`;
+    case "stale term":
+      return `it is already in term ${decision.currentTerm}`;
+    case "already voted":
+      return `it has already voted for node ${decision.votedFor}`;
+    case "term has leader":
+      return `node ${decision.leader} is already the leader of that term`;
+    case "voting disabled":
+      return decision.detail;
+    case "live leader":
+      return `node ${decision.leader} is still the leader`;
+    case "abstaining":
+      return "a restored or recovered cluster may have replaced this cluster";
+  }
+}

@@ -1,18 +1,17 @@
 /** Tests the lines that `raft up --verbose` and `raft simulate --trace` print. */
 
 import { describe, expect, it } from "vitest";
-import { formatCoreEvent, formatMessage, MessageTrace } from "../../../src/node/trace.ts";
-import type { RaftMessage } from "../../../src/raft/messages.ts";
+import { formatCoreEvent, formatMessage } from "../../../src/trace/format.ts";
+import type { TracedMessage } from "../../../src/trace/events.ts";
 
 const common = { term: 3, round: 1 } as const;
-const heartbeat = { type: "heartbeat", ...common, leaderCommit: 39 } as const;
 
 describe("formatMessage", () => {
   const last = { lastLogIndex: 7, lastLogTerm: 2 };
   const indexes = { prevLogIndex: 9, matchIndex: 8, hintIndex: 4, hintTerm: 1, durableIndex: 5 };
   const reply = { type: "appendReply", ...common, ...indexes } as const;
 
-  it.each<[string, RaftMessage]>([
+  it.each<[string, TracedMessage]>([
     ["PreVote  term=3 lastLogIndex=7 lastLogTerm=2", { type: "preVote", ...common, ...last }],
     [
       "RequestVote  term=3 lastLogIndex=7 lastLogTerm=2",
@@ -32,7 +31,7 @@ describe("formatMessage", () => {
     ],
     [
       "AppendEntries  term=3 prevLogIndex=7 prevLogTerm=2 entries=[] leaderCommit=6",
-      { type: "append", ...common, prevLogIndex: 7, prevLogTerm: 2, leaderCommit: 6, records: [] },
+      { type: "append", ...common, prevLogIndex: 7, prevLogTerm: 2, leaderCommit: 6, lastIndex: 7 },
     ],
     ["AppendEntries reply  term=3 success=true matchIndex=8", { ...reply, result: "matched" }],
     [
@@ -52,30 +51,6 @@ describe("formatMessage", () => {
     ["TimeoutNow  term=3", { type: "timeoutNow", ...common }],
   ])("formats a message with the names from the Raft paper: %s", (line, message) => {
     expect(formatMessage(message)).toBe(line);
-  });
-});
-
-describe("MessageTrace", () => {
-  it("prints a heartbeat with its sender, its receiver and a 'heartbeat' label", () => {
-    expect(new MessageTrace().line(2, 1, heartbeat)).toBe(
-      "1 -> 2  AppendEntries (heartbeat)  term=3 leaderCommit=39",
-    );
-  });
-
-  it("omits repeated identical heartbeats from the trace", () => {
-    const trace = new MessageTrace();
-    expect(trace.line(2, 1, heartbeat)).not.toBeNull();
-    expect(trace.line(2, 1, { ...heartbeat, round: 2 })).toBeNull();
-    expect(trace.line(2, 3, heartbeat)).not.toBeNull();
-    expect(trace.line(2, 1, { ...heartbeat, leaderCommit: 40 })).not.toBeNull();
-    const preVote = {
-      type: "preVote",
-      term: 4,
-      round: 1,
-      lastLogIndex: 1,
-      lastLogTerm: 1,
-    } as const;
-    expect(trace.line(2, 1, preVote)).toBe(trace.line(2, 1, preVote));
   });
 });
 
