@@ -4,6 +4,7 @@
  */
 
 import type { Address } from "../base/hosts.ts";
+import type { Random } from "../base/random.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { type DiscoveryEnvironment, systemDiscovery } from "../discovery/discovery.ts";
 import { type Clock, systemClock } from "../os/clock.ts";
@@ -33,6 +34,11 @@ export interface NodeEnvironment {
    * The sockets for discovery. Its `entropy` is also the source of randomness for the whole node.
    */
   readonly discovery: DiscoveryEnvironment;
+  /**
+   * The source of the random election timeouts, if they should not come from `discovery.entropy`.
+   * The simulator's scenarios use it to decide which node times out first.
+   */
+  readonly electionRandom?: Random | undefined;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
   /** Returns the IP addresses of this machine, the most useful one first. */

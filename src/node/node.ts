@@ -170,6 +170,7 @@ export class RaftNode implements RunningNode {
         timings,
         clock,
         entropy: env.discovery.entropy,
+        electionRandom: env.electionRandom,
         endpoint,
         receiveWindowBytes,
         maxDatagramBytes,

@@ -196,7 +196,7 @@ export function createState(options: CoreOptions): CoreState {
     self: options.self,
     timings: options.timings,
     limits: options.limits,
-    random: seededRandom(options.seed),
+    random: options.random ?? seededRandom(options.seed),
     log: new TermRuns(baseIndex, baseTerm, runs, lastIndex),
     configurations,
     durability: new DurabilityTracker(lastIndex),

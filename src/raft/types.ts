@@ -3,6 +3,7 @@
  * Messages are in messages.ts, and the core's output is in ready.ts.
  */
 
+import type { Random } from "../base/random.ts";
 import type {
   Incarnation,
   LogIndex,
@@ -138,6 +139,8 @@ export interface CoreOptions {
   readonly limits: RaftLimits;
   /** The seed for the random election timeouts. */
   readonly seed: number;
+  /** The source of the random election timeouts, in place of a generator that uses `seed`. */
+  readonly random?: Random | undefined;
   /** The current time on the monotonic clock. */
   readonly nowMs: MonotonicMs;
 }

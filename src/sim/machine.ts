@@ -67,6 +67,8 @@ export class SimMachine {
   clockRate = 1;
   /** The wall-clock time at simulated time 0, for the next process that starts. */
   wallClockOffsetMs = 1_700_000_000_000;
+  /** The source of the election timeouts of the next process, or undefined for random timeouts. */
+  electionRandom: Random | undefined;
   /** The running process, or null if the machine has none. */
   process: SimProcess | null = null;
   /** The node inside the running process. Null if no process runs or the node is still starting. */
@@ -178,6 +180,7 @@ export class SimMachine {
     return {
       ...network.environmentFor(process, host, entropyOf(entropyStream)),
       clock: process.clock,
+      electionRandom: this.electionRandom,
       userHost: `ana@lab-${this.id}`,
       localHosts: () => [host],
       cpuTimeMs: () => 0,

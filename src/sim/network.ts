@@ -114,6 +114,11 @@ export class SimNetwork {
   recorder:
     | ((from: Address, to: Address, datagram: Uint8Array, plaintext?: Uint8Array) => void)
     | null = null;
+  /**
+   * A callback that chooses faults for individual datagrams between two hosts. It returns the
+   * additional delay in milliseconds, or Infinity to drop the datagram.
+   */
+  interceptor: ((from: Address, to: Address, datagram: Uint8Array) => number) | null = null;
   readonly #scheduler: Scheduler;
   readonly #random: Random;
   readonly #observer: NetworkObserver;
@@ -313,11 +318,14 @@ export class SimNetwork {
     const link = `${from.host}>${to.address.host}`;
     if (this.#cutLinks.size > 0 && this.#cutLinks.has(link))
       return this.#observer.onFault("partitioned", link, sent);
+    const chosenDelayMs = this.interceptor?.(from, to.address, sent) ?? 0;
+    if (chosenDelayMs === Infinity) return this.#observer.onFault("lost", link, sent);
+    if (chosenDelayMs > 0) this.#observer.onFault("delayed", link, sent);
     const quality = this.#qualities.get(link) ?? this.quality;
     if (this.#drawFault(quality.loss, "lost", link, sent)) return;
     if (sent.length > quality.maxDatagramBytes)
       return this.#observer.onFault("too large", link, sent);
-    let delayMs = this.#drawDelay(quality);
+    let delayMs = chosenDelayMs + this.#drawDelay(quality);
     if (quality.bytesPerMs !== Infinity) {
       const queueMs = this.#enqueue(link, sent.length, quality.bytesPerMs);
       if (queueMs > MAX_QUEUE_DELAY_MS) return this.#observer.onFault("queue full", link, sent);

@@ -158,7 +158,12 @@ export type ObserverEvent = { readonly timeMs: number } &
      * The simulated network has changed. `cuts` lists every pair of nodes that cannot communicate
      * from now on, and is empty if the partition has ended.
      */
-    | { readonly type: "partition"; readonly cuts: readonly (readonly [NodeId, NodeId])[] }
+    | {
+        readonly type: "partition";
+        readonly cuts: readonly (readonly [NodeId, NodeId])[];
+        /** The node whose partition from the other nodes begins or ends with this event. */
+        readonly change?: { readonly node: NodeId; readonly isIsolated: boolean };
+      }
     /** The simulated network has dropped, duplicated or delayed a message. */
     | {
         readonly type: "fault";
@@ -170,7 +175,20 @@ export type ObserverEvent = { readonly timeMs: number } &
     /** A client has requested an append. */
     | { readonly type: "request"; readonly text: string }
     /** A client has learned the outcome of an append, or has stopped waiting (`index` is null). */
-    | { readonly type: "response"; readonly text: string; readonly index: LogIndex | null }
+    | {
+        readonly type: "response";
+        readonly text: string;
+        readonly index: LogIndex | null;
+        /** The rest of the acknowledgment, if the append succeeded. */
+        readonly result?: {
+          readonly term: Term;
+          /** The nodes that had synced the entry. Empty if an earlier leader committed it. */
+          readonly persistedOn: readonly NodeId[];
+          readonly tookMs: number;
+        };
+        /** The first line of the client's error, if it has stopped waiting. */
+        readonly error?: string;
+      }
     /**
      * A scenario's explanation of the phase that begins here. `title` names the phase, such as
      * "Figure 8 (c)".

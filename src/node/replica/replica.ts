@@ -9,6 +9,7 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
+import type { Random } from "../../base/random.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
@@ -85,6 +86,8 @@ export interface ReplicaDependencies {
   readonly timings: RaftTimings;
   readonly clock: Clock;
   readonly entropy: Entropy;
+  /** The source of the random election timeouts. By default, `entropy` seeds a generator. */
+  readonly electionRandom?: Random | undefined;
   readonly endpoint: Pick<Endpoint, "send" | "nodeConnection" | "connections" | "counters">;
   /** The number of bytes that a peer may have in flight to this node. */
   readonly receiveWindowBytes: number;
@@ -160,6 +163,7 @@ export class Replica {
       timings,
       limits: DEFAULT_LIMITS,
       seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
+      random: deps.electionRandom,
       nowMs: clock.monotonicMs(),
     });
     const { core } = this;
