@@ -1,5 +1,22 @@
-/** Starts the page. */
+/** Starts the page: the replay of an embedded simulation, or else the views of a running cluster. */
 
-import { render } from "preact";
+import { render, type VNode } from "preact";
+import type { Recording } from "../../trace/events.ts";
+import { buildReplay } from "../../trace/replay.ts";
+import { RECORDING_ELEMENT_ID } from "../api.ts";
+import { ReplayView } from "./replay/view.tsx";
+import { App } from "./shell/app.tsx";
 
-render(<main>raft</main>, document.getElementById("app")!);
+function simulationPage(recording: Recording): VNode {
+  return (
+    <App title={recording.title}>
+      <ReplayView replay={buildReplay(recording)} simulation={recording} />
+    </App>
+  );
+}
+
+const json = document.getElementById(RECORDING_ELEMENT_ID)?.textContent;
+render(
+  json ? simulationPage(JSON.parse(json) as Recording) : <App title="raft">{null}</App>,
+  document.getElementById("app")!,
+);

@@ -1,0 +1,50 @@
+/** Puts the state of a node into words, for the diagram, the logs and screen readers. */
+
+import type { Term } from "../../../base/types.ts";
+import type { NodeView, Scene } from "../../../trace/steps.ts";
+
+/** The number of colors that the terms take turns with. `tokens.css` defines them. */
+const TERM_COLORS = 8;
+
+/** Returns the value of the attribute `data-term-color`, which sets the CSS variable `--term`. */
+export function termColor(term: Term): number {
+  return term % TERM_COLORS;
+}
+
+/** Formats a number with thousands separators. */
+export const formatNumber: (value: number) => string = new Intl.NumberFormat("en-US").format;
+
+/** Returns the role of a node in one or two words, or the reason why it is down. */
+export function formatRole({ id, state, down, isOldLeader }: NodeView): string {
+  if (down !== null) return down;
+  if (state === null) return "starting";
+  if (isOldLeader) return "old leader";
+  if (state.role !== "follower" || state.voters.includes(id)) return state.role;
+  return state.learners.includes(id) ? "learner" : "non-member";
+}
+
+/** Returns the most important fact about a node besides its role and term, or null. */
+export function formatBadge(node: NodeView, scene: Scene): string | null {
+  const { id, state, down } = node;
+  if (down !== null || state === null) return null;
+  const tally = `${state.votes.length} of ${state.voters.length}`;
+  if (state.role === "candidate") return `${tally} votes`;
+  if (state.role === "pre-candidate") return `${tally} pre-votes`;
+  const cutCount = scene.cuts.filter((pair) => pair.includes(id)).length;
+  if (cutCount > 0 && cutCount >= scene.nodes.length - 1) return "cut off";
+  const hasVotedForOther = state.votedFor !== null && state.votedFor !== id;
+  return hasVotedForOther && state.leader === null ? `voted for ${state.votedFor}` : null;
+}
+
+/** Returns everything that the diagram shows about a node, as one line. */
+export function describeNode(node: NodeView, scene: Scene): string {
+  const timer = node.down === null ? node.state?.timer : null;
+  const facts = [
+    formatRole(node),
+    node.state && `term ${node.state.term}`,
+    formatBadge(node, scene),
+    timer &&
+      `election timer at ${Math.max(0, Math.round(timer.remainingMs))} of ${Math.round(timer.timeoutMs)} ms`,
+  ];
+  return `Node ${node.id}: ${facts.filter(Boolean).join(", ")}`;
+}

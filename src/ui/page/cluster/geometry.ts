@@ -1,0 +1,174 @@
+/** Places the nodes, arrows and labels of the cluster diagram. All lengths are in SVG units. */
+
+import type { NodeId } from "../../../base/types.ts";
+import type { Arrow } from "../../../trace/steps.ts";
+
+/** The size of the diagram. Its origin is in the center. */
+export const DIAGRAM = { width: 520, height: 480 };
+
+/** The height of an arrow's label. */
+export const LABEL_HEIGHT = 28;
+
+/** The space between the outermost nodes and the edge of the diagram. */
+const MARGIN = 12;
+/** The space between a node and an arrow or label. It leaves room for the node's halo. */
+const CLEARANCE = 7;
+/** How far each of two opposite arrows bends to its own side. */
+const LANE_OFFSET = 42;
+/** The radius of a node in a cluster of 1 to 9 nodes. */
+const NODE_RADII = [110, 80, 78, 70, 65, 60, 57, 53, 50];
+/** Where a label rests if there is room: 0 is the start of its arrow and 1 is the end. */
+const LABEL_POSITIONS = { sent: 0.5, dropped: 0.5, received: 0.7 };
+
+/** A position in the diagram. */
+export interface Point {
+  readonly x: number;
+  readonly y: number;
+}
+
+/** A rectangle, given by its center and size. */
+export interface Box extends Point {
+  readonly width: number;
+  readonly height: number;
+}
+
+/** The positions and the common radius of the nodes. */
+export interface NodeLayout {
+  readonly radius: number;
+  readonly centers: ReadonlyMap<NodeId, Point>;
+}
+
+/** A quadratic Bézier curve from the edge of one node to the edge of another. */
+export interface Curve {
+  readonly start: Point;
+  readonly control: Point;
+  readonly end: Point;
+}
+
+/** An arrow with its curve and the box of its label. */
+export interface PlacedArrow {
+  readonly arrow: Arrow;
+  readonly curve: Curve;
+  readonly label: Box;
+}
+
+/** Places the nodes clockwise on an ellipse that fills the diagram. */
+export function placeNodes(ids: readonly NodeId[]): NodeLayout {
+  const count = ids.length;
+  const radius = NODE_RADII[count - 1] ?? 450 / count;
+  const firstAngle = count === 2 ? -Math.PI / 2 : 0;
+  const points = ids.map((_, position) => {
+    const angle = firstAngle + (2 * Math.PI * position) / count;
+    return { x: Math.sin(angle), y: -Math.cos(angle) };
+  });
+  const stretch = (axis: "x" | "y", size: number) => {
+    const values = points.map((point) => point[axis]);
+    const [low, high] = [Math.min(...values), Math.max(...values)];
+    const scale = high - low < 0.01 ? 0 : (size - 2 * (radius + MARGIN)) / (high - low);
+    return values.map((value) => (value - (low + high) / 2) * scale);
+  };
+  const [xs, ys] = [stretch("x", DIAGRAM.width), stretch("y", DIAGRAM.height)];
+  return { radius, centers: new Map(ids.map((id, at) => [id, { x: xs[at]!, y: ys[at]! }])) };
+}
+
+/**
+ * Returns the curve between two nodes, or null if the layout lacks one of them. In a large cluster
+ * it bends toward the center, so that it passes no other node and is long enough to be seen.
+ *
+ * @param offset - How far the curve bends to its right.
+ */
+export function connect(layout: NodeLayout, from: NodeId, to: NodeId, offset = 0): Curve | null {
+  const [a, b] = [layout.centers.get(from), layout.centers.get(to)];
+  if (a === undefined || b === undefined || from === to) return null;
+  const middle = between(between(a, b, 0.5), { x: 0, y: 0 }, layout.centers.size > 5 ? 0.6 : 0);
+  const control = beside(middle, a, b, offset);
+  const edge = (center: Point) =>
+    between(center, control, (layout.radius + CLEARANCE) / distance(center, control));
+  return { start: edge(a), control, end: edge(b) };
+}
+
+/**
+ * Places the arrows so that their labels cover no node, no obstacle and no other label. Several
+ * messages in the same direction share one arrow, which shows the last of them.
+ */
+export function placeArrows(
+  layout: NodeLayout,
+  arrows: readonly Arrow[],
+  obstacles: readonly Box[],
+): PlacedArrow[] {
+  const byDirection = new Map(arrows.map((arrow) => [`${arrow.from}>${arrow.to}`, arrow]));
+  const curves = [...byDirection.values()].flatMap((arrow) => {
+    const offset = byDirection.has(`${arrow.to}>${arrow.from}`) ? LANE_OFFSET : 0;
+    const curve = connect(layout, arrow.from, arrow.to, offset);
+    return curve === null ? [] : [{ arrow, curve }];
+  });
+  const arrowheads = curves.map(({ curve }) => ({ ...curve.end, width: 22, height: 22 }));
+  const taken = [...obstacles, ...arrowheads];
+  // The shortest arrows have the fewest good places for a label, so they choose first.
+  const length = ({ curve }: { curve: Curve }) => distance(curve.start, curve.end);
+  return curves
+    .toSorted((a, b) => length(a) - length(b))
+    .map(({ arrow, curve }) => {
+      const label = placeLabel(layout, arrow, curve, taken);
+      taken.push(label);
+      return { arrow, curve, label };
+    });
+}
+
+/** Returns the width of a rounded label that holds `text` in bold type of the given size. */
+export function labelWidth(text: string, fontSize: number): number {
+  return fontSize * (0.54 * text.length + 1.2);
+}
+
+/** Returns the free box that is nearest to the label's preferred place on its curve. */
+function placeLabel(layout: NodeLayout, arrow: Arrow, curve: Curve, taken: readonly Box[]): Box {
+  const size = { width: labelWidth(arrow.label, 16), height: LABEL_HEIGHT };
+  const preferred = LABEL_POSITIONS[arrow.phase];
+  let best = { box: { ...pointOn(curve, preferred), ...size }, cost: Infinity };
+  for (let offset = 0; offset <= 160 && offset < best.cost; offset += 8) {
+    for (let position = 0.1; position < 0.91; position += 0.05) {
+      const cost = offset + 30 * Math.abs(position - preferred);
+      for (const side of [offset, -offset]) {
+        const box = { ...beside(pointOn(curve, position), curve.start, curve.end, side), ...size };
+        if (cost < best.cost && isFree(box, layout, taken)) best = { box, cost };
+      }
+    }
+  }
+  return best.box;
+}
+
+function isFree(box: Box, layout: NodeLayout, taken: readonly Box[]): boolean {
+  const gapTo = (point: Point) => ({
+    x: Math.max(0, Math.abs(point.x - box.x) - box.width / 2),
+    y: Math.max(0, Math.abs(point.y - box.y) - box.height / 2),
+  });
+  const coversNode = (center: Point) =>
+    distance(gapTo(center), { x: 0, y: 0 }) < layout.radius + CLEARANCE / 2;
+  const coversBox = (other: Box) =>
+    gapTo(other).x < other.width / 2 + 2 && gapTo(other).y < other.height / 2 + 2;
+  return (
+    2 * Math.abs(box.x) + box.width <= DIAGRAM.width &&
+    2 * Math.abs(box.y) + box.height <= DIAGRAM.height &&
+    ![...layout.centers.values()].some(coversNode) &&
+    !taken.some(coversBox)
+  );
+}
+
+/** Returns the point of a curve at `position`, from 0 at its start to 1 at its end. */
+export function pointOn({ start, control, end }: Curve, position: number): Point {
+  return between(between(start, control, position), between(control, end, position), position);
+}
+
+function between(a: Point, b: Point, fraction: number): Point {
+  return { x: a.x + (b.x - a.x) * fraction, y: a.y + (b.y - a.y) * fraction };
+}
+
+/** Moves a point to the right, as seen in the direction from `a` to `b`. */
+function beside(point: Point, a: Point, b: Point, offset: number): Point {
+  const scale = offset / distance(a, b);
+  return { x: point.x - (b.y - a.y) * scale, y: point.y + (b.x - a.x) * scale };
+}
+
+function distance(a: Point, b: Point): number {
+  return Math.hypot(a.x - b.x, a.y - b.y);
+}

@@ -1,0 +1,71 @@
+/** Chooses the part of the logs that fits on the screen, and looks up the entries in it. */
+
+import type { LogIndex, Term } from "../../../base/types.ts";
+import type { TermRun } from "../../../raft/types.ts";
+import type { NodeState } from "../../../trace/events.ts";
+import type { NodeView, Scene } from "../../../trace/steps.ts";
+
+/** The narrowest legible column, in rem. It is used if the whole logs then fit. */
+const NARROW_COLUMN_REM = 3.1;
+/** The width of a column if only a part of the logs fits, in rem. */
+const WIDE_COLUMN_REM = 5.5;
+
+/** How safe an entry is, as far as the node that has it knows. */
+export type EntryStatus = "committed" | "on disk" | "in memory";
+
+/** What the window of columns depends on, besides the scene. */
+export interface WindowOptions {
+  /** The width that is available for the columns, in rem. */
+  readonly widthRem: number;
+  /** The highest index that any scene will have, so that the columns keep their width. */
+  readonly highestIndex: LogIndex;
+  /** An index that must be visible, or null to follow the end of the leader's log. */
+  readonly focus: LogIndex | null;
+}
+
+/** Returns the consecutive indexes to show. The list is never empty. */
+export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] {
+  const { widthRem, focus } = options;
+  const ends = scene.nodes.map(({ state, overwritten }) =>
+    Math.max(state?.lastIndex ?? 0, overwritten?.lastIndex ?? 0),
+  );
+  const highest = Math.max(0, ...ends);
+  const wideCount = Math.max(2, Math.floor(widthRem / WIDE_COLUMN_REM));
+  const total = Math.max(highest, options.highestIndex);
+  if (total <= widthRem / NARROW_COLUMN_REM) return range(1, Math.max(total, wideCount - 1));
+
+  // An old leader can have many more entries than the leader, but they must not hide the action.
+  const half = Math.floor(wideCount / 2);
+  const leader = scene.nodes.find(
+    ({ state, down, isOldLeader }) => state?.role === "leader" && down === null && !isOldLeader,
+  );
+  let last = Math.min(highest, (leader?.state?.lastIndex ?? highest) + half);
+  if (focus !== null && (focus > last || focus <= last - wideCount)) {
+    last = Math.min(highest, focus + half);
+  }
+  return range(Math.max(1, last - wideCount + 1), wideCount);
+}
+
+/** Returns the term at an index, or null if the entry does not exist or is too old to be listed. */
+export function termAt(
+  log: { readonly termRuns: readonly TermRun[]; readonly lastIndex: LogIndex },
+  index: LogIndex,
+): Term | null {
+  if (index > log.lastIndex) return null;
+  return log.termRuns.findLast((run) => run.firstIndex <= index)?.term ?? null;
+}
+
+/** Returns the term of the entry that the node has deleted at an index, or null. */
+export function overwrittenTermAt({ overwritten }: NodeView, index: LogIndex): Term | null {
+  return overwritten === null || index < overwritten.firstIndex ? null : termAt(overwritten, index);
+}
+
+/** Returns the status of an entry that is in the node's log. */
+export function statusAt(state: NodeState, index: LogIndex): EntryStatus {
+  if (index <= state.commitIndex) return "committed";
+  return index <= state.durableIndex ? "on disk" : "in memory";
+}
+
+function range(first: LogIndex, count: number): LogIndex[] {
+  return Array.from({ length: count }, (_, offset) => first + offset);
+}

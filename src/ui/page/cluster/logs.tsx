@@ -1,0 +1,199 @@
+/** Shows the logs of all nodes side by side, with one row per node and one column per index. */
+
+import type { RefObject, VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
+import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
+import { Icon } from "../shell/controls.tsx";
+import { formatEntryText } from "../../../trace/entry-text.ts";
+import { formatNumber, formatRole, termColor } from "./describe.ts";
+import { chooseColumns, overwrittenTermAt, statusAt, termAt } from "./log-window.ts";
+
+/** The width of the column that names the nodes, in rem. */
+const NODE_COLUMN_REM = 3;
+
+interface LogTableProps {
+  readonly scene: Scene;
+  readonly labelOf: Replay["labelOf"];
+  /** The node to highlight, because it acts in the current step. */
+  readonly actor?: NodeId | null;
+  /** An index that must be visible. By default, the columns follow the end of the leader's log. */
+  readonly focus?: LogIndex | null;
+  /** The highest index that any scene will have, so that the columns keep their width. */
+  readonly highestIndex?: LogIndex;
+}
+
+interface RowProps {
+  readonly node: NodeView;
+  readonly labelOf: Replay["labelOf"];
+}
+
+/** Shows as many columns as fit into the parent element, and a legend below them. */
+export function LogTable(props: LogTableProps): VNode {
+  const { scene, labelOf, actor = null, focus = null, highestIndex = 0 } = props;
+  const root = useRef<HTMLDivElement>(null);
+  const widthRem = useWidthRem(root) - NODE_COLUMN_REM;
+  const columns = chooseColumns(scene, { widthRem, highestIndex, focus });
+  const sizes = {
+    "--rows": String(scene.nodes.length),
+    "--node-column": `${NODE_COLUMN_REM}rem`,
+  };
+  return (
+    <div class="logs" ref={root} style={sizes}>
+      <div class="logs-area">
+        <table aria-label="Logs">
+          <thead>
+            <tr>
+              <th scope="col">index</th>
+              {columns.map((index) => (
+                <th key={index} scope="col" data-long={index >= 1e8}>
+                  {formatNumber(index)}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {scene.nodes.map((node) => (
+              <tr key={node.id} data-log={node.id} data-actor={node.id === actor}>
+                <th scope="row">
+                  <span
+                    class="log-node"
+                    data-role={formatRole(node)}
+                    data-down={node.down !== null}
+                  >
+                    <span class="visually-hidden">Node </span>
+                    {node.id}
+                    <span class="visually-hidden">, {formatRole(node)}</span>
+                  </span>
+                </th>
+                <Cells node={node} labelOf={labelOf} columns={columns} />
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <Legend />
+    </div>
+  );
+}
+
+function Cells({ node, labelOf, columns }: RowProps & { columns: LogIndex[] }): VNode {
+  const summary = summarizeHiddenLog(node, columns);
+  if (summary !== null) {
+    return (
+      <td colSpan={columns.length}>
+        <div class="log-summary">{summary}</div>
+      </td>
+    );
+  }
+  return (
+    <>
+      {columns.map((index) => (
+        <td key={index} data-index={index}>
+          <div class="cell">
+            <Cell node={node} labelOf={labelOf} index={index} />
+          </div>
+        </td>
+      ))}
+    </>
+  );
+}
+
+/** Says where a log is if none of it is in the columns. Returns null if the row has cells. */
+function summarizeHiddenLog(node: NodeView, columns: readonly LogIndex[]): string | null {
+  const { state } = node;
+  if (state === null) return "The log is not known.";
+  const first = columns[0]!;
+  if (first === 1 || Math.max(state.lastIndex, node.overwritten?.lastIndex ?? 0) >= first) {
+    return null;
+  }
+  if (state.lastIndex === 0) return "The log is empty.";
+  return `← The log ends at index ${formatNumber(state.lastIndex)}.`;
+}
+
+function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {
+  const state = node.state!;
+  const term = termAt(state, index);
+  const oldTerm = overwrittenTermAt(node, index);
+  const textOf = (entryTerm: Term) => formatEntry(labelOf(index, entryTerm));
+  if (term !== null) {
+    return (
+      <>
+        <Entry text={textOf(term)} term={term} status={statusAt(state, index)} />
+        {oldTerm !== null && oldTerm !== term && (
+          <s class="replaced" title={`Overwritten: ${textOf(oldTerm)}, term ${oldTerm}`}>
+            <span class="visually-hidden">overwritten: </span>
+            <span class="replaced-text">{textOf(oldTerm)}</span> <span>term {oldTerm}</span>
+          </s>
+        )}
+      </>
+    );
+  }
+  if (oldTerm !== null) return <Entry text={textOf(oldTerm)} term={oldTerm} status="deleted" />;
+  if (index > state.lastIndex) return <div class="no-entry" />;
+  return (
+    <div class="no-entry" title="This entry is trimmed, or too old to be listed.">
+      older
+    </div>
+  );
+}
+
+function Entry({ text, term, status }: { text: string; term: Term; status: string }): VNode {
+  return (
+    <div
+      class="entry"
+      data-status={status}
+      data-term-color={termColor(term)}
+      title={[text, `term ${term}`, status].filter(Boolean).join(", ")}
+    >
+      <span class="entry-text">{text}</span>{" "}
+      <span class="entry-term">
+        <span>term</span> <b>{term}</b>
+      </span>{" "}
+      <span class="entry-status">
+        {status === "committed" && <Icon name="check" />}
+        {status}
+      </span>
+    </div>
+  );
+}
+
+function Legend(): VNode {
+  return (
+    <ul class="log-legend" aria-hidden="true">
+      {["in memory", "on disk", "committed"].map((status) => (
+        <li key={status}>
+          <span class="entry" data-status={status} />
+          {status}
+        </li>
+      ))}
+      <li>
+        <s>overwritten</s>
+      </li>
+    </ul>
+  );
+}
+
+/** Returns the text of a cell, which is empty if the entry's label is not known. */
+function formatEntry(label: ReturnType<Replay["labelOf"]>): string {
+  if (label === undefined) return "";
+  if (label.kind === "entry") return formatEntryText(label.text, Infinity);
+  return label.kind === "noop" ? "no-op" : label.kind;
+}
+
+/** Returns the width of an element in rem, and renders again if it changes. */
+function useWidthRem(element: RefObject<HTMLElement | null>): number {
+  const [widthRem, setWidthRem] = useState(0);
+  useLayoutEffect(() => {
+    const target = element.current!;
+    const measure = () => {
+      const rem = Number.parseFloat(getComputedStyle(document.documentElement).fontSize);
+      setWidthRem(target.clientWidth / rem);
+    };
+    measure();
+    const observer = new ResizeObserver(measure);
+    observer.observe(target);
+    return () => observer.disconnect();
+  }, [element]);
+  return widthRem;
+}

@@ -1,0 +1,91 @@
+/** Keeps the position in a replay, and moves it on request or by itself. */
+
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Step } from "../../../trace/steps.ts";
+import { useMediaQuery } from "../shell/settings.ts";
+
+/** The time that a message needs to arrive. `--travel` in diagram.css has the same value. */
+const TRAVEL_MS = 450;
+/** At normal speed, a step lasts this long, plus the time to read its sentence. */
+const STEP_BASE_MS = 900;
+const READING_MS_PER_CHARACTER = 25;
+
+/** The speeds of playback, as multiples of the normal speed. */
+export const SPEEDS = [0.5, 1, 2, 4, 8];
+
+/** The state of a replay's player. */
+export interface Playback {
+  /** The position of the current step in the list of steps. */
+  readonly position: number;
+  /** True while a message of the current step is still on its way on the screen. */
+  readonly isArriving: boolean;
+  readonly isPlaying: boolean;
+  readonly speed: number;
+  /** Pauses and goes to a position, or to the nearest one that exists. */
+  readonly seek: (position: number) => void;
+  /** Pauses, or plays. At the last step, it plays from the beginning. */
+  readonly togglePlaying: () => void;
+  readonly setSpeed: (speed: number) => void;
+}
+
+/**
+ * Returns the player for a list of steps, which must not be empty. If the list is replaced, the
+ * player stays at the same step, or goes to the next one in time if that step is gone.
+ */
+export function usePlayback(steps: readonly Step[], initialPosition: () => number): Playback {
+  const last = steps.length - 1;
+  const stepAt = (position: number) => steps[Math.max(0, Math.min(last, position))]!;
+  const [{ id, timeMs }, setStep] = useState(() => stepAt(initialPosition()));
+  const [arrivingId, setArrivingId] = useState<string | null>(null);
+  const [wantsToPlay, setPlaying] = useState(false);
+  const [speed, setSpeed] = useState(1);
+  const reducesMotion = useMediaQuery("(prefers-reduced-motion: reduce)");
+
+  const positions = useMemo(() => new Map(steps.map((step, at) => [step.id, at])), [steps]);
+  const position = positions.get(id) ?? positionAtTime(steps, timeMs);
+  const isPlaying = wantsToPlay && position < last;
+
+  const show = (target: number) => {
+    const step = stepAt(target);
+    const hasArrival = step.scene.arrows.some((arrow) => arrow.phase === "received");
+    setArrivingId(step === steps[position + 1] && hasArrival && !reducesMotion ? step.id : null);
+    setStep(step);
+    if (target >= last) setPlaying(false);
+  };
+  const readingMs = STEP_BASE_MS + READING_MS_PER_CHARACTER * steps[position]!.sentence.length;
+  useTimeout(isPlaying ? id : null, readingMs / speed, () => show(position + 1));
+  useTimeout(arrivingId, TRAVEL_MS, () => setArrivingId(null));
+
+  const seek = (target: number) => {
+    setPlaying(false);
+    show(target);
+  };
+  const togglePlaying = () => {
+    if (!isPlaying) show(position === last ? 0 : position + 1);
+    setPlaying(!isPlaying && position + 1 !== last);
+  };
+  const isArriving = arrivingId === id;
+  return { position, isArriving, isPlaying, speed, seek, togglePlaying, setSpeed };
+}
+
+/** Returns the position of the first step at or after a time, or else of the last step. */
+function positionAtTime(steps: readonly Step[], timeMs: number): number {
+  let [low, high] = [0, steps.length - 1];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (steps[middle]!.timeMs < timeMs) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Calls the latest `callback` once, `delayMs` after `key` has changed to a string. */
+function useTimeout(key: string | null, delayMs: number, callback: () => void): void {
+  const latest = useRef(callback);
+  latest.current = callback;
+  useLayoutEffect(() => {
+    if (key === null) return undefined;
+    const timer = setTimeout(() => latest.current(), delayMs);
+    return () => clearTimeout(timer);
+  }, [key, delayMs]);
+}

@@ -1,0 +1,95 @@
+/** Provides the icons, buttons and dialog that all views use. */
+
+import type { ComponentChildren, VNode } from "preact";
+import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { formatKey, type Shortcut } from "./shortcuts.ts";
+
+/** The outline of each icon, on a grid of 24 by 24. */
+const ICONS = {
+  back: "M15 5l-7 7 7 7",
+  forward: "M9 5l7 7-7 7",
+  jumpBack: "M18 5l-7 7 7 7M6 5v14",
+  jumpForward: "M6 5l7 7-7 7M18 5v14",
+  play: "M7 4.5v15l12-7.5z",
+  pause: "M8 5v14M16 5v14",
+  check: "M4 13l5 5L20 6",
+  close: "M6 6l12 12M18 6L6 18",
+  theme: "M20 14.5A8.5 8.5 0 1 1 9.5 4a7 7 0 0 0 10.5 10.5z",
+  fullScreen: "M4 9V4h5M15 4h5v5M20 15v5h-5M9 20H4v-5",
+  help: "M12 2a10 10 0 1 0 0 20 10 10 0 0 0 0-20M9.2 9.5a2.8 2.8 0 1 1 4.2 2.4c-.9.5-1.4 1-1.4 1.8M12 17.2v.1",
+  cluster:
+    "M12 2.5a3 3 0 1 0 0 6 3 3 0 0 0 0-6M5 15a3 3 0 1 0 0 6 3 3 0 0 0 0-6M19 15a3 3 0 1 0 0 6 3 3 0 0 0 0-6M10.5 8.5l-4 6.5M13.5 8.5l4 6.5M8 18h8",
+};
+
+/** Draws a decorative icon in the color and size of the surrounding text. */
+export function Icon({ name }: { readonly name: keyof typeof ICONS }): VNode {
+  return (
+    <svg class="icon" viewBox="0 0 24 24" aria-hidden="true">
+      <path d={ICONS[name]} />
+    </svg>
+  );
+}
+
+interface ShortcutButtonProps {
+  /** The action. The caller enables its keys with `useShortcuts`. */
+  readonly shortcut: Shortcut;
+  /** The icon to show in place of the shortcut's label. */
+  readonly icon?: keyof typeof ICONS;
+  readonly class?: string;
+  /** True if the action is not possible now. The button then keeps the focus but does nothing. */
+  readonly isDisabled?: boolean;
+}
+
+/** Shows a button that runs a shortcut and names its keys in a tooltip. */
+export function ShortcutButton(props: ShortcutButtonProps): VNode {
+  const { shortcut, icon, isDisabled = false } = props;
+  return (
+    <button
+      type="button"
+      class={props.class}
+      title={`${shortcut.label} (${shortcut.keys.map(formatKey).join(" or ")})`}
+      aria-label={icon === undefined ? undefined : shortcut.label}
+      aria-keyshortcuts={shortcut.keys.map((key) => (key === " " ? "Space" : key)).join(" ")}
+      aria-disabled={isDisabled}
+      onClick={isDisabled ? undefined : shortcut.run}
+    >
+      {icon === undefined ? shortcut.label : <Icon name={icon} />}
+    </button>
+  );
+}
+
+interface DialogProps {
+  readonly title: string;
+  readonly class?: string;
+  /** Called when the user has closed the dialog. The caller must then stop rendering it. */
+  readonly onClose: () => void;
+  readonly children: ComponentChildren;
+}
+
+/** Shows a modal dialog while it is mounted, and then returns the focus to where it was. */
+export function Dialog(props: DialogProps): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
+  useLayoutEffect(() => {
+    const element = dialog.current!;
+    element.showModal();
+    return () => element.close();
+  }, []);
+  return (
+    <dialog ref={dialog} class={props.class} aria-labelledby={titleId} onClose={props.onClose}>
+      <div class="dialog-title">
+        <h2 id={titleId}>{props.title}</h2>
+        <button
+          type="button"
+          class="quiet"
+          title="Close (Escape)"
+          aria-label="Close"
+          onClick={props.onClose}
+        >
+          <Icon name="close" />
+        </button>
+      </div>
+      {props.children}
+    </dialog>
+  );
+}

@@ -1,0 +1,88 @@
+/** Explains the keys, the pictures and the words of the page to a newcomer. */
+
+import { Fragment, type VNode } from "preact";
+import { Dialog } from "./controls.tsx";
+import { formatKey, listShortcuts } from "./shortcuts.ts";
+
+type Definitions = readonly (readonly [name: string, meaning: string])[];
+
+const LEGEND: Definitions = [
+  ["Filled node", "The leader. Only the leader accepts new entries."],
+  ["Old leader", "A leader that has not yet learned that a later term has a leader."],
+  ["Ring", "The election timer. It runs down until a message from the leader resets it."],
+  ["Dashed node", "A node that is down. Its last known log stays visible."],
+  ["Arrow", "A message. It is crossed out if the network has dropped it."],
+  ["Dotted line", "Two nodes that cannot communicate."],
+  ["Cell", "A log entry. Entries of one term have the same color."],
+  ["Timeline", "The steps, divided into terms. Stripes mean that there is no leader."],
+];
+
+const GLOSSARY: Definitions = [
+  ["Term", "A numbered period that begins with an election. It has at most one leader."],
+  ["Majority", "More than half of the voters. Any two majorities have a node in common."],
+  [
+    "Committed",
+    "Never to be overwritten. A leader commits an entry of its own term once a majority has it on disk, and all earlier entries with it. Followers learn this later.",
+  ],
+  ["No-op", "An empty entry that a new leader appends in order to commit the earlier ones."],
+  ["Pre-vote", "A trial election that changes no term. Only its winner starts a real one."],
+  ["Learner", "A node that copies the log but does not vote."],
+  [
+    "§5.2",
+    "A section of the Raft paper, “In Search of an Understandable Consensus Algorithm”. “Thesis” is Diego Ongaro's dissertation.",
+  ],
+];
+
+interface HelpProps {
+  /** Whether the shortcuts that are a letter or a symbol are on. */
+  readonly allowsCharacters: boolean;
+  readonly onAllowCharacters: (allows: boolean) => void;
+  readonly onClose: () => void;
+}
+
+/** Shows the help dialog, with the shortcuts of the current view. */
+export function Help({ allowsCharacters, onAllowCharacters, onClose }: HelpProps): VNode {
+  return (
+    <Dialog title="Help" class="help" onClose={onClose}>
+      <div class="help-columns">
+        <section>
+          <h3>Keys</h3>
+          <dl>
+            {listShortcuts().map(({ keys, label }) => (
+              <Fragment key={label}>
+                <dt>{keys.flatMap((key) => [<kbd key={key}>{formatKey(key)}</kbd>, " "])}</dt>
+                <dd>{label}</dd>
+              </Fragment>
+            ))}
+          </dl>
+          <label>
+            <input
+              type="checkbox"
+              checked={allowsCharacters}
+              onChange={(event) => onAllowCharacters(event.currentTarget.checked)}
+            />
+            Use letters and symbols as shortcuts
+          </label>
+        </section>
+        <DefinitionList title="Pictures" definitions={LEGEND} />
+        <DefinitionList title="Words" definitions={GLOSSARY} />
+      </div>
+    </Dialog>
+  );
+}
+
+function DefinitionList(props: { title: string; definitions: Definitions }): VNode {
+  return (
+    <section>
+      <h3>{props.title}</h3>
+      <dl>
+        {props.definitions.map(([name, meaning]) => (
+          <Fragment key={name}>
+            <dt>{name}</dt>
+            <dd>{meaning}</dd>
+          </Fragment>
+        ))}
+      </dl>
+    </section>
+  );
+}
