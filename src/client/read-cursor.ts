@@ -11,6 +11,7 @@ import {
   forEachPayload,
   startsSuccessorCluster,
   verifyRecords,
+  ENTRY_KINDS,
   RECORD_KIND,
   type RecordHeader,
   type RecordKind,
@@ -225,25 +226,6 @@ function corruptResponseError(reason: string): RaftError {
     "Nothing was changed. It is safe to retry, but if the error persists, stop one node at a time and verify its data.";
   return new RaftError("CORRUPT_RESPONSE", `cannot read the log: ${reason}`, { advice });
 }
-
-/** The public name of each record kind, indexed by the kind's number. */
-const ENTRY_KINDS: Readonly<Record<RecordKind, LogEntry["kind"]>> = {
-  [RECORD_KIND.client]: "entry",
-  [RECORD_KIND.noop]: "noop",
-  [RECORD_KIND.configuration]: "configuration",
-  [RECORD_KIND.trim]: "trim",
-  [RECORD_KIND.retention]: "retention",
-  [RECORD_KIND.acquire]: "acquire",
-  [RECORD_KIND.release]: "release",
-  [RECORD_KIND.done]: "done",
-  [RECORD_KIND.offset]: "offset",
-  [RECORD_KIND.format]: "format",
-  [RECORD_KIND.create]: "create",
-  [RECORD_KIND.command]: "command",
-  [RECORD_KIND.chunk]: "chunk",
-  [RECORD_KIND.snapshot]: "snapshot",
-  [RECORD_KIND.delete]: "delete",
-};
 
 function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): LogEntry {
   const { term, timeMs } = header;

@@ -253,7 +253,6 @@ function createDrivers(
     discovery,
     replica,
     startReplica,
-    emit,
   });
   const loop = new EventLoop({
     clock,

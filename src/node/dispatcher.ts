@@ -13,7 +13,6 @@ import type { Endpoint } from "../transport/endpoint.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { Connection, UdpSocket } from "../transport/types.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
-import type { Emit } from "./events.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
@@ -21,13 +20,11 @@ import type { Replica } from "./replica/replica.ts";
 import type { RequestRouter } from "./request-router.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 import type { Shutdown } from "./shutdown.ts";
-import { toTracedMessage } from "../protocol/traced-message.ts";
-import { formatMessage } from "../trace/format.ts";
 import type { NodeOptions } from "./types.ts";
 
 /** The dependencies of `Dispatcher`. */
 export interface DispatcherDependencies {
-  readonly options: Pick<NodeOptions, "id" | "key" | "verbose">;
+  readonly options: Pick<NodeOptions, "key">;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly socket: Pick<UdpSocket, "send">;
   readonly endpoint: Pick<Endpoint, "receive" | "dial" | "disconnect" | "helloChanged">;
@@ -44,7 +41,6 @@ export interface DispatcherDependencies {
   readonly replica: () => Pick<Replica, "handleFrame" | "handleConnection"> | null;
   /** Starts the replica, unless `record` is null or the replica is already running. */
   readonly startReplica: (record: BootstrapRecord | null) => void;
-  readonly emit: Emit;
 }
 
 /** Handles network input immediately, and schedules an iteration of the event loop to act on it. */
@@ -52,7 +48,6 @@ export class Dispatcher {
   readonly #deps: DispatcherDependencies;
   /** The per-host limit on the handshakes that discovery beacons can trigger. */
   readonly #dialLimiter = new HostRateLimiter();
-  readonly #heartbeats = new Map<string, string>();
 
   constructor(deps: DispatcherDependencies) {
     this.#deps = deps;
@@ -74,7 +69,7 @@ export class Dispatcher {
 
   /** Routes a frame that the transport has decrypted and decoded. */
   handleFrame(connection: Connection, frame: Frame, nowMs: MonotonicMs): void {
-    const { router, outgoing, bootstrapper, peers, endpoint, options } = this.#deps;
+    const { router, outgoing, bootstrapper, peers, endpoint } = this.#deps;
     const { remote } = connection;
     if (frame.type === "request") return router.handleRequest(connection, frame, nowMs);
     if (frame.type === "response")
@@ -89,16 +84,7 @@ export class Dispatcher {
       // Update the bootstrap state now, so that a stopped process is not included in a new cluster.
       return this.#deps.startReplica(bootstrapper.advance());
     }
-    const replica = this.#deps.replica();
-    if (options.verbose && frame.type === "raft" && replica !== null) {
-      const { message, bytes } = frame;
-      const text = `${remote.identity.id} -> ${options.id}  ${formatMessage(toTracedMessage(message, bytes))}`;
-      const key = `${remote.identity.id} ${message.type}`;
-      const isRepeated = message.type.startsWith("heartbeat") && this.#heartbeats.get(key) === text;
-      this.#heartbeats.set(key, text);
-      if (!isRepeated) this.#deps.emit({ type: "trace", source: "message", text });
-    }
-    replica?.handleFrame(connection, remote.identity, frame, nowMs);
+    this.#deps.replica()?.handleFrame(connection, remote.identity, frame, nowMs);
   }
 
   /**

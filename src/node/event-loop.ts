@@ -81,7 +81,7 @@ export class EventLoop {
    * @returns True if entries were sent, in which case the core may have more output.
    */
   #processReady(replica: Replica, nowMs: MonotonicMs): boolean {
-    const ready = replica.core.takeReady();
+    const ready = replica.takeReady();
     // First, start the writes. Log entries are written in one batch at the end of the iteration.
     if (ready.hardState !== null) replica.writeHardState(ready.hardState);
     if (ready.coreEntry !== null) replica.appendCoreEntry(ready.coreEntry);

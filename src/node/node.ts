@@ -15,14 +15,15 @@ import type { Beacon } from "../discovery/beacon.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { CoreEvent } from "../raft/ready.ts";
+import { formatNodeEvent } from "../trace/format.ts";
 import { type Components, createComponents, type NodeResources } from "./components.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { NodeEnd } from "./events.ts";
 import { MemberWatch } from "./member-watch.ts";
 import { collectMetrics } from "./metrics.ts";
+import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
-import { formatCoreEvent } from "../trace/format.ts";
 import type { NodeMetrics, NodeStats, RunningNode, NodeOptions } from "./types.ts";
 
 /** One running node. It owns the replica and all other components. */
@@ -179,6 +180,7 @@ export class RaftNode implements RunningNode {
         directory,
         scheduler,
         emit,
+        traceListener: this.#traceListener(),
       },
       store,
     );
@@ -217,10 +219,16 @@ export class RaftNode implements RunningNode {
     if (event.type === "configuration" && event.reason === "committed")
       bootstrapper.broadcastMembership();
     if (!shutdown.isShuttingDown) this.#memberWatch?.handleCoreEvent(event, nowMs);
-    // The role event has already reported that this node is the leader.
-    const isRedundant = event.type === "leader" && event.leader === this.#options.id;
-    if (this.#options.verbose && !isRedundant)
-      this.#resources.emit({ type: "trace", source: "core", text: formatCoreEvent(event) });
+  }
+
+  /** Returns the listener for the recorder's events, or undefined if the options need none. */
+  #traceListener(): TraceListener | undefined {
+    const { verbose, onTraceEvent } = this.#options;
+    if (!verbose) return onTraceEvent;
+    return (event) => {
+      onTraceEvent?.(event);
+      for (const line of formatNodeEvent(event)) this.#resources.emit({ type: "trace", ...line });
+    };
   }
 
   /** Collects the current problems from all components. */

@@ -9,6 +9,7 @@ import type { NodeReport } from "../protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { NodeEnd, NodeEventListener } from "./events.ts";
+import type { TraceListener } from "./recorder/recorder.ts";
 
 /** The complete settings of a node, including those that only `raft up` uses. */
 export interface NodeOptions {
@@ -53,6 +54,11 @@ export interface NodeOptions {
   readonly version: string;
   /** The listener for the node's events. */
   readonly onEvent: NodeEventListener;
+  /**
+   * A listener for every event that the node's recorder creates, without sampling. It is called
+   * synchronously, first with the "start" event when the node opens its log.
+   */
+  readonly onTraceEvent?: TraceListener;
   /**
    * A callback that is awaited at the start of a graceful shutdown, while the node still serves
    * requests.

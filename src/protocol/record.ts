@@ -72,6 +72,25 @@ export const RECORD_KIND = {
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
 export type RecordKind = (typeof RECORD_KIND)[keyof typeof RECORD_KIND];
 
+/** The public name of each record kind, indexed by the kind's number. */
+export const ENTRY_KINDS = {
+  [RECORD_KIND.client]: "entry",
+  [RECORD_KIND.noop]: "noop",
+  [RECORD_KIND.configuration]: "configuration",
+  [RECORD_KIND.trim]: "trim",
+  [RECORD_KIND.retention]: "retention",
+  [RECORD_KIND.acquire]: "acquire",
+  [RECORD_KIND.release]: "release",
+  [RECORD_KIND.done]: "done",
+  [RECORD_KIND.offset]: "offset",
+  [RECORD_KIND.format]: "format",
+  [RECORD_KIND.create]: "create",
+  [RECORD_KIND.command]: "command",
+  [RECORD_KIND.chunk]: "chunk",
+  [RECORD_KIND.snapshot]: "snapshot",
+  [RECORD_KIND.delete]: "delete",
+} as const satisfies Record<RecordKind, string>;
+
 /**
  * Reports whether records of a kind are appended in client sessions. Such records have a client ID
  * and sequence numbers, so that the leader can detect a retry (§8).

@@ -24,7 +24,7 @@ import { majorityOf, votersOf } from "./membership.ts";
 import type { RaftMessage } from "./messages.ts";
 import { handlePreVoteReply, handlePreVote } from "./pre-vote.ts";
 import { enqueueRead } from "./read-index.ts";
-import type { Ready } from "./ready.ts";
+import type { CoreEvent, Ready } from "./ready.ts";
 import {
   handleAppendEntriesReply,
   handleHeartbeatReply,
@@ -137,6 +137,19 @@ export class Core {
    */
   get isLogStateKnown(): boolean {
     return this.#state.isLogStateKnown;
+  }
+
+  /** The latest time that the caller has passed to the core. */
+  get nowMs(): MonotonicMs {
+    return this.#state.nowMs;
+  }
+
+  /**
+   * The events that have occurred since the last call to `takeReady`, which will also return them.
+   * A caller can read this list after each input to learn which input caused which event.
+   */
+  get pendingEvents(): readonly CoreEvent[] {
+    return this.#state.outbox.events;
   }
 
   /**
@@ -427,6 +440,11 @@ export class Core {
    */
   termAt(index: LogIndex): Term | undefined {
     return this.#state.log.termAt(index);
+  }
+
+  /** Returns the terms of the newest entries, as at most `count` runs, oldest first. */
+  newestTermRuns(count: number): readonly TermRun[] {
+    return this.#state.log.newest(count);
   }
 
   /**

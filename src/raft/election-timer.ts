@@ -13,7 +13,8 @@ const MAX_BACKOFF_DOUBLINGS = 2;
 export function resetElectionTimer(state: CoreState, multiplier = 1): void {
   const { electionMinMs, electionMaxMs } = state.timings;
   const timeoutMs = electionMinMs + state.random() * (electionMaxMs - electionMinMs);
-  state.electionDeadlineMs = state.nowMs + multiplier * timeoutMs;
+  state.electionTimeoutMs = multiplier * timeoutMs;
+  state.electionDeadlineMs = state.nowMs + state.electionTimeoutMs;
 }
 
 /**

@@ -65,6 +65,11 @@ export class Outbox {
     this.#events.push(event);
   }
 
+  /** The events that the next `takeReady` will return. */
+  get events(): readonly CoreEvent[] {
+    return this.#events;
+  }
+
   /** Returns all queued output and empties the queues. Held messages remain in the outbox. */
   takeReady(hardState: Ready["hardState"], committed: LogIndex | null): Ready {
     const ready: Ready = {

@@ -52,6 +52,8 @@ export interface CoreState {
   lastTermWithLeader: Term;
   /** The time at which the election timer expires (§5.2). */
   electionDeadlineMs: MonotonicMs;
+  /** The timeout that was chosen when the election timer was last reset, in milliseconds. */
+  electionTimeoutMs: number;
   /** The highest index known to be committed (Figure 2). */
   commitIndex: LogIndex;
   /** The commit index as of the last `Ready` that the caller took. */
@@ -210,6 +212,7 @@ export function createState(options: CoreOptions): CoreState {
     leaderContactMs: options.nowMs,
     lastTermWithLeader: options.hardState.term,
     electionDeadlineMs: options.nowMs,
+    electionTimeoutMs: 0,
     commitIndex: options.commitIndex,
     reportedCommitIndex: options.commitIndex,
     following: createFollowerState(),

@@ -1,7 +1,7 @@
-/** Copies the state of the Raft core for status reports and tests. */
+/** Copies the state of the Raft core for status reports, traces and tests. */
 
-import type { LogIndex, NodeId, Term } from "../base/types.ts";
-import { votingDisabledReason } from "./eligibility.ts";
+import type { LogIndex, MonotonicMs, NodeId, Term } from "../base/types.ts";
+import { canCampaign, votingDisabledReason } from "./eligibility.ts";
 import type { Progress } from "./progress.ts";
 import type { CoreState } from "./state.ts";
 import type { Configuration, Role, Vote } from "./types.ts";
@@ -20,6 +20,10 @@ export interface CoreStatus {
   readonly configuration: Configuration;
   /** The replication progress of every other member. Empty unless this node is the leader. */
   readonly peers: readonly PeerProgress[];
+  /** The nodes that have granted this node's current vote or pre-vote request so far. */
+  readonly votes: readonly NodeId[];
+  /** The election timer (§5.2). Null on a leader and on a node that may not campaign. */
+  readonly electionTimer: { readonly timeoutMs: number; readonly deadlineMs: MonotonicMs } | null;
   /** The reason why this node may not vote, as text for the user. Null if its log is usable. */
   readonly votingDisabledReason: string | null;
   /** True if this node's disk lost acknowledged entries, so that the member must be replaced. */
@@ -55,6 +59,11 @@ export function statusOf(state: CoreState): CoreStatus {
     commitIndex: state.commitIndex,
     configuration: state.configurations.latest,
     peers,
+    votes: [...(state.candidacy?.granted.keys() ?? [])],
+    electionTimer:
+      state.leadership === null && canCampaign(state)
+        ? { timeoutMs: state.electionTimeoutMs, deadlineMs: state.electionDeadlineMs }
+        : null,
     votingDisabledReason: votingDisabledReason(state),
     hasLostData: state.lostRange !== null,
     longestContactGapMs: state.following.longestContactGapMs,

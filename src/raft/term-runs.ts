@@ -70,6 +70,16 @@ export class TermRuns {
     return this.#terms[this.#runOf(index)];
   }
 
+  /** Returns the last `count` runs, oldest first, without any trimmed entries. */
+  newest(count: number): readonly TermRun[] {
+    if (this.#lastIndex === this.#baseIndex) return [];
+    const terms = this.#terms.slice(-count);
+    return this.#firstIndexes.slice(-count).map((firstIndex, i) => ({
+      firstIndex: Math.max(firstIndex, this.#baseIndex + 1),
+      term: terms[i]!,
+    }));
+  }
+
   /** Extends the log up to `lastIndex` with entries of the given term. */
   append(lastIndex: LogIndex, term: Term): void {
     if (lastIndex <= this.#lastIndex) return;

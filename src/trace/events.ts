@@ -15,6 +15,18 @@ import type { RaftMessage } from "../raft/messages.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { Role, TermRun } from "../raft/types.ts";
 
+/** The maximum number of labels in one event, and in the tail of a report. */
+export const MAX_LABELS = 32;
+
+/** The number of bytes at the beginning of an entry from which its label is decoded. */
+export const MAX_LABEL_BYTES = 64;
+
+/** The maximum number of term runs in a node's state. */
+export const MAX_TERM_RUNS = 32;
+
+/** The maximum number of core events in one event. If there are more, the last ones are listed. */
+export const MAX_CHANGES = 64;
+
 /** The events of a cluster, from a simulation or from running nodes. */
 export interface Recording {
   /** The name of the cluster or scenario. */
@@ -51,8 +63,9 @@ export type NodeTraceEvent = NodeAction & {
   /** The labels of the last few entries that the event added to the log. */
   readonly entries: readonly EntryLabel[];
   /**
-   * The number of heartbeats and heartbeat replies since the node's previous event that were left
-   * out because they only repeated an earlier one.
+   * The number of messages since the node's previous event that were left out because they only
+   * repeated an earlier one. Most are heartbeats and their replies. Any other message, such as the
+   * PreVote of a node without a quorum, is left out from its fourth repeat on.
    */
   readonly folded: number;
   /**
@@ -71,7 +84,10 @@ export type NodeAction =
    * type, term and round.
    */
   | { readonly type: "send"; readonly to: NodeId; readonly message: TracedMessage }
-  /** The node has received and handled a message. */
+  /**
+   * The node has received and handled a message. A follower handles an AppendEntries message that
+   * arrived out of order a second time, when the entries before it have arrived.
+   */
   | { readonly type: "receive"; readonly from: NodeId; readonly message: TracedMessage }
   /** A timer has expired and caused at least one change, such as the start of a pre-vote. */
   | { readonly type: "timer" }
@@ -205,7 +221,10 @@ export interface TraceReport {
   readonly nowMs: number;
   /** The current state. Null until the node has bootstrapped or joined a cluster. */
   readonly state: NodeState | null;
-  /** The labels of the newest entries in the node's log, including uncommitted ones. */
+  /**
+   * The labels of the newest entries in the node's log, including uncommitted ones. The node does
+   * not read its disk for this, so entries from before the start of its process have no label.
+   */
   readonly tail: readonly EntryLabel[];
   /**
    * The sequence number of the first event in `events`. If it is above the requested number, the

@@ -34,6 +34,7 @@ import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
 import type { LogStore } from "../../storage/log/store.ts";
+import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import { validateAppend } from "./append-validation.ts";
@@ -82,6 +83,7 @@ const AWAITING_COMMIT_TEXT = "the leader is still waiting for an earlier entry t
 
 /** The dependencies of `AppendQueue`. */
 export interface AppendQueueDependencies {
+  readonly recorder: Pick<Recorder, "recordAppend">;
   readonly core: Pick<
     Core,
     "commitIndex" | "uncommittedBytes" | "termAt" | "propose" | "persistedOn"
@@ -360,7 +362,7 @@ export class AppendQueue {
    * @returns False if the Raft core rejected the proposal.
    */
   #append(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): boolean {
-    const { core, log, clusterClock } = this.#deps;
+    const { core, log, clusterClock, recorder } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
     const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
@@ -371,6 +373,7 @@ export class AppendQueue {
     const timeMs = clusterClock.timeMs();
     const kind = RECORD_KIND[appendKindOf(request)];
     log.appendNew({ firstIndex, term, kind, timeMs, clientId, firstSequence }, payloads);
+    recorder.recordAppend(firstIndex);
     const previous = this.#pending.at(-1);
     assert(
       previous === undefined || previous.lastIndex < firstIndex,

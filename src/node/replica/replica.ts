@@ -42,6 +42,7 @@ import type { Emit } from "../events.ts";
 import { recordLogPosition } from "../log-positions.ts";
 import type { OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
+import { Recorder, type TraceListener } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import { type NodeMetrics, DEFAULT_LIMITS } from "../types.ts";
@@ -98,6 +99,7 @@ export interface ReplicaDependencies {
   readonly directory: Pick<DataDirectory, "identity" | "availableBytes">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
   readonly emit: Emit;
+  readonly traceListener: TraceListener | undefined;
 }
 
 /**
@@ -110,6 +112,7 @@ export class Replica {
   readonly reads: ReadQueue;
   readonly appends: AppendQueue;
   readonly scrubber: Scrubber;
+  readonly recorder: Recorder;
   /**
    * The highest index that a leader is known to have committed. It exceeds this node's commit index
    * while the node catches up.
@@ -167,6 +170,8 @@ export class Replica {
       nowMs: clock.monotonicMs(),
     });
     const { core } = this;
+    const recorder = new Recorder({ id: self.id, core, log, clock, listener: deps.traceListener });
+    this.recorder = recorder;
     const append = this.proposeInternalEntry.bind(this);
     const reads = new ReadQueue({ core, log, peers, outgoing });
     const diskQuorum = new DiskQuorum({ self, core, log, directory });
@@ -174,7 +179,7 @@ export class Replica {
     this.reads = reads;
     this.#diskQuorum = diskQuorum;
     this.#clusterClock = clusterClock;
-    this.#replication = new Replication({ core, log, endpoint, maxDatagramBytes });
+    this.#replication = new Replication({ core, log, recorder, endpoint, maxDatagramBytes });
     this.appends = new AppendQueue({
       core,
       log,
@@ -183,6 +188,7 @@ export class Replica {
       clusterClock,
       clock,
       scheduler,
+      recorder,
     });
     const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append });
     this.#trimmer = trimmer;
@@ -248,7 +254,10 @@ export class Replica {
     const { remote } = connection;
     if (remote.kind !== "node") return;
     this.#deps.endpoint.send(connection, this.#resourceReport());
-    if (isNew) this.core.reportPeerRestarted(remote.identity, nowMs);
+    if (isNew) {
+      this.core.reportPeerRestarted(remote.identity, nowMs);
+      this.recorder.handleNewConnection(remote.identity.id);
+    }
     const { id, receiveWindowBytes } = remote.hello;
     const bytesPerMs = catchUpBytesPerMs(this.#deps.maxDatagramBytes(remote.address));
     this.core.setPeerLimits(id, receiveWindowBytes, bytesPerMs);
@@ -362,6 +371,7 @@ export class Replica {
     const isFromLeader = LEADER_MESSAGE_TYPES.has(message.type);
     if (isFromLeader && peer.id === this.#ignoredLeader.id && nowMs < this.#ignoredLeader.untilMs)
       return;
+    this.recorder.recordOtherChanges();
     // The leader's commit index is past the snapshot, because the trim entry that made the snapshot
     // necessary is committed and comes after it.
     if (message.type === "installSnapshot") this.#recordLeaderCommit(message.lastIncludedIndex + 1);
@@ -383,6 +393,7 @@ export class Replica {
       const action = this.core.step(peer, message, nowMs);
       if (action?.installSnapshot === true && frame.bytes !== undefined)
         this.log.installSnapshot(new Uint8Array(frame.bytes));
+      this.recorder.recordReceive(peer.id, message);
       if (message.type === "heartbeatReply")
         this.#divergenceCheck.recordPeerCommit(peer.id, message.commitIndex);
     }
@@ -405,7 +416,11 @@ export class Replica {
   tick(nowMs: MonotonicMs): void {
     this.reads.beginIteration();
     this.core.reportLogTrimmed(this.log.baseIndex, this.log.baseTerm);
-    if (nowMs >= this.core.nextDeadlineMs()) this.core.tick(nowMs);
+    if (nowMs >= this.core.nextDeadlineMs()) {
+      this.recorder.recordOtherChanges();
+      this.core.tick(nowMs);
+      this.recorder.recordTimer();
+    }
     if (nowMs >= this.log.nextDeadlineMs()) this.log.tick(nowMs);
     if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
     if (nowMs >= this.reads.nextDeadlineMs()) this.reads.processPending(nowMs);
@@ -506,11 +521,21 @@ export class Replica {
     };
   }
 
+  /** Returns and clears the work that the Raft core has produced. */
+  takeReady(): Ready {
+    this.recorder.recordOtherChanges();
+    const ready = this.core.takeReady();
+    this.recorder.handleReady(ready.events);
+    return ready;
+  }
+
   /** Starts writing the term and vote to disk, and tells the Raft core when they are durable. */
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
     const { clock, scheduler } = this.#deps;
     this.#store.hardStateStore.write(hardState, () => {
+      this.recorder.recordOtherChanges();
       this.core.reportHardStateWriteDone(writeId, clock.monotonicMs());
+      this.recorder.recordSync("vote");
       scheduler.schedule();
     });
   }
@@ -551,7 +576,9 @@ export class Replica {
   send({ to, replyTo, message }: OutgoingMessage): void {
     const connection =
       replyTo === null ? this.#connectionTo(to) : this.#connectionToProcess(replyTo);
+    if (connection === undefined) return;
     this.#send(connection, { type: "raft", message });
+    this.recorder.recordSend(to, message);
   }
 
   /**
@@ -583,6 +610,7 @@ export class Replica {
       configuration: this.log.state.configurations[0] ?? this.core.configuration,
     };
     this.#send(connection, { type: "raft", message, bytes });
+    this.recorder.recordSend(to, message);
   }
 
   /**
@@ -626,7 +654,9 @@ export class Replica {
     this.log.flush(
       () => this.core.reportLogWriteStarted(),
       (writeId) => {
+        this.recorder.recordOtherChanges();
         this.core.reportLogWriteDone(writeId, clock.monotonicMs());
+        this.recorder.recordSync("log");
         scheduler.schedule();
       },
     );
@@ -682,6 +712,7 @@ export class Replica {
     const timeMs = this.#clusterClock.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
     this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChecksum));
+    this.recorder.recordAppend(firstIndex);
   }
 
   /**

@@ -19,6 +19,7 @@ import type { SendAction } from "../../raft/ready.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
+import type { Recorder } from "../recorder/recorder.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
 import { CATCH_UP_APPEND_BYTES, isCatchUp } from "./catch-up.ts";
 import { assertStoredTermMatches, assertTermMatches } from "./term-check.ts";
@@ -45,6 +46,7 @@ export interface ReplicationDependencies {
   readonly core: Core;
   readonly log: LogStore;
   readonly endpoint: Pick<Endpoint, "send">;
+  readonly recorder: Pick<Recorder, "recordSend" | "recordReceive">;
   /** Returns the size limit for a datagram to the given address, in bytes. */
   readonly maxDatagramBytes: (address: Address) => number;
 }
@@ -78,7 +80,7 @@ export class Replication {
     connection: Connection | undefined,
     nowMs: MonotonicMs,
   ): number {
-    const { core, log, endpoint, maxDatagramBytes } = this.#deps;
+    const { core, log, endpoint, recorder, maxDatagramBytes } = this.#deps;
     if (core.role !== "leader" || core.term !== action.term) return 0;
     const isBackground = isCatchUp(action);
     const datagramBytes =
@@ -114,6 +116,7 @@ export class Replication {
           ? { type: "raft", message, prevChecksum }
           : { type: "raft", message, prevChecksum, bytes: read.bytes };
       endpoint.send(connection, frame, isBackground);
+      recorder.recordSend(action.to, message, lastIndex);
     }
     core.reportSent(action.to, action.term, prevLogIndex, lastIndex, bytes, nowMs);
     return bytes;
@@ -158,7 +161,7 @@ export class Replication {
     message: AppendEntries,
     nowMs: MonotonicMs,
   ): string | { readonly appended: boolean; readonly lastIndex: LogIndex } {
-    const { core, log } = this.#deps;
+    const { core, log, recorder } = this.#deps;
     const { bytes = EMPTY, prevChecksum = 0 } = frame;
     const { prevLogIndex } = message;
     let headers: readonly RecordHeader[] = [];
@@ -170,7 +173,7 @@ export class Replication {
     }
     const metadata = metadataOf(headers, bytes);
     if (typeof metadata === "string") return metadata;
-    const lastIndex = headers.at(-1)?.lastIndex ?? 0;
+    const lastIndex = headers.at(-1)?.lastIndex ?? prevLogIndex;
     // Locating an old record on disk takes several loop iterations. Drop the message until the
     // record at `prevLogIndex` is found, because the leader will retransmit it.
     const isPrevUnavailable =
@@ -178,8 +181,8 @@ export class Replication {
     if (isPrevUnavailable && log.isReadPending(prevLogIndex)) return { appended: false, lastIndex };
     const divergedAt = findDivergence(core, log, message, prevChecksum, headers);
     const action = core.step(from, { ...message, records: metadata }, nowMs, divergedAt);
-    if (action === null) return { appended: false, lastIndex };
-    const { truncateFrom, appendFrom } = action;
+    const truncateFrom = action?.truncateFrom ?? null;
+    const appendFrom = action?.appendFrom ?? null;
     if (truncateFrom !== null) {
       const previous = headers.find((header) => header.lastIndex + 1 === truncateFrom);
       log.truncate(truncateFrom, previous?.checksum ?? prevChecksum);
@@ -192,6 +195,7 @@ export class Replication {
         first > 0 ? headers.slice(first) : headers,
       );
     }
+    recorder.recordReceive(from.id, message, lastIndex, appendFrom);
     return { appended: appendFrom !== null, lastIndex };
   }
 

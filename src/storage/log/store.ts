@@ -330,6 +330,14 @@ export class LogStore {
     return this.cache.read(index, maxBytes) ?? this.readFromDisk(index, maxBytes);
   }
 
+  /**
+   * Returns the record that contains `index` if it is in memory, and otherwise null. The returned
+   * bytes are valid only until the end of the current event loop iteration.
+   */
+  readCachedRecord(index: LogIndex): LogRead | null {
+    return index < this.firstReadableIndex ? null : this.cache.read(index, 1);
+  }
+
   /** Reads like `read`, but bypasses the cache, so that corruption on disk is detected. */
   readFromDisk(index: LogIndex, maxBytes: number): LogRead | null {
     return this.reader.read(index, maxBytes);

@@ -69,6 +69,7 @@ export class FakeLeader {
       clusterClock: { timeMs: () => 0 },
       clock: { monotonicMs: () => this.nowMs },
       scheduler: { schedule: () => {} },
+      recorder: { recordAppend: () => {} },
       peers: { leaderConnection: () => (this.leader === null ? undefined : stub<Connection>({})) },
       outgoing: { send: () => ++this.forwardedReadCount > 0 },
     };

@@ -17,5 +17,7 @@ export const leaderOfThree: CoreStatus = {
   peers: [],
   votingDisabledReason: null,
   hasLostData: false,
+  votes: [],
+  electionTimer: null,
   longestContactGapMs: 0,
 };

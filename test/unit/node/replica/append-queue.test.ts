@@ -263,7 +263,13 @@ function createLeader(disk = new FakeDisk(), firstIndex = 1) {
   const diskQuorum = { isFull: () => false };
   const clusterClock = { timeMs: () => 1 };
   const queue = new AppendQueue(
-    stub<AppendQueueDependencies>({ core, log, diskQuorum, clusterClock }),
+    stub<AppendQueueDependencies>({
+      core,
+      log,
+      diskQuorum,
+      clusterClock,
+      recorder: { recordAppend: () => {} },
+    }),
   );
   /** Sends an append request. Returns the immediate response, or null if the request is pending. */
   const send = (clientId: string, firstSequence: number, payload: Uint8Array): Response | null => {

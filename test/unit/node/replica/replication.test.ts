@@ -109,12 +109,14 @@ function appendFrame(
   };
 }
 
+const recorder = { recordSend: () => {}, recordReceive: () => {} };
+
 function handleAppend(
   { core, log }: ReturnType<typeof createFollower>,
   frame: ReturnType<typeof appendFrame>,
 ) {
   if (frame.message.type !== "append") throw new Error("expected an AppendEntries message");
-  const replication = new Replication(stub<ReplicationDependencies>({ core, log }));
+  const replication = new Replication(stub<ReplicationDependencies>({ core, log, recorder }));
   return replication.handleAppendEntries(PEER, frame, frame.message, 0);
 }
 
@@ -271,6 +273,7 @@ describe("Replication.sendAppendEntries", () => {
       endpoint: {
         send: (_, frame, isBackground) => frames.push({ ...frame, isBackground }),
       },
+      recorder,
       maxDatagramBytes: () => datagramBytes,
     });
     const connection = isConnected ? ({ remote: {} } as Connection) : undefined;

@@ -1,0 +1,57 @@
+/** Describes the newest log entries by their kind and the beginning of their text. */
+
+import type { LogIndex } from "../../base/types.ts";
+import {
+  ENTRY_KINDS,
+  forEachPayload,
+  RECORD_KIND,
+  recordHeadersOf,
+} from "../../protocol/record.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import { type EntryLabel, MAX_LABEL_BYTES } from "../../trace/events.ts";
+
+/**
+ * Returns the labels of the entries from `firstIndex` to the end of the log, oldest first. Never
+ * reads the disk, so it omits the entries that are not in the log's cache.
+ */
+export function labelsFrom(
+  log: Pick<LogStore, "lastIndex" | "readCachedRecord">,
+  firstIndex: LogIndex,
+): readonly EntryLabel[] {
+  const records: EntryLabel[][] = [];
+  for (let index = log.lastIndex; index >= firstIndex;) {
+    const record = log.readCachedRecord(index);
+    if (record === null) break;
+    records.push(labelsOfRecord(record.bytes, firstIndex));
+    index = record.firstIndex - 1;
+  }
+  return records.reverse().flat();
+}
+
+function labelsOfRecord(record: Uint8Array, firstIndex: LogIndex): EntryLabel[] {
+  const header = recordHeadersOf(record)[0]!;
+  const { term, kind } = header;
+  const labels: EntryLabel[] = [];
+  let index = header.firstIndex;
+  forEachPayload(record, 0, (from, to) => {
+    if (index >= firstIndex) {
+      const text = kind === RECORD_KIND.client ? decodeBeginning(record.subarray(from, to)) : "";
+      labels.push({ index, term, kind: ENTRY_KINDS[kind], text });
+    }
+    index += 1;
+  });
+  return labels;
+}
+
+const decoder = new TextDecoder();
+
+/** The most bytes that follow the first byte of a character in UTF-8. */
+const MAX_CONTINUATION_BYTES = 3;
+
+/** Decodes at most `MAX_LABEL_BYTES` of a payload, without cutting a character in two. */
+function decodeBeginning(payload: Uint8Array): string {
+  let end = MAX_LABEL_BYTES;
+  const minEnd = end - MAX_CONTINUATION_BYTES;
+  while (end > minEnd && ((payload[end] ?? 0) & 0xc0) === 0x80) end -= 1;
+  return decoder.decode(payload.subarray(0, end));
+}
