@@ -44,6 +44,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> 
     "state-machine": async () => (await import("./commands/state-machine.ts")).stateMachineCommand,
   },
   Tools: {
+    ui: async () => (await import("./commands/ui.ts")).uiCommand,
     http: async () => (await import("./commands/http.ts")).httpCommand,
     etcd: async () => (await import("./commands/etcd.ts")).etcdCommand,
     bench: async () => (await import("./commands/bench.ts")).benchCommand,

@@ -3,8 +3,8 @@
  * the bearer token if there is one, and otherwise are limited to programs on this machine.
  */
 
-import { createHash, timingSafeEqual } from "node:crypto";
 import { isCrossOrigin, isLoopback, namesThisMachine } from "../base/hosts.ts";
+import { isSameSecret } from "../os/secrets.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
@@ -59,7 +59,7 @@ export function checkAccess(
 
 function checkToken(authorization: string | null, token: string): Problem | null {
   const presented = /^bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
-  if (presented !== undefined && timingSafeEqual(digestOf(presented), digestOf(token))) return null;
+  if (presented !== undefined && isSameSecret(presented, token)) return null;
   const [detail, error] =
     presented === undefined
       ? [
@@ -71,11 +71,6 @@ function checkToken(authorization: string | null, token: string): Problem | null
           ', error="invalid_token"',
         ];
   return new Problem(401, detail, {}, { "www-authenticate": `Bearer realm="raft"${error}` });
-}
-
-/** Hashes a token, because a constant-time comparison requires two inputs of equal length. */
-function digestOf(text: string): Uint8Array {
-  return createHash("sha256").update(text).digest();
 }
 
 /**

@@ -133,6 +133,7 @@ export class SelfDescription {
     const inheritedConfiguration = replica?.log.state.configurations.findLast(
       ({ index }) => index <= (predecessor?.index ?? -1),
     );
+    const latency = replica?.appends.commitLatency;
     const pendingState = bootstrapState.phase === "non-member" ? "non-member" : "waiting";
     return {
       cluster: options.key.cluster,
@@ -183,6 +184,7 @@ export class SelfDescription {
       lostData: status?.hasLostData ?? false,
       peers: peerReports(this.#deps, status),
       health: replica?.health(nowMs),
+      commitLatency: latency && { count: latency.count, sumMs: latency.sum },
       stateMachines:
         replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),

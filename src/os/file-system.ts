@@ -336,3 +336,9 @@ export function canChangeMode(path: string): boolean {
     return false;
   }
 }
+
+/** Reports whether a descriptor refers to a regular file whose mode lets other users read it. */
+export function isPublicFile(descriptor: number): boolean {
+  const stats = orNull(() => fs.fstatSync(descriptor));
+  return process.platform !== "win32" && stats?.isFile() === true && (stats.mode & 0o044) !== 0;
+}

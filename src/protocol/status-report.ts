@@ -253,6 +253,14 @@ export const nodeReport = struct({
    * non-member, for an older release, and if corruption hides part of the log.
    */
   lastClientIndex: withDefault<number | undefined>(uint, undefined),
+  /**
+   * The number of requests that this process has committed as leader, and the sum of their times
+   * from the append to the commit. Undefined for a non-member or an older release.
+   */
+  commitLatency: withDefault<{ readonly count: number; readonly sumMs: number } | undefined>(
+    struct({ count: uint, sumMs: finiteNumber }),
+    undefined,
+  ),
 });
 /** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;

@@ -26,7 +26,7 @@ export interface LiveUpdate {
   readonly health: Health;
   /** One sample per second for the last minute, oldest first. */
   readonly samples: readonly Sample[];
-  /** The newest committed client entries, newest first. */
+  /** The newest committed client entries, newest first. `timeMs` is the time since 1970. */
   readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
   /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
   readonly locks: readonly LockRow[] | null;
@@ -42,6 +42,8 @@ export interface LiveUpdate {
   readonly cursor: number;
   /** The number of events after the requested cursor that the server no longer has. */
   readonly droppedEvents: number;
+  /** True if the server has further events that did not fit in this response. */
+  readonly hasMore: boolean;
 }
 
 /** One node in the live view. */
@@ -55,6 +57,11 @@ export interface LiveNode {
   /** The latest known state. Null if the node has never reported one. */
   readonly state: NodeState | null;
   readonly down: NodeView["down"];
+  /**
+   * Sentences that explain why a running node contributes no events, such as an old release. Its
+   * `state` then has no timer, and only the term of the last entry. Null for all other nodes.
+   */
+  readonly noEventsReason: string | null;
 }
 
 /** The verdict of `raft status`. */
@@ -63,6 +70,8 @@ export interface Health {
   readonly level: "healthy" | "degraded" | "unavailable" | "unreachable";
   /** The verdict as one line of text. */
   readonly summary: string;
+  /** The lines that follow the verdict, such as the time since the leader was elected. */
+  readonly details: readonly string[];
   /** The problems with their remedies. A line that is a command to paste has `isCommand` set. */
   readonly problems: readonly (readonly { readonly text: string; readonly isCommand: boolean }[])[];
 }

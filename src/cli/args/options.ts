@@ -55,6 +55,9 @@ export const CLIENT_TIMEOUT_MS = 2_000;
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;
 
+/** The TCP port on which `raft ui` serves its page if that port is free. */
+export const DEFAULT_UI_PORT = 7_400;
+
 /** The defaults and limits of `raft simulate`. */
 export const SIMULATE = {
   maxSeed: 0xffff_ffff,
@@ -264,6 +267,8 @@ export const FLAGS = {
   "ignore-network": booleanFlag(
     "Recover even if this machine is not connected to the network of the other members",
   ),
+  // Options of `raft ui`.
+  "no-open": booleanFlag("Print the address of the page, but do not open a browser"),
   // Options of `raft trim`.
   before: valueFlag("INDEX", "Delete all entries before this index", "required"),
   // Options of `raft simulate`.

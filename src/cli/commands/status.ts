@@ -1,14 +1,12 @@
 /** `raft status` shows a table of the nodes, the health of the cluster, and how to fix problems. */
 
-import { isRaftError } from "../../client/errors.ts";
-import type { ClusterStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
+import { fetchStatus } from "../cluster/fetch-status.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { formatNameConflict, summarizeClusters } from "../output/name-conflict.ts";
 import { formatStatusReport } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
 
@@ -82,26 +80,6 @@ export const statusCommand: RaftCommand = {
     return withClient(args, context, show, { reportsLongWait: !isWatch });
   },
 };
-
-/**
- * Fetches the status of the cluster.
- *
- * @throws {CommandError} If several clusters have the same name. The message compares them.
- */
-async function fetchStatus({
-  client,
-  cluster,
-  suggestions,
-}: CommandClient): Promise<ClusterStatus> {
-  try {
-    return await client.status();
-  } catch (error) {
-    if (!isRaftError(error, "AMBIGUOUS_CLUSTER")) throw error;
-    const clusters = summarizeClusters(await client.survey((survey) => survey.nodes()));
-    if (clusters.length < 2) throw error;
-    throw new CommandError(formatNameConflict(cluster, clusters, suggestions), 8);
-  }
-}
 
 async function watch(
   commandClient: CommandClient,

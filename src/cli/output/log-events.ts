@@ -137,6 +137,11 @@ export const EVENT_LEVELS = {
   "etcd.failed": "error",
   "etcd.restarting": "warn",
 
+  "ui.listening": "info",
+  "ui.not_started": "warn",
+  "ui.failed": "error",
+  "ui.restarting": "warn",
+
   "diagnostic.cleared": "info",
   "raft.message": "debug",
   "raft.state": "debug",

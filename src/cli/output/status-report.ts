@@ -19,7 +19,7 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import { formatStatus } from "./status-table.ts";
+import { formatHealth, formatStatus } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 
 /**
@@ -35,16 +35,32 @@ export function formatStatusReport(
   removed: NodeId | null = null,
 ): string {
   if (asJson) return JSON.stringify(statusJson(status));
-  const localNodes = status.healthy ? [] : findLocalNodes(machine);
-  const suspended = describeSuspendedNodes(localNodes, status.cluster);
+  const { shown, suspended, warnings } = addLocalKnowledge(status, machine);
   const columns = terminalColumns();
-  const shown = withLocalSuccessors(status, localNodes);
-  const lines = [formatStatus(shown, suggestions, columns, suspended, removed)];
+  const text = formatStatus(shown, suggestions, columns, suspended, removed);
+  return wrapAtWords([text, ...warnings].join("\n\n"), columns);
+}
+
+/** Returns the paragraphs of `raft status` that follow the table, starting with the summary. */
+export function formatHealthReport(
+  status: ClusterStatus,
+  { suggestions }: CommandClient,
+  { machine }: CommandContext,
+): readonly string[] {
+  const { shown, suspended, warnings } = addLocalKnowledge(status, machine);
+  return [...formatHealth(shown, suggestions, suspended), ...warnings];
+}
+
+function addLocalKnowledge(status: ClusterStatus, machine: CommandContext["machine"]) {
+  const localNodes = status.healthy ? [] : findLocalNodes(machine);
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
-  if (status.nodes.some(isRemote) && connectedInterfaces().length === 0)
-    lines.push(NO_NETWORK_WARNING);
-  return wrapAtWords(lines.join("\n\n"), columns);
+  const isOffline = status.nodes.some(isRemote) && connectedInterfaces().length === 0;
+  return {
+    shown: withLocalSuccessors(status, localNodes),
+    suspended: describeSuspendedNodes(localNodes, status.cluster),
+    warnings: isOffline ? [NO_NETWORK_WARNING] : [],
+  };
 }
 
 const NO_NETWORK_WARNING = labeled(

@@ -67,17 +67,30 @@ export function formatStatus(
   suspended: ReadonlyMap<NodeId, string> = new Map(),
   removed: NodeId | null = null,
 ): string {
+  const table = formatTable(COLUMNS, status.nodes, terminalColumns, MAX_STATUS_TABLE_WIDTH);
+  return [table, ...formatHealth(status, suggestions, suspended, removed)].join("\n\n");
+}
+
+/**
+ * Returns the paragraphs that follow the table: the health summary, and then each problem. The
+ * parameters are those of {@link formatStatus}.
+ */
+export function formatHealth(
+  status: ClusterStatus,
+  suggestions: CommandSuggestions,
+  suspended: ReadonlyMap<NodeId, string>,
+  removed: NodeId | null = null,
+): readonly string[] {
   const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
     diagnostic.type === "non-member" && diagnostic.id === removed
       ? { ...diagnostic, wasRemoved: true }
       : diagnostic,
   );
   return [
-    formatTable(COLUMNS, status.nodes, terminalColumns, MAX_STATUS_TABLE_WIDTH),
     formatSummary(status).join("\n"),
     ...formatDiagnosticParagraphs(diagnostics, status, suggestions),
     ...formatPermanentLossAdvice(diagnostics, status, suggestions),
-  ].join("\n\n");
+  ];
 }
 
 /**
@@ -139,7 +152,8 @@ const COLUMNS: readonly Column<NodeStatus>[] = [
   left("HOST", (row) => row.host ?? "-"),
 ];
 
-function formatRole(row: NodeStatus): string {
+/** Returns the text of a node's ROLE column. */
+export function formatRole(row: NodeStatus): string {
   if (row.stopped) return "stopped";
   const isNonVoter = row.member === "learner" || row.member === "joining";
   const isPassive = row.role === "follower" || row.role === "non-member";
@@ -160,7 +174,7 @@ function formatOrDash(value: number | null, text: (value: number) => string = St
  * Adapts the suggested commands to the way the nodes were started: together by `raft up --local`,
  * or separately with their own data directories.
  */
-function suggestionsFor(
+export function suggestionsFor(
   { cluster, nodes: rows, reports }: ClusterStatus,
   suggestions: CommandSuggestions,
 ): CommandSuggestions {

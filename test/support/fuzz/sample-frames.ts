@@ -391,6 +391,7 @@ export const REPORT: NodeReport = {
   awaitedSuccessor: undefined,
   stateMachines: undefined,
   lastClientIndex: undefined,
+  commitLatency: undefined,
   warnings: ["10.0.0.9 is heard"],
   peers: [
     {

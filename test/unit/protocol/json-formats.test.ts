@@ -172,6 +172,7 @@ const REPORT: NodeReport = {
   },
   stateMachines: undefined,
   lastClientIndex: undefined,
+  commitLatency: undefined,
 };
 
 const REPORT_TEXT = [

@@ -1,0 +1,62 @@
+/** Gives the page the wording of `raft status` and of the command line's error messages. */
+
+import { stripVTControlCharacters } from "node:util";
+import { RaftError } from "../../client/errors.ts";
+import { peerNameOfRow } from "../../client/status-rows.ts";
+import { advice, asParagraph, onHost } from "../../diagnostics/format.ts";
+import { messageOf } from "../../base/text.ts";
+import type { ActionFormatter } from "../../ui/actions.ts";
+import type { Health } from "../../ui/api.ts";
+import type { StatusFormatter } from "../../ui/collector.ts";
+import { explainNameConflict } from "../cluster/fetch-status.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
+import type { CommandContext } from "../command.ts";
+import { formatHealthReport } from "../output/status-report.ts";
+import { formatRole, healthOf, suggestionsFor } from "../output/status-table.ts";
+
+/** Returns the functions with which the server of `raft ui` words its messages. */
+export function createPageFormatter(
+  commandClient: CommandClient,
+  context: CommandContext,
+): StatusFormatter & ActionFormatter {
+  const { explain, suggestions } = commandClient;
+  return {
+    formatRole,
+    async formatHealth(status) {
+      if (status instanceof RaftError) {
+        const error = await explainNameConflict(status, commandClient).catch(() => status);
+        // The page retries by itself, which helps unless the cluster has been replaced.
+        const text = messageOf(explain(error, status.code === "CLUSTER_REPLACED"));
+        const [summary = "", ...rest] = stripVTControlCharacters(text).split("\n");
+        const problems = rest.length === 0 ? [] : [toLines(rest.join("\n"))];
+        return { level: "unreachable", summary, details: [], problems };
+      }
+      const [verdict = "", ...problems] = formatHealthReport(status, commandClient, context);
+      const [summary = "", ...details] = stripVTControlCharacters(verdict).split("\n");
+      const health = healthOf(status);
+      const level = health === "healthy" || health === "degraded" ? health : "unavailable";
+      return { level, summary, details, problems: problems.map(toLines) };
+    },
+    formatError: (error) => asParagraph(messageOf(explain(error))),
+    formatRestartAdvice(id, status) {
+      const row = status.nodes.find((candidate) => candidate.id === id)!;
+      const peer = peerNameOfRow(row);
+      const nodeSuggestions = suggestionsFor(status, suggestions);
+      const where = nodeSuggestions.localSize === null ? onHost(peer, false) : "in a terminal";
+      return advice(`To start it again, run this ${where.trim()}:`, nodeSuggestions.up(peer));
+    },
+  };
+}
+
+/** Splits a message into lines. A command is indented by `advice`, and follows a colon. */
+function toLines(message: string): Health["problems"][number] {
+  let mayBeCommand = false;
+  return message
+    .split("\n")
+    .filter((line) => line !== "")
+    .map((line) => {
+      const isCommand = mayBeCommand && line.startsWith("    ");
+      mayBeCommand = isCommand || line.endsWith(":");
+      return { text: line.trim(), isCommand };
+    });
+}

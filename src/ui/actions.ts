@@ -1,0 +1,99 @@
+/**
+ * Validates and performs the actions of the page. Each is an ordinary client operation with the
+ * user's key, so the cluster permits exactly what it permits on the command line.
+ */
+
+import { MAX_NODE_ID } from "../base/limits.ts";
+import type { NodeId } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
+import { RaftError } from "../client/errors.ts";
+import type { ClusterStatus } from "../client/types.ts";
+import type { Clock } from "../os/clock.ts";
+import type { Action, ActionResult } from "./api.ts";
+import type { Collector } from "./collector.ts";
+
+/** The number of characters of an appended entry that its events repeat. */
+const MAX_EVENT_TEXT_CHARACTERS = 200;
+
+/** Words the results of actions, with commands to paste. The command line implements this. */
+export interface ActionFormatter {
+  /** Explains a failure, and says whether it is safe to retry. */
+  readonly formatError: (error: RaftError) => string;
+  /** Says how to start node `id` again. `status` is from before the node was stopped. */
+  readonly formatRestartAdvice: (id: NodeId, status: ClusterStatus) => string;
+}
+
+/** The objects on which {@link performAction} works. */
+export interface ActionDependencies {
+  readonly client: Pick<RaftClient, "send" | "transferLeadership" | "status" | "stopNode">;
+  readonly collector: Collector;
+  readonly formatter: ActionFormatter;
+  readonly clock: Clock;
+}
+
+/** Returns the action that a parsed request body describes, or null if the body is invalid. */
+export function parseAction(body: unknown): Action | null {
+  if (typeof body !== "object" || body === null) return null;
+  const { type, text, to, id, term, kill } = body as Record<string, unknown>;
+  if (type === "append" && typeof text === "string") return { type, text };
+  if (type === "transfer" && (to === null || isIntegerUpTo(to, MAX_NODE_ID))) return { type, to };
+  const isLeader = isIntegerUpTo(id, MAX_NODE_ID) && isIntegerUpTo(term, Number.MAX_SAFE_INTEGER);
+  if (type === "stop" && isLeader && typeof kill === "boolean") return { type, id, term, kill };
+  return null;
+}
+
+function isIntegerUpTo(value: unknown, max: number): value is number {
+  return typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max;
+}
+
+/** Performs an action. Reports a `RaftError` as a result, and rejects only because of a bug. */
+export async function performAction(
+  action: Action,
+  dependencies: ActionDependencies,
+): Promise<ActionResult> {
+  const { client, collector, formatter } = dependencies;
+  try {
+    if (action.type === "append") return await append(action.text, dependencies);
+    if (action.type === "stop") return await stopLeader(action, dependencies);
+    const { id, term, wasAlreadyLeader } = await client.transferLeadership(action.to);
+    const when = wasAlreadyLeader ? "already" : "now";
+    return { outcome: "done", message: `Node ${id} is ${when} the leader of term ${term}.` };
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    const outcome = error.code === "OUTCOME_UNKNOWN" ? "unknown" : "failed";
+    return { outcome, message: formatter.formatError(error) };
+  } finally {
+    collector.refresh();
+  }
+}
+
+async function append(
+  entry: string,
+  { client, collector, clock }: ActionDependencies,
+): Promise<ActionResult> {
+  const text = entry.slice(0, MAX_EVENT_TEXT_CHARACTERS);
+  collector.record({ type: "request", text, timeMs: clock.monotonicMs() });
+  let index = null;
+  try {
+    const result = await client.send(entry);
+    ({ index } = result);
+    return { outcome: "done", message: `Entry ${index} was committed in term ${result.term}.` };
+  } finally {
+    collector.record({ type: "response", text, index, timeMs: clock.monotonicMs() });
+  }
+}
+
+async function stopLeader(
+  { id, term, kill }: Extract<Action, { type: "stop" }>,
+  { client, collector, formatter }: ActionDependencies,
+): Promise<ActionResult> {
+  const status = await client.status();
+  if (status.leader !== id || status.term !== term) {
+    const message = `No node was stopped, because node ${id} is no longer the leader of term ${term}.`;
+    return { outcome: "failed", message };
+  }
+  // Address the node by its ID. `stopLeader` would stop a successor that is elected meanwhile.
+  await collector.observeStop(id, kill, () => client.stopNode(id, { kill }));
+  const restart = formatter.formatRestartAdvice(id, status);
+  return { outcome: "done", message: `${kill ? "Killed" : "Stopped"} node ${id}.\n${restart}` };
+}

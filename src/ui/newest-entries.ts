@@ -1,0 +1,76 @@
+/**
+ * Follows the newest client entries of the log at a bounded cost. `log({ last })` is unsuitable,
+ * because it reads as much as it takes to find that many entries.
+ */
+
+import type { LogIndex } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
+import type { LogEntry } from "../client/types.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
+import type { LiveUpdate } from "./api.ts";
+
+/** The number of entries that the page lists. */
+const MAX_ENTRIES = 20;
+/** The number of bytes of each entry that the page shows. */
+const MAX_TEXT_BYTES = 200;
+/** The most indexes in one read. It exceeds `MAX_ENTRIES`, because some entries are internal. */
+const MAX_SPAN = 200;
+/** The factor by which the span shrinks if its entries exceed a page, and later grows again. */
+const SPAN_FACTOR = 10;
+/** The span grows again after a read of fewer bytes than this. */
+const SMALL_READ_BYTES = 16 << 10;
+
+/** The list of the newest entries. It may omit entries if they are large or arrive quickly. */
+export class NewestEntries {
+  /** The entries, newest first. */
+  entries: LiveUpdate["entries"] = [];
+  readonly #client: Pick<RaftClient, "pages">;
+  /** The index up to which `entries` is current. */
+  #lastIndex: LogIndex = 0;
+  #span = MAX_SPAN;
+
+  constructor(client: Pick<RaftClient, "pages">) {
+    this.#client = client;
+  }
+
+  /**
+   * Reads one page of the log if the reports show a new client entry. The read needs no leader.
+   *
+   * @returns The size of the entries that were read, in bytes.
+   * @throws {RaftError} If the read fails.
+   */
+  async refresh(reports: readonly NodeReport[]): Promise<number> {
+    const [source] = reports.toSorted((a, b) => lastClientIndexOf(b) - lastClientIndexOf(a));
+    if (source === undefined) return 0;
+    this.entries = this.entries.filter(({ index }) => index >= source.firstIndex);
+    const to = lastClientIndexOf(source);
+    const from = Math.max(source.firstIndex, this.#lastIndex + 1, to - this.#span + 1);
+    if (from > to) return 0;
+    for await (const page of this.#client.pages({ from, to, node: source.id, stale: true })) {
+      const entries = page.entries();
+      const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
+      if (page.next <= to) {
+        this.#span = Math.ceil((to - from + 1) / SPAN_FACTOR);
+        return bytes;
+      }
+      if (bytes < SMALL_READ_BYTES) this.#span = Math.min(MAX_SPAN, this.#span * SPAN_FACTOR);
+      const added = entries.slice(-MAX_ENTRIES).map(toRow).reverse();
+      this.entries = [...added, ...this.entries].slice(0, MAX_ENTRIES);
+      this.#lastIndex = to;
+      return bytes;
+    }
+    return 0;
+  }
+}
+
+/** Returns the last committed index that may hold a client entry. */
+function lastClientIndexOf({ lastClientIndex, commitIndex }: NodeReport): LogIndex {
+  return lastClientIndex ?? commitIndex;
+}
+
+function toRow({ index, term, kind, timeMs, bytes }: LogEntry): LiveUpdate["entries"][number] {
+  const isCut = bytes.length > MAX_TEXT_BYTES;
+  // In streaming mode, the decoder omits a character that the cut has split.
+  const text = new TextDecoder().decode(bytes.subarray(0, MAX_TEXT_BYTES), { stream: isCut });
+  return { index, term, kind, timeMs, text: isCut ? `${text}…` : text };
+}

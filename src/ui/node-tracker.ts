@@ -1,0 +1,259 @@
+/**
+ * Tracks one node ID across restarts: its state, its position in the node's event buffer, and
+ * whether it is down. Turns the node's reports into events on the collector's clock. Performs no
+ * I/O.
+ */
+
+import { formatAddress } from "../base/hosts.ts";
+import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { NodeStatus } from "../client/types.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
+import type { EntryLabel, NodeState, TraceEvent, TraceReport } from "../trace/events.ts";
+import type { LiveNode } from "./api.ts";
+
+/**
+ * The silence after which a node counts as down, if the cluster's status agrees. It spans several
+ * polls, so that one late response does not count.
+ */
+const DOWN_AFTER_MS = 1_000;
+/** The age at which the state from a trace report gives way to the state from a status report. */
+const TRACE_STALE_MS = 2_000;
+/** The time for which a node counts as sampling after it has reported a skipped event. */
+const SAMPLING_NOTICE_MS = 3_000;
+
+/** What is known about one process of the node. */
+interface NodeProcess {
+  readonly bootId: string;
+  /** The time at which this process first responded. */
+  readonly firstContactMs: MonotonicMs;
+  /** The sequence number of the next event to request. */
+  nextSequence: number;
+  /** The collector's clock minus the node's clock. Null until the first trace report. */
+  offsetMs: number | null;
+  /** True if the process has rejected the trace request as unknown. */
+  lacksTrace: boolean;
+  /** How the process has agreed to exit at the request of the page, if it has. */
+  exit: "stopped" | "killed" | null;
+}
+
+/** The collector's knowledge about one node. All times are on the collector's monotonic clock. */
+export class NodeTracker {
+  readonly id: NodeId;
+  /** The labels of the newest entries in the node's log. */
+  tail: readonly EntryLabel[] = [];
+  readonly #emit: (event: TraceEvent) => void;
+  #process: NodeProcess | null = null;
+  #row: NodeStatus | null = null;
+  #state: NodeState | null = null;
+  #down: LiveNode["down"] = null;
+  #lastContactMs: MonotonicMs = -Infinity;
+  #lastTraceMs: MonotonicMs = -Infinity;
+  #lastEventMs: MonotonicMs = -Infinity;
+  #lastSkipMs: MonotonicMs = -Infinity;
+
+  /** @param emit - Receives the node's events, and the observer events about the node, in order. */
+  constructor(id: NodeId, emit: (event: TraceEvent) => void) {
+    this.id = id;
+    this.#emit = emit;
+  }
+
+  /** The position of the next event to request. Null if no process has responded yet. */
+  get position(): { readonly bootId: string; readonly sequence: number } | null {
+    const process = this.#process;
+    return process && { bootId: process.bootId, sequence: process.nextSequence };
+  }
+
+  /** Whether the node may respond to a trace request. A status report ends both exceptions. */
+  get isTraceable(): boolean {
+    return this.#down === null && this.#process?.lacksTrace === false;
+  }
+
+  /** Reports whether the node has recently been too busy to record every event. */
+  isSampling(nowMs: MonotonicMs): boolean {
+    return nowMs - this.#lastSkipMs < SAMPLING_NOTICE_MS;
+  }
+
+  /**
+   * Handles the response to a trace request that was sent at `sentMs`.
+   *
+   * @returns True if the node's process, role, term or voters have changed.
+   */
+  handleTrace(report: TraceReport, sentMs: MonotonicMs, nowMs: MonotonicMs): boolean {
+    const before = this.#summary();
+    const process = this.#handleContact(report.bootId, sentMs, nowMs);
+    if (process === null) return false;
+    const offsetMs = updateOffset(process, report.nowMs, sentMs, nowMs);
+    const count = report.firstSequence - process.nextSequence;
+    if (count > 0) {
+      const timeMs = (report.events[0]?.timeMs ?? report.nowMs) + offsetMs;
+      this.#record({ type: "overflow", node: this.id, count, timeMs });
+    }
+    for (const event of report.events) {
+      this.#record({ ...event, timeMs: event.timeMs + offsetMs });
+      if (event.skipped > 0) this.#lastSkipMs = this.#lastEventMs;
+    }
+    process.nextSequence = report.firstSequence + report.events.length;
+    this.#state = report.state;
+    this.#lastTraceMs = nowMs;
+    this.tail = report.tail;
+    return this.#summary() !== before;
+  }
+
+  /** Notes that the process with this boot ID runs a release without the trace request. */
+  handleTraceUnsupported(bootId: string): void {
+    if (this.#process?.bootId === bootId) this.#process.lacksTrace = true;
+  }
+
+  /**
+   * Handles the result of a status call that began at `startedMs`.
+   *
+   * @param row - The node's row, or null if the call failed.
+   * @param report - The node's own report, or null if it sent none.
+   */
+  handleStatus(
+    row: NodeStatus | null,
+    report: NodeReport | null,
+    startedMs: MonotonicMs,
+    nowMs: MonotonicMs,
+  ): void {
+    this.#row = row ?? this.#row;
+    if (report !== null) {
+      const process = this.#handleContact(report.bootId, startedMs, nowMs);
+      if (process === null || nowMs - this.#lastTraceMs < TRACE_STALE_MS) return;
+      this.#state = stateOf(report);
+      this.tail = [];
+      return;
+    }
+    const cause = this.#process?.exit ?? (row?.stopped === true ? "stopped" : "unreachable");
+    const isSilent =
+      this.#lastContactMs < startedMs && nowMs - this.#lastContactMs >= DOWN_AFTER_MS;
+    if (cause === "unreachable" && !isSilent) return;
+    if (this.#process !== null && this.#process.firstContactMs > startedMs) return;
+    // The other nodes hear from a node more often than the collector does.
+    const peerContactMs = startedMs - (row?.lastContactMs ?? Infinity);
+    const contactMs = Math.max(this.#lastContactMs, peerContactMs);
+    this.#markDown(cause, Number.isFinite(contactMs) ? contactMs : nowMs);
+  }
+
+  /** Notes that the process with this boot ID has accepted a request to stop. */
+  handleStopAccepted(bootId: string, kill: boolean, sentMs: MonotonicMs): void {
+    if (this.#process?.bootId !== bootId) return;
+    this.#process.exit = kill ? "killed" : "stopped";
+    // A node that stops gracefully still transfers its leadership.
+    if (kill) this.#markDown("killed", sentMs);
+  }
+
+  /**
+   * Returns the node as the live view shows it.
+   *
+   * @param formatRole - Returns the role that `raft status` shows for a row.
+   */
+  view(nowMs: MonotonicMs, formatRole: (row: NodeStatus) => string): LiveNode {
+    const row = this.#row;
+    const down = this.#down;
+    const state = this.#state;
+    const statusRole = row === null ? "unreachable" : formatRole(row);
+    const downRole = down === "unreachable" ? down : "stopped";
+    // The state is newer than the status, but cannot express roles such as "learner".
+    const isVoter = state?.voters.includes(this.id) === true && row?.role !== "non-member";
+    const upRole = isVoter ? state.role : statusRole;
+    return {
+      id: this.id,
+      host: row?.host ?? null,
+      address: row?.address ? formatAddress(row.address) : null,
+      role: down === null || statusRole === "undiscovered" ? upRole : downRole,
+      state,
+      down,
+      noEventsReason: down === null ? this.#noEventsReason(nowMs) : null,
+    };
+  }
+
+  #noEventsReason(nowMs: MonotonicMs): string | null {
+    const process = this.#process;
+    if (process === null) return null;
+    if (process.lacksTrace)
+      return `Node ${this.id} runs an older release of raft (${this.#row?.version}), which records no events. Upgrade the node to see its log, its timer and its messages.`;
+    const silentMs = this.#lastContactMs - Math.max(this.#lastTraceMs, process.firstContactMs);
+    return silentMs >= TRACE_STALE_MS && nowMs - this.#lastContactMs < TRACE_STALE_MS
+      ? `Node ${this.id} is running, but its events do not reach this machine. A firewall may be in the way.`
+      : null;
+  }
+
+  /**
+   * Notes a response from the process with this boot ID, to a request that was sent at `sentMs`.
+   * Returns null if the response is outdated, because a later process has responded since then.
+   */
+  #handleContact(bootId: string, sentMs: MonotonicMs, nowMs: MonotonicMs): NodeProcess | null {
+    let process = this.#process;
+    if (process?.bootId !== bootId) {
+      if (process !== null && process.firstContactMs > sentMs) return null;
+      if (process !== null) this.#markDown(process.exit ?? "unreachable", this.#lastContactMs);
+      // The "start" event of the new process ends the downtime, unless the process has no events.
+      if (process?.lacksTrace === true) this.#record({ type: "up", node: this.id, timeMs: nowMs });
+      const known = { nextSequence: 0, offsetMs: null, lacksTrace: false, exit: null };
+      process = this.#process = { bootId, firstContactMs: nowMs, ...known };
+      this.#down = null;
+      this.#lastTraceMs = -Infinity;
+    } else if (this.#down !== null && process.exit === null) {
+      this.#down = null;
+      // The events that the node recorded in the meantime follow, and must retain their times.
+      this.#emit({ type: "up", node: this.id, timeMs: sentMs });
+    }
+    this.#lastContactMs = Math.max(this.#lastContactMs, sentMs);
+    return process;
+  }
+
+  #markDown(cause: "stopped" | "killed" | "unreachable", timeMs: MonotonicMs): void {
+    if (this.#down === null && this.#process !== null)
+      this.#record({ type: "down", node: this.id, cause, timeMs });
+    // The evidence for a cause does not expire when the nodes that had it go down too.
+    if (this.#down === null || cause !== "unreachable") this.#down = cause;
+  }
+
+  /** Emits an event, and delays it if necessary so that the node's times never decrease. */
+  #record(event: TraceEvent): void {
+    this.#lastEventMs = Math.max(this.#lastEventMs, event.timeMs);
+    this.#emit({ ...event, timeMs: this.#lastEventMs });
+  }
+
+  #summary(): string {
+    const state = this.#state;
+    return [this.#process?.bootId, this.#down, state?.role, state?.term, state?.voters].join();
+  }
+}
+
+/**
+ * Returns the offset of a process's clock, given that the node read `nodeMs` between `sentMs` and
+ * `receivedMs`. The offset changes only as far as a response proves it wrong, which happens if the
+ * first response was slow, if the clocks drift, or if one machine was suspended.
+ */
+function updateOffset(
+  process: NodeProcess,
+  nodeMs: number,
+  sentMs: MonotonicMs,
+  receivedMs: MonotonicMs,
+): number {
+  const [lowest, highest] = [sentMs - nodeMs, receivedMs - nodeMs];
+  process.offsetMs = Math.min(
+    Math.max(process.offsetMs ?? (lowest + highest) / 2, lowest),
+    highest,
+  );
+  return process.offsetMs;
+}
+
+/** Returns as much of a node's state as its status report contains. Null for a non-member. */
+function stateOf(report: NodeReport): NodeState | null {
+  if (report.state !== "member") return null;
+  const { role, term, votedFor, leader, lastIndex, lastTerm, commitIndex } = report;
+  const members = report.configuration?.members ?? [];
+  return {
+    ...{ role, term, votedFor, leader, lastIndex, commitIndex },
+    voters: members.filter((member) => member.role === "voter").map(({ id }) => id),
+    learners: members.filter((member) => member.role !== "voter").map(({ id }) => id),
+    termRuns: lastTerm === 0 ? [] : [{ firstIndex: lastIndex, term: lastTerm }],
+    durableIndex: lastIndex,
+    votes: [],
+    matchIndexes: [],
+    timer: null,
+  };
+}

@@ -1,0 +1,156 @@
+/**
+ * Serves the page and its API on the loopback interface, and decides which requests to accept. The
+ * README explains the attacks that each check prevents.
+ */
+
+import { hostname } from "node:os";
+import { Hono } from "hono";
+import { isCrossOrigin, namesThisMachine } from "../base/hosts.ts";
+import { type Clock, sleep } from "../os/clock.ts";
+import { randomId, systemEntropy } from "../os/entropy.ts";
+import { isSameSecret } from "../os/secrets.ts";
+import type { Recording } from "../trace/events.ts";
+import { parseAction } from "./actions.ts";
+import type { Action, ActionResult, LiveUpdate } from "./api.ts";
+import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
+
+const LOOPBACK_HOST = "127.0.0.1";
+/** The size limit of a request body. The largest action is an append of a line of text. */
+const MAX_BODY_BYTES = 64 << 10;
+/** The time that pending requests have to finish when the server closes. */
+const DRAIN_TIMEOUT_MS = 500;
+
+const SECURITY_HEADERS: Readonly<Record<string, string>> = {
+  // A browser ignores `frame-ancestors` in the page's own <meta> element.
+  "content-security-policy": `${CONTENT_SECURITY_POLICY}; frame-ancestors 'none'`,
+  "cross-origin-opener-policy": "same-origin",
+  "cross-origin-resource-policy": "same-origin",
+  "x-content-type-options": "nosniff",
+  "referrer-policy": "no-referrer",
+  "cache-control": "no-store",
+};
+
+const TOKEN_REQUIRED =
+  "The token is missing or wrong. Open the complete address that raft printed, including its token. The token changes with every start.";
+
+/** The data and the actions of a running cluster. */
+export interface LiveSource {
+  /** Returns the current view of the cluster, with the events since `cursor`. */
+  update(cursor: number): Promise<LiveUpdate>;
+  /** Performs an action. A failure of the cluster is a result, and not an error. */
+  perform(action: Action): Promise<ActionResult>;
+}
+
+/** What the page shows: a running cluster, or the recording of a simulation. */
+export type PageContent = { readonly live: LiveSource } | { readonly recording: Recording };
+
+/** A running server, as returned by {@link openPageServer}. */
+export interface PageServer {
+  readonly port: number;
+  /** The address of the page. It contains the token, so it is a secret. */
+  readonly url: string;
+  /** A promise that resolves when the first request with the right token arrives. */
+  readonly visited: Promise<void>;
+  /** Stops listening, and gives the pending requests half a second to finish. */
+  close(): Promise<void>;
+}
+
+/**
+ * Starts a server with a new random token.
+ *
+ * @param port - The TCP port, or 0 for any free port.
+ * @throws The operating system's error if the server cannot listen on that port.
+ */
+export function openPageServer(port: number, content: PageContent, clock: Clock): PageServer {
+  const token = randomId(systemEntropy);
+  const visited = Promise.withResolvers<void>();
+  const router = createRouter(content, (presented) => {
+    const isValid = presented !== undefined && isSameSecret(presented, token);
+    if (isValid) visited.resolve();
+    return isValid;
+  });
+  const server = Bun.serve({
+    hostname: LOOPBACK_HOST,
+    port,
+    development: false,
+    // With port reuse, another process could listen on the same port and receive the token.
+    reusePort: false,
+    maxRequestBodySize: MAX_BODY_BYTES,
+    async fetch(request, server) {
+      const response = checkSender(request) ?? (await router.fetch(request, { server }));
+      for (const [name, value] of Object.entries(SECURITY_HEADERS))
+        response.headers.set(name, value);
+      return response;
+    },
+    // Without this handler, Bun prints a stack trace.
+    error: () => new Response("Internal error.", { status: 500 }),
+  });
+  // A browser does not send the fragment. A simulation's page contains its data, so the request for
+  // the page itself must carry the token.
+  const separator = "live" in content ? "#" : "?";
+  return {
+    port: server.port!,
+    url: `http://${LOOPBACK_HOST}:${server.port}/${separator}token=${token}`,
+    visited: visited.promise,
+    async close() {
+      const drained = new AbortController();
+      void server.stop().then(() => drained.abort());
+      await sleep(clock, DRAIN_TIMEOUT_MS, drained.signal);
+      void server.stop(true);
+    },
+  };
+}
+
+/** Returns the response that rejects a request from another site, or null to accept the request. */
+function checkSender({ headers }: Request): Response | null {
+  const forbid = (text: string): Response => new Response(text, { status: 403 });
+  const host = headers.get("host");
+  // The port is not checked, because SSH may forward the page to a different port.
+  if (host === null || !namesThisMachine(host, hostname()))
+    return forbid("The Host header does not name this machine. Use 127.0.0.1 in the address.");
+  // A link or the redirect file may open the page, but no other page may embed or fetch it.
+  const isForeign =
+    ["cross-site", "same-site"].includes(headers.get("sec-fetch-site") ?? "") &&
+    headers.get("sec-fetch-dest") !== "document";
+  return isForeign || isCrossOrigin(headers.get("origin"), host)
+    ? forbid("Requests from other web pages are not allowed.")
+    : null;
+}
+
+interface RouterEnvironment {
+  readonly Bindings: { readonly server: Pick<Bun.Server<undefined>, "timeout"> };
+}
+
+function createRouter(
+  content: PageContent,
+  isToken: (presented: string | undefined) => boolean,
+): Hono<RouterEnvironment> {
+  const router = new Hono<RouterEnvironment>();
+  router.onError((error, c) => c.text(`Internal error: ${error.message}`, 500));
+  if ("recording" in content) {
+    const page = renderPage(content.recording);
+    return router.get("/", (c) =>
+      isToken(c.req.query("token")) ? c.html(page) : c.text(TOKEN_REQUIRED, 401),
+    );
+  }
+  const page = renderPage(null);
+  router.get("/", (c) => c.html(page));
+  router.use("/api/*", async (c, next) => {
+    if (!isToken(/^bearer +(\S+)$/i.exec(c.req.header("authorization") ?? "")?.[1]))
+      return c.text(TOKEN_REQUIRED, 401, { "www-authenticate": 'Bearer realm="raft ui"' });
+    // A response can take as long as the user's --timeout, which may exceed Bun's idle timeout.
+    c.env.server.timeout(c.req.raw, 0);
+    return next();
+  });
+  router.get("/api/live", async (c) => {
+    const cursor = c.req.query("cursor") ?? "0";
+    if (!/^\d{1,15}$/.test(cursor)) return c.text("The cursor must be a whole number.", 400);
+    return Response.json(await content.live.update(Number(cursor)));
+  });
+  router.post("/api/action", async (c) => {
+    const action = parseAction(await c.req.json<unknown>().catch(() => null));
+    if (action === null) return c.text("The body is not a valid action.", 400);
+    return Response.json(await content.live.perform(action));
+  });
+  return router;
+}
