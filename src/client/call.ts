@@ -73,6 +73,7 @@ const RESPONSE_TYPES = {
   createStateMachine: "done",
   deleteStateMachine: "done",
   stateMachineAppend: "appended",
+  trace: "trace",
   // A `caller` message, which names the user behind a request, is sent outside of any call. Only
   // nodes of older versions respond to it.
   caller: "rejected",

@@ -9,12 +9,13 @@ import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import type { StateMachineStatus } from "../protocol/state-machines.ts";
 import type { RaftTimings } from "../raft/types.ts";
+import type { TraceReport } from "../trace/events.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { resolveConnectOptions } from "./connect-options.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
-import { ignoreRaftError, RaftError } from "./errors.ts";
+import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
 import { systemEnvironment } from "./network.ts";
 import {
@@ -29,6 +30,7 @@ import {
   DELETE_STATE_MACHINE_OPTION_RULES,
   type DeleteStateMachineOptions,
   READ_OPTION_RULES,
+  type TraceOptions,
 } from "./options.ts";
 import { PointReads } from "./point-reads.ts";
 import type { RecordsResponse } from "./read-cursor.ts";
@@ -421,6 +423,38 @@ export class RaftClient extends AdminClient {
       return rows;
     } catch (error) {
       if (rejectionOf(error)?.code === "bad request") return new Uint8Array(0);
+      throw error;
+    }
+  }
+
+  /**
+   * Returns the current state of node `id` and one page of its recent Raft events, for `raft ui`.
+   *
+   * The node responds immediately and from memory. It does so without a leader, before the bootstrap
+   * (`state` is then null) and during its shutdown. The request is never forwarded, so the client
+   * must be able to reach the node itself. A client key is sufficient.
+   *
+   * To continue, pass the `bootId` of the report and `firstSequence + events.length`, without a pause
+   * if `hasMore` is true. A page has about 100 events. If the node has restarted, the report has
+   * another `bootId` and starts with the oldest event of the new process.
+   *
+   * @returns The report, or null if the node's release does not support the request. Such a node
+   *   rejects the request within one round trip and logs nothing, so it is safe to keep polling it.
+   * @throws {RaftError} If the node sends no valid report before the timeout. `CORRUPT_RESPONSE` if
+   *   the report claims to be from another node.
+   * @internal
+   */
+  async trace(id: NodeId, options: TraceOptions = {}): Promise<TraceReport | null> {
+    checkArgument("id", id, RULES.nodeId);
+    const { bootId = null, fromSequence = 0 } = options;
+    try {
+      const request = { type: "trace", bootId, fromSequence } as const;
+      const { report } = await this.rpc.request(request, id, this.deadlineMs(options));
+      if (report.node === id) return report;
+      const message = `node ${id} responded with the events of node ${report.node}`;
+      throw new RaftError("CORRUPT_RESPONSE", message, { advice: SAFE_TO_RETRY });
+    } catch (error) {
+      if (rejectionOf(error)?.code === "bad request") return null;
       throw error;
     }
   }

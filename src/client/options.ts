@@ -268,3 +268,15 @@ export const JOIN_OPTION_RULES: Rules<JoinOptions> = {
   onProgress: RULES.function,
   signal: RULES.signal,
 };
+
+/**
+ * The options of `RaftClient.trace`.
+ *
+ * @internal
+ */
+export interface TraceOptions extends CallOptions {
+  /** The boot ID in the node's previous report. Null, the default, requests all retained events. */
+  readonly bootId?: string | null;
+  /** The sequence number of the first event to return. It applies only to the process `bootId`. */
+  readonly fromSequence?: number;
+}

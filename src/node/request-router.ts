@@ -135,6 +135,8 @@ export class RequestRouter {
         return respond({ type: "status", report: this.#deps.description.report() });
       case "leader":
         return respond(this.#leaderResponse());
+      case "trace":
+        return respond(this.#traceResponse(request, nowMs));
       case "stop":
         return this.#handleStop(from, request, respond);
       case "resume":
@@ -172,7 +174,10 @@ export class RequestRouter {
   #routeToReplica(
     replica: Replica | null,
     from: Connection,
-    request: Exclude<Request, { type: "status" | "leader" | "stop" | "resume" | "caller" }>,
+    request: Exclude<
+      Request,
+      { type: "status" | "leader" | "trace" | "stop" | "resume" | "caller" }
+    >,
     forward: () => void,
     respond: Respond,
     nowMs: MonotonicMs,
@@ -267,6 +272,15 @@ export class RequestRouter {
       bootId: this.#deps.self.bootId,
       configurationIndex: core?.configuration.index ?? 0,
     };
+  }
+
+  /** Returns this node's recent events. Every client that may read the log may read them. */
+  #traceResponse(request: Extract<Request, { type: "trace" }>, nowMs: MonotonicMs): Response {
+    const { id: node, bootId } = this.#deps.self;
+    const fromSequence = request.bootId === bootId ? request.fromSequence : 0;
+    const recorded = this.#deps.replica()?.recorder.report(fromSequence);
+    const empty = { nowMs, state: null, tail: [], firstSequence: 0, events: [], hasMore: false };
+    return { type: "trace", report: { node, bootId, ...(recorded ?? empty) } };
   }
 
   #handleStop(

@@ -169,6 +169,11 @@ export const requests = variants({
    * it in place of `read` to nodes of release 1.1.0 or later.
    */
   readAllKinds: [20, readFields],
+  /**
+   * Requests the receiving node's recent Raft events, starting at `fromSequence`. If `bootId` is not
+   * the boot ID of the node's process, the events start at sequence number 0 instead.
+   */
+  trace: [21, { bootId: nullable(id16), fromSequence: uint }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

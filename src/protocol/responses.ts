@@ -28,6 +28,7 @@ import { positiveInteger, entryCount, MAX_POINT_READS_PER_REQUEST } from "./requ
 import { address, configuration } from "./schemas.ts";
 import { MAX_STATE_MACHINES, stateMachineStatus } from "./state-machines.ts";
 import { messageText, nodeReport } from "./status-report.ts";
+import { traceReport } from "./trace-report.ts";
 
 /** The decoder's size limit for a page of records. Nodes send at most 1 MiB plus one record. */
 const MAX_PAGE_BYTES = 4 << 20;
@@ -198,6 +199,8 @@ export const responses = variants({
       snapshotNeededId: nullable(uint),
     },
   ],
+  /** The node's current state and one page of its recent events. */
+  trace: [12, { report: json(traceReport, MAX_REPORT_BYTES) }],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

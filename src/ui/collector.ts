@@ -9,12 +9,11 @@
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, RaftError } from "../client/errors.ts";
-import { rejectionOf } from "../client/failures.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { Lease } from "../protocol/leases.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { ObserverEvent, TraceReport } from "../trace/events.ts";
+import type { ObserverEvent } from "../trace/events.ts";
 import type { Health, LiveUpdate, LockRow } from "./api.ts";
 import { History } from "./history.ts";
 import { NewestEntries } from "./newest-entries.ts";
@@ -50,13 +49,7 @@ export interface StatusFormatter {
 }
 
 /** The client operations that the collector uses. None of them changes the cluster. */
-type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases"> & {
-  readonly trace?: (
-    id: NodeId,
-    position: NonNullable<NodeTracker["position"]>,
-    options: { readonly timeoutMs: number },
-  ) => Promise<TraceReport>;
-};
+type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases" | "trace">;
 
 /** A node and the state of the loop that polls its events. */
 interface PolledNode {
@@ -247,16 +240,13 @@ export class Collector {
     for (let count = 0; count < MAX_TRACE_BURST; count++) {
       const { position } = tracker;
       if (position === null || !tracker.isTraceable || !this.#isOpen) return;
-      if (this.#client.trace === undefined) return;
+      const { bootId, sequence: fromSequence } = position;
       const sentMs = this.#clock.monotonicMs();
       const report = await this.#client
-        .trace(tracker.id, position, { timeoutMs: TRACE_TIMEOUT_MS })
+        .trace(tracker.id, { bootId, fromSequence, timeoutMs: TRACE_TIMEOUT_MS })
         .catch(asResult);
-      if (report instanceof RaftError) {
-        if (rejectionOf(report)?.code === "bad request")
-          tracker.handleTraceUnsupported(position.bootId);
-        return;
-      }
+      if (report instanceof RaftError) return;
+      if (report === null) return tracker.handleTraceUnsupported(bootId);
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();
       if (!report.hasMore) return;
     }
