@@ -337,8 +337,15 @@ export function canChangeMode(path: string): boolean {
   }
 }
 
-/** Reports whether a descriptor refers to a regular file whose mode lets other users read it. */
-export function isPublicFile(descriptor: number): boolean {
-  const stats = orNull(() => fs.fstatSync(descriptor));
-  return process.platform !== "win32" && stats?.isFile() === true && (stats.mode & 0o044) !== 0;
+/**
+ * Makes the regular file behind a descriptor readable only by its owner.
+ *
+ * @returns "unchanged" if the file is already private, or is a terminal, a pipe or on Windows.
+ */
+export function makeFilePrivate(descriptor: number): "unchanged" | "changed" | "failed" {
+  const stats = process.platform === "win32" ? null : orNull(() => fs.fstatSync(descriptor));
+  if (stats === null || !stats.isFile() || (stats.mode & 0o044) === 0) return "unchanged";
+  return orNull(() => fs.fchmodSync(descriptor, stats.mode & 0o733)) === null
+    ? "failed"
+    : "changed";
 }

@@ -20,6 +20,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   once: [],
   "state-machine": [],
   kv: ["get", "color"],
+  ui: ["--no-open", "--port", "0"],
   stop: ["1"],
 };
 
@@ -48,7 +49,12 @@ describe("--json output", () => {
     await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
-      const [line = ""] = (await fixture.mustRun([name, "--json", ...args])).split("\n");
+      const command = [name, "--json", ...args];
+      // `raft ui` keeps running after it has printed its result.
+      const [line = ""] =
+        name === "ui"
+          ? await fixture.start(command).waitForLine(/^\{.*/)
+          : (await fixture.mustRun(command)).split("\n");
       const help = await fixture.mustRun([name, "--help"]);
       const [, wrapped = ""] = /\nJSON fields \(--json\):\n +(.*?)\n\n/s.exec(help) ?? [];
       const documented = wrapped.replace(/\s+/g, " ");

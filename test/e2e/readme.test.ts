@@ -48,11 +48,12 @@ describe("the README", () => {
     const script = manifest.scripts["demo"] ?? "";
     // The path must be quoted, because Windows would otherwise treat its first slash as an option.
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";
-    expect(demo).toBe("up --local 3");
+    expect(demo).toBe("up --local 3 --ui");
     // A reader of the README sets no cluster name, so the commands must work without one.
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const nodes = fixture.start(demo.split(" "));
     await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);
+    await nodes.waitForLine(/node\.ready.* http:\/\/127\.0\.0\.1:\d+\/#token=\w+$/);
     expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status", "kv", "kv"]);
 
     for (const { args, documented } of session.slice(0, 2))

@@ -41,6 +41,8 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["snapshot", "raft backup DIR", "raft restore DIR --id N"],
   ["compact 5", "raft retention", "raft trim --before INDEX"],
   ["move-leader 2", "raft transfer-leader"],
+  ["dashboard", "raft ui"],
+  ["web", "raft ui"],
   ["reset", "raft wipe ID"],
   ["status --endpoints=10.0.0.7", "--peers"],
   ["up -dev", "--local"],

@@ -167,6 +167,9 @@ export const FLAGS = {
     `Serve a key-value store to the etcd clients of this machine on this port, usually ${DEFAULT_ETCD_PORT}; 0 means any free port`,
     "none; with --local and without a key, a free port",
   ),
+  ui: booleanFlag(
+    "Serve the page of `raft ui` to this machine, and log its address. No browser is opened",
+  ),
   detach: booleanFlag(
     "Run the node in the background, print its process ID, and write its output to a file next to the data directory",
     "d",

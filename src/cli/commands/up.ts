@@ -53,9 +53,10 @@ import {
   shortenPlainLine,
 } from "../output/logger.ts";
 import { hasKeyValueStore } from "../output/stored-state-machines.ts";
+import { protectOutput } from "../ui/secret-output.ts";
 import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
-import { type Servers, startServers } from "../up/server-process.ts";
+import { type Servers, startServers, withPageAddress } from "../up/server-process.ts";
 import { printUnit } from "../up/service-setup.ts";
 
 /** The declaration of `raft up`. */
@@ -78,6 +79,7 @@ export const upCommand: RaftCommand = {
   examples: [
     ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
+    ["up --local 3 --ui", "Start that cluster, and print an address at which to watch it"],
     [
       "up --id 1 --etcd 2379",
       "Start the node, and a key-value store for etcd clients on this machine",
@@ -109,7 +111,9 @@ export const upCommand: RaftCommand = {
     const [{ id, key }] = nodes;
     const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
     const options: LoggerOptions = { ...logging, format, ...source };
-    const log = openLogger(options, context);
+    const log = withPageAddress(openLogger(options, context));
+    const warning = args.isEnabled("ui") ? protectOutput("stderr") : null;
+    if (warning !== null) log({ event: "ui.log_readable", message: warning });
     checkSudoUserData(settings, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);

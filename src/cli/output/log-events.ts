@@ -138,7 +138,7 @@ export const EVENT_LEVELS = {
   "etcd.restarting": "warn",
 
   "ui.listening": "info",
-  "ui.not_started": "warn",
+  "ui.log_readable": "warn",
   "ui.failed": "error",
   "ui.restarting": "warn",
 

@@ -2,7 +2,6 @@
 
 import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
-import { isPublicFile } from "../../os/file-system.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { Recording } from "../../trace/events.ts";
 import { openPageServer, type PageContent, type PageServer } from "../../ui/server.ts";
@@ -10,8 +9,7 @@ import { DEFAULT_UI_PORT } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, openBrowser } from "./browser.ts";
-
-const STDOUT = 1;
+import { protectOutput } from "./secret-output.ts";
 
 /** The cause of each common failure to listen, and what to do about it. */
 const LISTEN_ERRORS: Readonly<Record<string, string>> = {
@@ -26,7 +24,7 @@ export interface PageOptions {
   readonly port: number | null;
   /** False if the user does not want a browser to open. */
   readonly opensBrowser: boolean;
-  /** True to print the address as a JSON object, and no messages. */
+  /** True to print the address as a JSON object. */
   readonly asJson?: boolean;
 }
 
@@ -85,9 +83,10 @@ export async function presentPage(
   const { url, port } = server;
   const ended = finished.catch(() => undefined);
   const forwarding = formatForwardingAdvice(port, machine, userAtHost());
+  const warning = protectOutput("stdout");
+  if (warning !== null) terminal.printMessage(labeled("warning", warning));
   if (!asJson) terminal.printMessage(`Serving ${subject} at this address until you press Ctrl-C:`);
   await terminal.writeOutput(`${asJson ? JSON.stringify({ url, port }) : url}\n`);
-  if (isPublicFile(STDOUT)) terminal.printMessage(PUBLIC_OUTPUT_WARNING);
   if (forwarding !== null && !asJson) terminal.printMessage(forwarding);
   const reportFailure = (reason: string): void =>
     terminal.printMessage(`No browser was opened, because ${reason}. Open the address yourself.`);
@@ -97,8 +96,3 @@ export async function presentPage(
   await server.close();
   await finished;
 }
-
-const PUBLIC_OUTPUT_WARNING = labeled(
-  "warning",
-  "the address was written to a file that other users can read\nThe address gives access to the page. To keep such a file private, run 'umask 077' before you create it.",
-);

@@ -44,7 +44,7 @@ export const UP_FLAGS = {
     "data-dir",
     "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
   ),
-  ...pickFlags("key-file", "listen", "port", "http", "http-token-file", "etcd", "detach"),
+  ...pickFlags("key-file", "listen", "port", "http", "http-token-file", "etcd", "ui", "detach"),
   ...pickFlags("print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
@@ -127,6 +127,12 @@ export function readUpSettings(
   const etcdPort = reader.read("etcd", parseEtcdPort, null);
   if (etcdPort !== null && etcdPort === http?.port)
     reader.problems.push(`--http and --etcd cannot both use port ${etcdPort}`);
+  if (reader.isEnabled("ui") && (logging.level === "warn" || logging.level === "error"))
+    reader.problems.push("--ui needs the log level info, at which it logs the address of the page");
+  if (reader.isEnabled("ui") && reader.isEnabled("print-systemd-unit"))
+    reader.problems.push(
+      "--print-systemd-unit cannot be used with --ui, because other users may be able to read the page's secret address in the journal; run 'raft ui' when you need the page",
+    );
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
   const { cluster, key, keyPath, suggestions } = readTarget(
@@ -233,6 +239,7 @@ function readServers(
     const args = [String(etcdPort ?? 0), ...clientArgs];
     servers.push({ command: "etcd", args, isOnDemand: etcdPort === null });
   }
+  if (reader.isEnabled("ui")) servers.push({ command: "ui", args: clientArgs, isOnDemand: true });
   return servers;
 }
 

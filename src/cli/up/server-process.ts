@@ -1,7 +1,7 @@
 /**
- * Runs the servers of `raft up --http` and `raft up --etcd` as child processes, so that no request
- * of their clients reaches the node's event loop. A child is an ordinary `raft http` or `raft
- * etcd`, connected to its parent by three pipes:
+ * Runs the servers of `raft up --http`, `--etcd` and `--ui` as child processes, so that no request
+ * of their clients reaches the node's event loop. A child is an ordinary `raft http`, `raft etcd`
+ * or `raft ui`, connected to its parent by three pipes:
  *
  *     stdout   "listening" once, "snapshot" or "metrics" to request the node's state, and
  *              "finished" before an exit after which it must not be restarted
@@ -15,6 +15,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { ClusterId, NodeId } from "../../base/types.ts";
+import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus, SnapshotKind } from "../../http/parent-node.ts";
 import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
 import type { RunningNode } from "../../node/types.ts";
@@ -36,6 +37,7 @@ const SERVERS = {
   http: { title: "the HTTP gateway", maxRestartDelayMs: 10_000 },
   // Leases expire while their holders cannot reach the server.
   etcd: { title: "the etcd server", maxRestartDelayMs: 2_000 },
+  ui: { title: "the server of the page", maxRestartDelayMs: 10_000 },
 } as const;
 
 /** The delay before restarting a server starts at this minimum and doubles after each exit. */
@@ -110,6 +112,20 @@ export function startServers(
   return {
     started: Promise.all(children.map(({ started }) => started)),
     stop: async () => void (await Promise.all(children.map((child) => child.stop()))),
+  };
+}
+
+/**
+ * Returns a logger that repeats the address of the page in the "ready" message, which is where the
+ * user looks for what to do next. The nodes do not know that address.
+ */
+export function withPageAddress(log: Logger): Logger {
+  let url: unknown = null;
+  return (record) => {
+    if (record.event === "ui.listening") url = record.fields?.["url"];
+    if (record.event !== "node.ready" || typeof url !== "string") return log(record);
+    const message = `${record.message}\n${advice("Watch the cluster in your browser:", url)}`;
+    log({ ...record, message });
   };
 }
 
