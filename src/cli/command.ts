@@ -52,6 +52,11 @@ export interface RaftCommand {
   readonly json?: JsonHelp;
   /** The paragraphs of the command's help. Text in backticks is never split across lines. */
   readonly notes?: readonly string[];
+  /** A list with a title that the help shows before the options, such as the values of one. */
+  readonly list?: {
+    readonly title: string;
+    readonly items: readonly (readonly [name: string, meaning: string])[];
+  };
   /**
    * True if the command shuts down by itself when `CommandContext.signal` is aborted, however long
    * that takes. Any other command is ended after one second if it has side effects, or else

@@ -7,7 +7,7 @@ import { type Address, formatAddress } from "../base/hosts.ts";
 import { isDiscoveryDatagram } from "../discovery/beacon.ts";
 import type { WireFrame } from "../protocol/frames.ts";
 import { toTracedMessage } from "../protocol/traced-message.ts";
-import { formatMessage } from "../trace/format.ts";
+import type { TracedMessage } from "../trace/events.ts";
 import { isStartOfAppend, decodeBody } from "../transport/codec.ts";
 
 /** The names of the frames that are not part of the Raft algorithm. */
@@ -26,9 +26,12 @@ const FRAME_NAMES: Readonly<Record<Exclude<WireFrame["type"], "raft" | "chunk">,
   trimNotice: "notice of the first retained index (not a Raft message)",
 };
 
-/** Remembers the names of the messages in each datagram that is in flight. */
+/** A Raft message, or the name of anything else that a datagram contains. */
+export type Contents = TracedMessage | string;
+
+/** Remembers the messages in each datagram that is in flight. */
 export class DatagramContents {
-  readonly #messages = new WeakMap<Uint8Array, readonly string[]>();
+  readonly #messages = new WeakMap<Uint8Array, readonly Contents[]>();
   /** The fragmented messages that are AppendEntries, by sender, receiver and stream number. */
   readonly #appendStreams = new Set<string>();
 
@@ -38,21 +41,21 @@ export class DatagramContents {
     // Buffers are reused, so an earlier record must not survive.
     if (body === null || typeof body === "string") return void this.#messages.delete(datagram);
     const link = `${formatAddress(from)}>${formatAddress(to)}`;
-    const messages = body.frames.map((frame) => this.#format(frame, link));
+    const messages = body.frames.map((frame) => this.#describeFrame(frame, link));
     this.#messages.set(
       datagram,
       messages.length > 0 ? messages : ["keep-alive (not a Raft message)"],
     );
   }
 
-  /** Returns one line for each message in a datagram that has just been sent. */
-  describe(datagram: Uint8Array): readonly string[] {
+  /** Returns the messages in a datagram that has just been sent. */
+  describe(datagram: Uint8Array): readonly Contents[] {
     if (isDiscoveryDatagram(datagram)) return ["discovery (not a Raft message)"];
     return this.#messages.get(datagram) ?? ["connection handshake (not a Raft message)"];
   }
 
-  #format(frame: WireFrame, link: string): string {
-    if (frame.type === "raft") return formatMessage(toTracedMessage(frame.message, frame.bytes));
+  #describeFrame(frame: WireFrame, link: string): Contents {
+    if (frame.type === "raft") return toTracedMessage(frame.message, frame.bytes);
     if (frame.type !== "chunk") return FRAME_NAMES[frame.type];
     const stream = `${link} ${frame.stream}`;
     if (frame.index === 0) {

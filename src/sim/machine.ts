@@ -6,6 +6,7 @@ import type { CallbackRunner, NodeId } from "../base/types.ts";
 import type { NodeEnvironment } from "../node/environment.ts";
 import type { NodeEnd, NodeEvent } from "../node/events.ts";
 import type { RaftNode } from "../node/node.ts";
+import type { TraceListener } from "../node/recorder/recorder.ts";
 import { startNodeIn } from "../node/start.ts";
 import type { NodeOptions } from "../node/types.ts";
 import type { Disk, DiskSpace } from "../os/disk.ts";
@@ -25,6 +26,8 @@ export type ProcessExit = NodeEnd | { readonly type: "refused"; readonly text: s
 export interface MachineObserver {
   /** Receives each event that the node on `machine` reports. */
   onEvent?(machine: SimMachine, event: NodeEvent): void;
+  /** Receives each event of the node's recorder, without sampling. */
+  readonly onTraceEvent?: TraceListener;
   /**
    * Called when the process on `machine` exits by itself or fails to start, but not when it is
    * killed.
@@ -115,6 +118,7 @@ export class SimMachine {
     this.process = process;
     const options: NodeOptions = {
       ...this.options.node,
+      ...(observer.onTraceEvent && { onTraceEvent: observer.onTraceEvent }),
       onEvent: (event) => {
         if (event.type === "stop requested") this.#stopping = process;
         if (event.type !== "trace") requestMicrotaskFlush();

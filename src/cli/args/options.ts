@@ -14,6 +14,7 @@ import { CLUSTER_VARIABLE, KEY_FILE_VARIABLE, PEERS_VARIABLE } from "../../looku
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../protocol/leases.ts";
+import { SCENARIO_NAMES } from "../../sim/scenarios/names.ts";
 
 /** An option, declared as a citty argument. Values remain text until a command reads them. */
 export type FlagDefinition = ArgDef & {
@@ -27,6 +28,8 @@ export type FlagDefinition = ArgDef & {
         /** The default as `--help` shows it, or a text that starts with "required". This is not
          *  citty's `default`, which would take precedence over the environment variable. */
         readonly defaultText: string;
+        /** The values that the shell completion offers, if there are only a few. */
+        readonly valueChoices?: readonly string[];
       }
   );
 
@@ -275,6 +278,14 @@ export const FLAGS = {
   // Options of `raft trim`.
   before: valueFlag("INDEX", "Delete all entries before this index", "required"),
   // Options of `raft simulate`.
+  scenario: {
+    ...valueFlag(
+      "NAME",
+      "Run one of the scenarios above instead of random faults",
+      "none",
+    ),
+    valueChoices: SCENARIO_NAMES,
+  },
   seed: valueFlag(
     "N",
     `Random seed, from 0 to ${SIMULATE.maxSeed}; the same seed and options repeat a run exactly`,
@@ -304,6 +315,11 @@ export const FLAGS = {
     0,
   ),
   trace: booleanFlag("Print every message when it is delivered or dropped"),
+  html: valueFlag(
+    "FILE",
+    "Write a replay of the run to one HTML file that works offline",
+    "none",
+  ),
   // Options of `raft bench`.
   outstanding: valueFlag(
     "N",

@@ -3,6 +3,7 @@
  * script is generated from the same declarations as `--help`.
  */
 
+import type { FlagDefinition } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { GUIDE_NAMES } from "../help/guides.ts";
@@ -68,12 +69,21 @@ function formatBashScript(commands: readonly CommandSyntax[], isZsh: boolean): s
   const cases = commands.map(
     (command) => `    ${command.name}) offered="${listCompletions(command).join(" ")}" ;;`,
   );
+  const valueCases = commands.flatMap(({ name, args }) =>
+    Object.entries(args).flatMap(([option, flag]) => {
+      const values = listValues(flag);
+      return values === "" ? [] : [`    "${name} --${option}") offered="${values}" ;;`];
+    }),
+  );
   return [
     ...(isZsh ? ["autoload -U +X bashcompinit && bashcompinit"] : []),
     "_raft() {",
     '  local offered="" typed="${COMP_WORDS[COMP_CWORD]}"',
     '  case "${COMP_WORDS[1]}" in',
     ...cases,
+    "  esac",
+    '  case "${COMP_WORDS[1]} ${COMP_WORDS[COMP_CWORD-1]}" in',
+    ...valueCases,
     "  esac",
     `  [ "$COMP_CWORD" -eq 1 ] && offered="${commands.map(({ name }) => name).join(" ")}"`,
     '  [ -z "$typed" ] && offered="${offered%%--*}"',
@@ -94,14 +104,21 @@ function formatFishScript(commands: readonly CommandSyntax[]): string {
       ...(command.positionals.choices ?? []).map(
         (choice) => `complete -c raft -n ${quote(condition)} -a ${choice}`,
       ),
-      ...Object.entries(command.args).map(([name, { alias, type, description }]) => {
+      ...Object.entries(command.args).map(([name, flag]) => {
+        const { alias, type, description } = flag;
+        const values = listValues(flag) === "" ? "" : ` -f -a ${quote(listValues(flag))}`;
         const short = alias === undefined ? "" : ` -s ${alias}`;
         const requiresValue = type === "string" ? " -r" : "";
-        return `complete -c raft -n ${quote(condition)} -l ${name}${short}${requiresValue} -d ${quote(description)}`;
+        return `complete -c raft -n ${quote(condition)} -l ${name}${short}${requiresValue}${values} -d ${quote(description)}`;
       }),
     ];
   });
   return `${lines.join("\n")}\n`;
+}
+
+/** Returns the values that can follow an option, separated by spaces. Empty if any value can. */
+function listValues(flag: FlagDefinition): string {
+  return flag.type === "string" ? (flag.valueChoices?.join(" ") ?? "") : "";
 }
 
 /** Returns the subcommands and options that can follow the name of a command. */

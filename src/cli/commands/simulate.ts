@@ -1,26 +1,61 @@
 /**
- * `raft simulate` runs a cluster on simulated time inside this process and prints what happens. It
- * demonstrates elections, partitions and packet loss on a single machine.
+ * `raft simulate` runs a cluster on simulated time inside this process, with random faults or as a
+ * named scenario. It prints what happens, and can show a replay in the browser.
  */
 
-import {
-  demonstrate,
-  type DemonstrationResult,
-  type DemonstrationOptions,
-} from "../../sim/demonstration.ts";
+import { formatList } from "../../base/lists.ts";
+import { nearestWord } from "../../base/nearest-word.ts";
+import type { Parsed } from "../../base/parse.ts";
+import { labeled } from "../../diagnostics/format.ts";
+import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
+import { MAX_RECORDED_EVENTS, RecordingBuilder } from "../../sim/recording.ts";
+import { SCENARIO_NAMES, SCENARIO_SUMMARIES, type ScenarioName } from "../../sim/scenarios/names.ts";
+import { runScenario } from "../../sim/scenarios/run.ts";
+import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
+import type { Recording } from "../../trace/events.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags, SIMULATE } from "../args/options.ts";
+import { didYouMean } from "../args/suggestions.ts";
 import { parseFraction } from "../args/values.ts";
-import { type RaftCommand, formatCommandLine } from "../command.ts";
+import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
+import { checkOutputFile, writeOutputFile } from "../host/user-file.ts";
+import { formatScenario } from "../output/scenario-text.ts";
+import { SimulationLines } from "../output/simulation-lines.ts";
+
+/** The options that describe a run with random faults. A scenario decides all of them itself. */
+const RANDOM_RUN_FLAGS = [
+  "seed", "nodes", "entries", "loss", "duplicate", "reorder", "crash", "partition",
+] as const;
+
+/** The user's choices about the output. */
+interface OutputOptions {
+  readonly json: boolean;
+  readonly trace: boolean;
+  /** True if the run's events are needed for a page. */
+  readonly needsRecording: boolean;
+}
+
+/** A run whose output has been printed. */
+interface CompletedRun {
+  readonly recording: Recording;
+  readonly exitCode: 0 | 1 | 130;
+}
 
 /** The declaration of `raft simulate`. */
 export const simulateCommand: RaftCommand = {
   name: "simulate",
   summary: "Run a deterministic simulation with injected faults",
-  positionals: { usage: "", min: 0, max: 0 },
+  positionals: {
+    usage: "",
+    min: 0,
+    max: 0,
+    suggestFor(argument) {
+      const name = nearestWord(argument, SCENARIO_NAMES);
+      return name === null ? null : `--scenario ${name}`;
+    },
+  },
   args: pickFlags(
-    ...(["seed", "nodes", "entries", "loss", "duplicate", "reorder", "crash"] as const),
-    ...(["partition", "trace", "json", "verbose"] as const),
+    "scenario", ...RANDOM_RUN_FLAGS, "trace", "html", "json", "verbose",
   ),
   json: {
     shape:
@@ -36,6 +71,8 @@ export const simulateCommand: RaftCommand = {
       ["fingerprint", "Hash of the run; identical runs have the same hash"],
       ["finished", "False if the simulation was interrupted"],
       ["trace", "Only with --trace: the lines of the trace"],
+      ["traceEvents", "Only with --trace: the events from which the lines and the replay are made. Their fields may change between releases"],
+      ["scenario, failures", "Only with --scenario, in place of the fields from seed to reorder: its name, and the situations that it expected but did not reach"],
     ],
   },
   examples: [
@@ -43,9 +80,13 @@ export const simulateCommand: RaftCommand = {
     ["simulate --trace --entries 1", "Show the Raft messages for one election and one entry"],
     ["simulate --crash 2 --partition 2 --loss 10%", "Watch the cluster recover from faults"],
     ["simulate --nodes 5 --seed 4711", "Repeat exactly the same run each time"],
+    ["simulate --scenario figure-8", "Print the logs in each phase of Figure 8 of the Raft paper"],
+    ["simulate --scenario figure-7 --html repair.html", "Write a replay to hand out"],
   ],
+  list: { title: "Scenarios (--scenario NAME)", items: Object.entries(SCENARIO_SUMMARIES) },
   notes: [
-    "The simulation runs the real node and client code in one process, with a simulated clock, network and disks. It does not need or affect a running cluster. Each line of output starts with the simulated time in seconds.",
+    "The simulation runs the real node and client code in one process, with a simulated clock, network and disks. It does not need or affect a running cluster. Each event is printed with the simulated time in seconds.",
+    "A scenario leads the same code through a case from the Raft paper. It only crashes nodes, drops or delays messages, and chooses the random election timeouts. It prints an explanation of each phase, and the logs side by side.",
     "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. For example, `1 -> 2` marks a message from node 1 to node 2, entries=[2] means that it carries the entry at index 2, and entries=[8..12] the entries at indexes 8 to 12.",
     "--trace also shows each message that the network drops, duplicates or delays. It does not show messages to a crashed node. It also hides heartbeats and heartbeat replies that only repeat the previous one.",
     "Unlike in Figure 2 of the Raft paper, a node sends PreVote before an election, to ask whether it could win (section 9.6 of Ongaro's dissertation).",
@@ -56,34 +97,29 @@ export const simulateCommand: RaftCommand = {
   exitCodes: [130],
   handlesShutdown: true,
   async run(args, context) {
-    const { terminal, signal } = context;
+    const scenario = readScenario(args);
     const options = readSimulateOptions(args, context.clock.wallMs());
-    const json = args.isEnabled("json");
-    const trace = args.isEnabled("trace");
+    const htmlPath = args.text("html");
+    const output = {
+      json: args.isEnabled("json"),
+      trace: args.isEnabled("trace"),
+      needsRecording: htmlPath !== null,
+    };
+    if (htmlPath === "") args.problems.push("option --html requires a file, but its value is empty");
     args.throwIfInvalid();
-    const traceLines: string[] = [];
-    const pendingLines: string[] = [];
-    const result = await demonstrate(options, {
-      log(nowMs, line, detail) {
-        if (!detail || trace) pendingLines.push(`${formatSeconds(nowMs)}  ${line}`);
-      },
-      // Between batches of simulated events, write the pending output and yield to the event loop.
-      // This lets the process handle Ctrl-C and wait for a slow reader of its output.
-      async flush() {
-        const lines = pendingLines.splice(0);
-        if (json) traceLines.push(...lines);
-        else await terminal.writeOutput(lines.map((line) => `${line}\n`).join(""));
-        await new Promise<void>((resolve) => context.clock.defer(resolve));
-      },
-      isAborted: () => signal.aborted,
-    });
-    const seed = args.isSpecified("seed") ? "" : ` --seed ${options.seed}`;
-    const text = json
-      ? JSON.stringify(simulationJson(options, result, trace ? traceLines : null))
-      : `\n${formatSummary(options, result)}\nTo repeat this run:\n    ${formatCommandLine(context)}${seed}`;
-    await terminal.writeOutput(`${text}\n`);
-    if (result.violations.length > 0) return 1;
-    return result.finished ? 0 : 130;
+    if (htmlPath !== null) checkOutputFile("the HTML file", htmlPath);
+
+    const { recording, exitCode } =
+      scenario === null
+        ? await runWithRandomFaults(options, args.isSpecified("seed"), output, context)
+        : await runNamedScenario(scenario, output, context);
+    if (htmlPath !== null) {
+      const { renderPage } = await import("../../ui/html.ts");
+      writeOutputFile("the HTML file", htmlPath, renderPage(recording));
+      if (!output.json)
+        context.terminal.printMessage(`Wrote the replay to ${htmlPath}. Open it in a browser.`);
+    }
+    return exitCode;
   },
 };
 
@@ -111,15 +147,107 @@ export function readSimulateOptions(args: ArgumentReader, wallMs: number): Demon
   return options;
 }
 
-/** Formats a simulated time as right-aligned seconds, such as "   1.612". */
-function formatSeconds(nowMs: number): string {
-  return (nowMs / 1_000).toFixed(3).padStart(8);
+/** Reads `--scenario`, and reports the options that conflict with it. */
+function readScenario(args: ArgumentReader): ScenarioName | null {
+  const conflicts = RANDOM_RUN_FLAGS.filter((name) => args.isSpecified(name));
+  if (args.isSpecified("scenario") && conflicts.length > 0) {
+    const flags = formatList(conflicts.map((name) => `--${name}`), "or");
+    args.problems.push(
+      `cannot use --scenario together with ${flags}, because a scenario has its own nodes, entries and faults`,
+    );
+  }
+  return args.read("scenario", parseScenarioName, null);
 }
 
-/** Formats the summary that is printed at the end of a simulation. */
-function formatSummary(options: DemonstrationOptions, result: DemonstrationResult): string {
-  const { violations, acknowledged, unknown, leaders, lastIndex, faults, events, simulatedMs } =
-    result;
+function parseScenarioName(text: string): Parsed<ScenarioName> {
+  const name = SCENARIO_NAMES.find((known) => known === text);
+  if (name !== undefined) return { ok: true, value: name };
+  const nearest = nearestWord(text, SCENARIO_NAMES);
+  const suggestion = didYouMean(nearest === null ? [] : [nearest]);
+  return { ok: false, rule: `expected ${formatList(SCENARIO_NAMES, "or")}${suggestion}` };
+}
+
+/** Runs a simulation with random faults, and prints its events while it runs. */
+async function runWithRandomFaults(
+  options: DemonstrationOptions,
+  hasSeedOption: boolean,
+  { json, trace, needsRecording }: OutputOptions,
+  context: CommandContext,
+): Promise<CompletedRun> {
+  const { terminal, signal } = context;
+  const formatter = new SimulationLines(trace);
+  const recording = new RecordingBuilder();
+  const traceLines: string[] = [];
+  // The events are much larger than their lines, so they come first in the JSON object. They can
+  // then be written during the run.
+  let pending = json && trace ? '{"traceEvents":[' : "";
+  let separator = "";
+  const result = await demonstrate(options, {
+    onEvent(event) {
+      if (needsRecording && isTraceEvent(event)) recording.add(event);
+      if (!json) {
+        for (const line of formatter.format(event)) pending += `${line}\n`;
+      } else if (trace) {
+        traceLines.push(...formatter.format(event).map((line) => line.trimStart()));
+        if (!isTraceEvent(event)) return;
+        pending += separator + JSON.stringify(event);
+        separator = ",";
+      }
+    },
+    // Between batches of simulated events, write the pending output and yield to the event loop.
+    // This lets the process handle Ctrl-C and wait for a slow reader of its output.
+    async flush() {
+      const text = pending;
+      pending = "";
+      await terminal.writeOutput(text);
+      await new Promise<void>((resolve) => context.clock.defer(resolve));
+    },
+    isAborted: () => signal.aborted,
+  });
+  const fields = { ...options, ...resultJson(result) };
+  const command = formatCommandLine(context) + (hasSeedOption ? "" : ` --seed ${options.seed}`);
+  let text = `\n${formatCounts(options, result)}\n\n${formatVerdict(result, [], command)}`;
+  if (json && trace) text = `],${JSON.stringify({ ...fields, trace: traceLines }).slice(1)}`;
+  else if (json) text = JSON.stringify(fields);
+  await terminal.writeOutput(`${pending}${text}\n`);
+  if (recording.truncatedAtMs !== null)
+    terminal.printMessage(formatTruncationWarning(recording.truncatedAtMs));
+  const exitCode = result.violations.length > 0 ? 1 : result.finished ? 0 : 130;
+  return { recording: recording.build(options), exitCode };
+}
+
+/** Runs a scenario, and then prints its phases. */
+async function runNamedScenario(
+  scenario: ScenarioName,
+  { json, trace }: OutputOptions,
+  context: CommandContext,
+): Promise<CompletedRun> {
+  const { recording, result, failures } = await runScenario(scenario);
+  let text: string;
+  if (json) {
+    const formatter = new SimulationLines(true);
+    const lines = recording.events.flatMap((event) => formatter.format(event));
+    const events = { traceEvents: recording.events, trace: lines.map((line) => line.trimStart()) };
+    text = JSON.stringify({ scenario, failures, ...resultJson(result), ...(trace && events) });
+  } else {
+    const verdict = formatVerdict(result, failures, formatCommandLine(context));
+    text = `${formatScenario(recording, trace)}\n\n${verdict}`;
+  }
+  await context.terminal.writeOutput(`${text}\n`);
+  return { recording, exitCode: result.violations.length + failures.length > 0 ? 1 : 0 };
+}
+
+function formatTruncationWarning(truncatedAtMs: number): string {
+  const seconds = (truncatedAtMs / 1_000).toFixed(1);
+  return labeled(
+    "warning",
+    `the replay covers only the first ${seconds} s of the run, because it is limited to ${MAX_RECORDED_EVENTS} events\nTo replay a whole run, use fewer entries, nodes or faults.`,
+  );
+}
+
+/** Formats the statistics that are printed at the end of a run with random faults. */
+function formatCounts(options: DemonstrationOptions, result: SimulationResult): string {
+  const { acknowledged, unknown, leaders, faults, events, simulatedMs } = result;
   const counts = Object.entries(FAULT_LABELS).flatMap(([fault, label]) => {
     const count = faults[fault as keyof typeof faults];
     return count === 0 ? [] : [`${label}: ${count}`];
@@ -130,19 +258,31 @@ function formatSummary(options: DemonstrationOptions, result: DemonstrationResul
     `Leaders elected: ${leaders}`,
     ...counts,
     `Simulated time: ${(simulatedMs / 1_000).toFixed(1)} s (${events} events)`,
-    "",
+  ].join("\n");
+}
+
+/**
+ * Formats the outcome of the safety checks, and the command that repeats the run.
+ *
+ * @param failures - The situations that a scenario did not reach.
+ */
+function formatVerdict(result: SimulationResult, failures: readonly string[], command: string): string {
+  const { violations, lastIndex } = result;
+  return [
     ...(result.finished ? [] : ["The run was interrupted."]),
     lastIndex === null
       ? "The nodes did not have the same committed log when the run ended."
       : `All nodes have the same log, committed up to index ${lastIndex}.`,
     ...violations.map((violation) => `VIOLATION: ${violation}`),
-    violations.length === 0
+    ...failures.map((situation) => `FAILED: the scenario expected that ${situation}`),
+    violations.length + failures.length === 0
       ? "No safety property was violated."
       : "This is a bug in raft. Please report it, and include the command below.",
+    `To repeat this run:\n    ${command}`,
   ].join("\n");
 }
 
-const FAULT_LABELS: Readonly<Record<keyof DemonstrationResult["faults"], string>> = {
+const FAULT_LABELS: Readonly<Record<keyof SimulationResult["faults"], string>> = {
   crashes: "Node crashes",
   partitions: "Partitions",
   blocked: "Datagrams dropped by partitions",
@@ -151,18 +291,6 @@ const FAULT_LABELS: Readonly<Record<keyof DemonstrationResult["faults"], string>
   delayed: "Datagrams delayed",
 };
 
-function simulationJson(
-  options: DemonstrationOptions,
-  result: DemonstrationResult,
-  lines: readonly string[] | null,
-): object {
-  const { simulatedMs, ...results } = result;
-  const trace = lines === null ? {} : { trace: lines.map((line) => line.trimStart()) };
-  return {
-    ...options,
-    ...results,
-    simulatedMs,
-    safe: result.violations.length === 0,
-    ...trace,
-  };
+function resultJson({ simulatedMs, ...results }: SimulationResult): object {
+  return { ...results, simulatedMs, safe: results.violations.length === 0 };
 }

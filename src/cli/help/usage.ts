@@ -72,7 +72,7 @@ export function formatMainHelp(
 
 /** Returns the text of `raft COMMAND --help`. */
 export function formatCommandHelp(executable: string, command: RaftCommand): string {
-  const { name, positionals, summary, notes = [], examples, args, json } = command;
+  const { name, positionals, summary, notes = [], examples, args, json, list } = command;
   const flags = Object.entries(args);
   const options = flags.map(([flag, definition]): Pair => [
     formatFlagSyntax(flag, definition),
@@ -82,6 +82,7 @@ export function formatCommandHelp(executable: string, command: RaftCommand): str
   return [
     `Usage: ${executable} ${name} ${flags.length > 0 ? "[options] " : ""}${positionals.usage}`.trimEnd(),
     ...[`${summary}.`, ...notes].flatMap((text) => ["", ...wrap(text, 0)]),
+    ...(list === undefined ? [] : formatSection(list.title, formatTwoColumns(list.items))),
     ...formatSection("Options", formatTwoColumns([...options, ["-h, --help", "Show this help"]])),
     ...(hasTime
       ? ["", ...wrap("TIME is in seconds or milliseconds, such as 5s or 500ms.", 2)]

@@ -1,8 +1,8 @@
-/** Reads a file that an option names. */
+/** Reads or writes a file that an option names. */
 
 import { messageOf } from "../../base/text.ts";
-import { readSmallFile } from "../../os/file-system.ts";
-import { UsageError } from "../exit-codes.ts";
+import { checkWritableFile, readSmallFile, writeTextFile } from "../../os/file-system.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**
  * Reads a small file that the user provides. Returns null if the file does not exist.
@@ -19,5 +19,33 @@ export function readUserFile(
     return readSmallFile(path, maxBytes);
   } catch (error) {
     throw new UsageError(`cannot read ${description}: ${messageOf(error)}`, false);
+  }
+}
+
+/**
+ * Checks that a file can be written, before a command does the work that produces its contents.
+ *
+ * @param description - The file's role for the error message, such as "the HTML file".
+ * @throws {UsageError} If the path is a directory, or the user cannot create or change the file.
+ */
+export function checkOutputFile(description: string, path: string): void {
+  try {
+    checkWritableFile(path);
+  } catch (error) {
+    throw new UsageError(`cannot write ${description}: ${messageOf(error)}`, false);
+  }
+}
+
+/**
+ * Creates or replaces a file that the user has asked for.
+ *
+ * @param description - The file's role for the error message, such as "the HTML file".
+ * @throws {CommandError} If the write fails, for example because the disk is full (exit code 8).
+ */
+export function writeOutputFile(description: string, path: string, text: string): void {
+  try {
+    writeTextFile(path, text);
+  } catch (error) {
+    throw new CommandError(`cannot write ${description}: ${messageOf(error)}`, EXIT.rejected);
   }
 }

@@ -3,13 +3,13 @@
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
-import { DatagramContents } from "../../../src/sim/datagram-contents.ts";
+import { type Contents, DatagramContents } from "../../../src/sim/datagram-contents.ts";
 import { encodeFrame } from "../../../src/transport/codec.ts";
 
 const FROM = { host: "10.0.0.1", port: 7401 };
 const TO = { host: "10.0.0.2", port: 7402 };
 
-function send(contents: DatagramContents, ...frames: WireFrame[]): readonly string[] {
+function send(contents: DatagramContents, ...frames: WireFrame[]): readonly Contents[] {
   const datagram = new Uint8Array(64);
   contents.record(FROM, TO, datagram, pack([0, null, ...frames.map(encodeFrame)]));
   return contents.describe(datagram);
@@ -30,7 +30,7 @@ describe("DatagramContents (labels dropped datagrams in a simulation trace)", ()
     } as const;
     const request = { type: "request", attemptId: 1, hops: 0, body: new Uint8Array(1) } as const;
     expect(send(new DatagramContents(), timeoutNow, request)).toEqual([
-      "TimeoutNow  term=2",
+      timeoutNow.message,
       "client request",
     ]);
   });

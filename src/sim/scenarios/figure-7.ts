@@ -1,0 +1,89 @@
+/** The scenario `figure-7`: a new leader repairs six inconsistent logs (§5.3, Figure 7). */
+
+import type { NodeId, Term } from "../../base/types.ts";
+import type { Scenario, Script } from "../script.ts";
+
+/** The terms in the logs of Figure 7: the leader, and then the followers (a) to (f). */
+const LOGS = [
+  "1 1 1 4 4 5 5 6 6 6",
+  "1 1 1 4 4 5 5 6 6",
+  "1 1 1 4",
+  "1 1 1 4 4 5 5 6 6 6 6",
+  "1 1 1 4 4 5 5 6 6 6 7 7",
+  "1 1 1 4 4 4 4",
+  "1 1 1 2 2 2 3 3 3 3 3",
+];
+
+/** The leaders of terms 1 to 7, each with the client entries that it appends after its no-op. */
+const HISTORY: readonly (readonly [leader: NodeId, ...entries: string[]])[] = [
+  [1, "ant", "bee"],
+  [7, "cat", "dog"],
+  [7, "eel", "elk", "emu", "fox"],
+  [6, "gnu", "hen", "jay"],
+  [1, "koi"],
+  [4, "owl", "pig", "ram"],
+  [5, "yak"],
+];
+
+/** Seven terms of elections and lost messages produce the logs, and term 8 repairs them. */
+export const figure7: Scenario = {
+  title: "Figure 7: log repair",
+  description:
+    "Crashes and lost messages have left seven different logs. The leader of term 8 makes them all equal to its own (§5.3).",
+  nodes: 7,
+  async run(script) {
+    // A follower receives only those entries that it has in the figure.
+    script.drop(
+      (message, _from, to) =>
+        message.type === "append" && termInFigure(to, message.lastIndex) !== message.term,
+    );
+    for (const [at, [leader, ...entries]] of HISTORY.entries()) {
+      script.favor(leader);
+      script.restartAll();
+      await script.untilLeader(leader, at + 1);
+      await untilReplicated(script, leader);
+      for (const text of entries) {
+        await script.send(leader, text);
+        await untilReplicated(script, leader);
+      }
+    }
+    script.deliverAll();
+    script.favor(1);
+    script.restartAll();
+    await script.until("node 1 campaigns", () => script.hasRole(1, "candidate"));
+    script.checkLogs(...LOGS);
+    script.startRecording();
+
+    script.note(
+      "Seven different logs",
+      "Nodes 2 to 7 are (a) to (f) in the paper. Nodes 2 and 3 lack entries, nodes 4 and 5 have extra ones, and nodes 6 and 7 have both problems. Node 1 wins term 8 without the votes of nodes 4 and 5.",
+    );
+    await script.untilLeader(1, 8);
+    script.checkLogs(`${LOGS[0]} 8`, ...LOGS.slice(1));
+
+    script.note(
+      "The leader repairs the logs",
+      "Node 1 sends its no-op with the index and term of the entry before it. A follower without that entry rejects it, and node 1 tries further back. From the first conflict on, a follower deletes its entries.",
+    );
+    await script.untilCommitted(1);
+    script.checkLogs(...LOGS.map(() => `${LOGS[0]} 8`));
+
+    script.note(
+      "All logs match",
+      "The leader never changed its own entries. None of the deleted entries was committed, because a node that lacks a committed entry cannot win an election (§5.4.1).",
+    );
+  },
+};
+
+function termInFigure(id: NodeId, index: number): Term {
+  return Number(LOGS[id - 1]?.split(" ")[index - 1]);
+}
+
+/** Waits until the leader's last entry is on the disk of each node that has it in the figure. */
+function untilReplicated(script: Script, leader: NodeId): Promise<void> {
+  const { lastIndex, term } = script.node(leader);
+  const holders = script.ids.filter((id) => termInFigure(id, lastIndex) === term);
+  return script.until(`entry ${lastIndex} of term ${term} is replicated`, () =>
+    holders.every((id) => script.node(id).durableIndex === lastIndex),
+  );
+}

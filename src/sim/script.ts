@@ -1,0 +1,313 @@
+/**
+ * Provides the commands in which a scenario is written. They steer the production code only from
+ * outside: they crash nodes, drop or delay messages, and choose the random election timeouts.
+ */
+
+import type { LogIndex, NodeId, Term } from "../base/types.ts";
+import { captureState } from "../node/recorder/node-state.ts";
+import { DEFAULT_TIMINGS } from "../node/types.ts";
+import type { RaftTimings, Role } from "../raft/types.ts";
+import type { EntryLabel, NodeState, Recording, TracedMessage, TraceEvent } from "../trace/events.ts";
+import { termAt } from "../trace/node-state.ts";
+import type { SimMachine } from "./machine.ts";
+import { HEALTHY_LINK } from "./network.ts";
+import {
+  isTraceEvent,
+  Simulation,
+  type SimulationEvent,
+  type SimulationResult,
+} from "./simulation.ts";
+
+/** A script that leads a cluster through one case of the Raft paper. */
+export interface Scenario {
+  readonly title: string;
+  /** One or two sentences that say what the scenario shows. */
+  readonly description: string;
+  /** The number of nodes. Their IDs start at 1. */
+  readonly nodes: number;
+  /** The heartbeat interval and the range of election timeouts. Defaults to those of `raft up`. */
+  readonly timings?: RaftTimings;
+  /** Runs the script. All nodes have just been started, and have no data yet. */
+  readonly run: (script: Script) => Promise<void>;
+}
+
+/** The outcome of a scenario. */
+export interface ScenarioRun {
+  readonly recording: Recording;
+  readonly result: SimulationResult;
+  /** A description of each situation that the script expected but did not reach. */
+  readonly failures: readonly string[];
+}
+
+/** Selects Raft messages by their contents, sender and receiver. */
+export type MessageFilter = (message: TracedMessage, from: NodeId, to: NodeId) => boolean;
+
+/** The delay of every link. It is constant, so that messages arrive in the order of sending. */
+const LINK_DELAY_MS = 0.5;
+/**
+ * The time after which a client stops waiting. It is below the shortest election timeout, so that a
+ * client never repeats its request to a later leader.
+ */
+const CLIENT_TIMEOUT_MS = 200;
+/** The simulated time for which `Script.until` waits. */
+const CONDITION_TIMEOUT_MS = 10_000;
+/** The "random" number from which a favored node computes its election timeout. */
+const FAVORED_DRAW = 0;
+/** The smallest random number from which the other nodes compute their election timeouts. */
+const MIN_UNFAVORED_DRAW = 0.7;
+
+/** Ends a script that cannot continue. The reason is among the violations or the failures. */
+class ScriptStopped extends Error {}
+
+/** The cluster of a running scenario, with the commands that steer it. */
+export class Script {
+  readonly #simulation: Simulation;
+  readonly #failures: string[] = [];
+  #events: TraceEvent[] = [];
+  #hiddenLabels: readonly EntryLabel[] = [];
+  /** The state after the last event of each node. */
+  readonly #lastStates = new Map<NodeId, NodeState>();
+  #favored: readonly NodeId[] = [];
+  #faults: { readonly matches: MessageFilter; readonly delayMs: number }[] = [];
+  /** The index of each entry that a client has stopped waiting for. Null if it got no response. */
+  readonly #outcomes = new Map<string, LogIndex | null>();
+
+  /**
+   * Runs a scenario to its end, or to the first safety violation.
+   *
+   * @param command - The command line that repeats the run, for the recording.
+   * @param seed - The seed for keys, disk latencies and the timeouts that the script leaves random.
+   *   A scenario must reach its situations with every seed.
+   */
+  static async run(scenario: Scenario, command: string, seed = 1): Promise<ScenarioRun> {
+    const script = new Script(scenario, seed);
+    try {
+      await scenario.run(script);
+    } catch (error) {
+      if (!(error instanceof ScriptStopped)) throw error;
+    }
+    const { title, description } = scenario;
+    const [events, labels] = [script.#events, script.#hiddenLabels];
+    return {
+      recording: { title, description, command, events, labels },
+      result: script.#simulation.finish(true),
+      failures: script.#failures,
+    };
+  }
+
+  private constructor({ nodes, timings = DEFAULT_TIMINGS }: Scenario, seed: number) {
+    const linkQuality = { ...HEALTHY_LINK, minDelayMs: LINK_DELAY_MS, maxDelayMs: LINK_DELAY_MS };
+    const plan = { seed, nodes, timings, linkQuality };
+    this.#simulation = new Simulation(plan, (event) => this.#handleEvent(event));
+    this.#simulation.intercept(
+      (...args) => this.#faults.find(({ matches }) => matches(...args))?.delayMs ?? 0,
+    );
+    const { cluster } = this.#simulation;
+    for (const machine of cluster.machines.values()) {
+      const random = cluster.randomStream(`election timeouts ${machine.id}`);
+      machine.electionRandom = () => {
+        if (this.#favored.length === 0) return random();
+        if (this.#favored.includes(machine.id)) return FAVORED_DRAW;
+        return MIN_UNFAVORED_DRAW + random() * (1 - MIN_UNFAVORED_DRAW);
+      };
+      this.#simulation.start(machine);
+    }
+  }
+
+  /** The IDs of all nodes. */
+  get ids(): readonly NodeId[] {
+    return [...this.#simulation.cluster.machines.keys()];
+  }
+
+  /** Hides everything that has happened so far. The recording begins with the current state. */
+  startRecording(): void {
+    this.#hiddenLabels = this.#events.flatMap((event) => ("entries" in event ? event.entries : []));
+    const timeMs = this.#simulation.cluster.nowMs;
+    const unchanged = { type: "change", changes: [], entries: [], folded: 0, skipped: 0 } as const;
+    this.#events = this.ids.map((node) => ({ ...unchanged, node, timeMs, state: this.node(node) }));
+  }
+
+  /** Begins a phase, and explains it in at most about 200 characters. */
+  note(title: string, text: string): void {
+    this.#events.push({ type: "note", timeMs: this.#simulation.cluster.nowMs, title, text });
+  }
+
+  /**
+   * Gives the listed nodes the shortest election timeout and the others a long one, from the next
+   * time that each node resets its timer. Without arguments, makes all timeouts random again.
+   */
+  favor(...ids: NodeId[]): void {
+    this.#favored = ids;
+  }
+
+  /** Kills a node. Its disk keeps its contents. */
+  crash(id: NodeId): void {
+    this.#simulation.crash(this.#machine(id));
+  }
+
+  /** Starts a node that has crashed. */
+  restart(id: NodeId): void {
+    this.#simulation.start(this.#machine(id));
+  }
+
+  /** Crashes and restarts all nodes, so that the cluster has no leader. */
+  restartAll(): void {
+    for (const id of this.ids) this.crash(id);
+    for (const id of this.ids) this.restart(id);
+  }
+
+  /** Partitions a node from all other nodes. */
+  isolate(id: NodeId): void {
+    this.#simulation.setIsolated(this.#machine(id), true);
+  }
+
+  /** Ends the partition of a node. */
+  reconnect(id: NodeId): void {
+    this.#simulation.setIsolated(this.#machine(id), false);
+  }
+
+  /** Drops the matching messages until `deliverAll`, together with the rest of their datagrams. */
+  drop(matches: MessageFilter): void {
+    this.#faults.push({ matches, delayMs: Infinity });
+  }
+
+  /** Delays the matching messages until `deliverAll`, together with the rest of their datagrams. */
+  delay(delayMs: number, matches: MessageFilter): void {
+    this.#faults.push({ matches, delayMs });
+  }
+
+  /** Stops dropping and delaying messages. */
+  deliverAll(): void {
+    this.#faults = [];
+  }
+
+  /**
+   * Starts a client on the machine of the leader `id`, and waits until the leader has appended the
+   * client's entry. The client goes on waiting for the response (see `outcome`).
+   *
+   * @param bytes - The size to which the entry is padded with spaces.
+   */
+  async send(id: NodeId, text: string, bytes = 0): Promise<void> {
+    const simulation = this.#simulation;
+    const { host } = this.#machine(id);
+    const simClient = simulation.cluster.addClient({ timeoutMs: CLIENT_TIMEOUT_MS }, host);
+    const { lastIndex } = this.node(id);
+    void simClient
+      .connect()
+      .then((client) => simulation.append(client, text, text.padEnd(bytes)))
+      .then(() => simClient.kill());
+    await this.until(`node ${id} appends "${text}"`, () => this.node(id).lastIndex > lastIndex);
+  }
+
+  /** Waits until the client of an entry stops waiting. Returns the acknowledged index, or null. */
+  async outcome(text: string): Promise<LogIndex | null> {
+    await this.until(`the client stops waiting for "${text}"`, () => this.#outcomes.has(text));
+    return this.#outcomes.get(text) ?? null;
+  }
+
+  /**
+   * Runs the cluster until `condition` holds. Ends the script if it never does, or if a safety
+   * property is violated.
+   *
+   * @param situation - The condition as a clause, for the report of a failure.
+   */
+  async until(situation: string, condition: () => boolean): Promise<void> {
+    const { cluster, violations } = this.#simulation;
+    const isDone = (): boolean => violations.length > 0 || condition();
+    await cluster.run(cluster.nowMs + CONDITION_TIMEOUT_MS, isDone);
+    this.check(situation, isDone());
+    if (violations.length > 0 || !condition()) throw new ScriptStopped();
+  }
+
+  /** Runs the cluster until node `id` is the leader, and checks that it leads `term`. */
+  async untilLeader(id: NodeId, term: Term): Promise<void> {
+    await this.until(`node ${id} is elected`, () => this.hasRole(id, "leader"));
+    this.check(`node ${id} leads term ${term}`, this.node(id).term === term);
+  }
+
+  /** Runs the cluster until all running nodes have committed and synced the leader's whole log. */
+  async untilCommitted(leader: NodeId): Promise<void> {
+    await this.until(`the running nodes commit the log of node ${leader}`, () => {
+      const { lastIndex } = this.node(leader);
+      return this.ids.every((id) => {
+        const { running, node } = this.#machine(id);
+        const core = node?.replica?.core;
+        return !running || (core?.commitIndex === lastIndex && core.durableIndex === lastIndex);
+      });
+    });
+  }
+
+  /** Runs the cluster until the leader's next heartbeat has reset the followers' timers. */
+  async untilHeartbeat(): Promise<void> {
+    await this.wait(this.#simulation.cluster.plan.timings.heartbeatMs + 4 * LINK_DELAY_MS);
+  }
+
+  /** Runs the cluster for `ms` milliseconds of simulated time. */
+  async wait(ms: number): Promise<void> {
+    const { cluster } = this.#simulation;
+    await cluster.run(cluster.nowMs + ms);
+  }
+
+  /**
+   * Reports a failure unless the script has reached the intended situation. The script continues,
+   * so that a bug can still lead to a safety violation.
+   */
+  check(situation: string, isReached: boolean): void {
+    if (!isReached) this.#failures.push(situation);
+  }
+
+  /** Checks the terms of the entries in the logs of nodes 1, 2 and so on, such as "1 1 4". */
+  checkLogs(...logs: string[]): void {
+    for (const [at, log] of logs.entries()) {
+      const actual = this.terms(at + 1);
+      this.check(`node ${at + 1} has the terms ${log}, and not ${actual}`, actual === log);
+    }
+  }
+
+  /** Returns the terms in the log of a node, such as "1 1 4". A crashed node has its last log. */
+  terms(id: NodeId): string {
+    const state = this.node(id);
+    return Array.from({ length: state.lastIndex }, (_, at) => termAt(state, at + 1)).join(" ");
+  }
+
+  /** Returns whether a node is running and has the given role. */
+  hasRole(id: NodeId, role: Role): boolean {
+    return this.#machine(id).node?.replica?.core.role === role;
+  }
+
+  /** Returns the last index that `leader` knows to be on the disk of `follower`. */
+  matchIndex(leader: NodeId, follower: NodeId): LogIndex {
+    const { matchIndexes } = this.node(leader);
+    return matchIndexes.find(({ id }) => id === follower)?.matchIndex ?? 0;
+  }
+
+  /**
+   * Returns the state of a node. A crashed node has the state at its crash.
+   *
+   * @throws If the node has not completed the bootstrap yet.
+   */
+  node(id: NodeId): NodeState {
+    const { node, process } = this.#machine(id);
+    if (node?.replica && process)
+      return captureState(node.replica.core, process.clock.monotonicMs(), null);
+    const state = this.#lastStates.get(id);
+    if (state === undefined) throw new Error(`node ${id} has not bootstrapped yet`);
+    return state;
+  }
+
+  #machine(id: NodeId): SimMachine {
+    const machine = this.#simulation.cluster.machines.get(id);
+    if (machine === undefined) throw new Error(`the scenario has no node ${id}`);
+    return machine;
+  }
+
+  #handleEvent(event: SimulationEvent): void {
+    if (!isTraceEvent(event)) return;
+    if (event.type === "response") this.#outcomes.set(event.text, event.index);
+    if (!("entries" in event)) return void this.#events.push(event);
+    this.#lastStates.set(event.node, event.state);
+    // The padding of an entry is not part of its name.
+    const entries = event.entries.map((label) => ({ ...label, text: label.text.trimEnd() }));
+    this.#events.push({ ...event, entries });
+  }
+}

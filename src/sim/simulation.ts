@@ -1,0 +1,292 @@
+/**
+ * Observes a simulated cluster for `raft simulate`. Reports what the nodes, the clients and the
+ * network do as trace events, and checks the safety properties after every simulated event.
+ */
+
+import type { LogIndex, NodeId } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
+import { RaftError } from "../client/errors.ts";
+import { payloadsOf } from "../protocol/record.ts";
+import type { ObserverEvent, TracedMessage, TraceEvent } from "../trace/events.ts";
+import { SimCluster, type ClusterPlan } from "./cluster.ts";
+import { DatagramContents } from "./datagram-contents.ts";
+import type { SimMachine } from "./machine.ts";
+import type { NetworkFault } from "./network.ts";
+import { SafetyChecker } from "./safety-checker.ts";
+
+/** A trace event, or an event outside the Raft algorithm, which a `Recording` does not include. */
+export type SimulationEvent =
+  | TraceEvent
+  /** A process has started. It has no Raft core until it has bootstrapped or read its disk. */
+  | { readonly type: "launch"; readonly timeMs: number; readonly node: NodeId }
+  /** A fault has affected something other than a whole Raft message, such as a handshake. */
+  | {
+      readonly type: "datagram";
+      readonly timeMs: number;
+      readonly fault: MessageFault;
+      readonly from: NodeId | "client";
+      readonly to: NodeId | "client";
+      readonly contents: string;
+    };
+
+/** The faults that `raft simulate` can inflict on a message. */
+export type MessageFault = Extract<ObserverEvent, { type: "fault" }>["fault"];
+
+/** The result of a `raft simulate` run. The keys appear in `--json` output. */
+export interface SimulationResult {
+  /** A description of each safety violation that was found. */
+  readonly violations: readonly string[];
+  /** The number of entries whose append was acknowledged to the client. */
+  readonly acknowledged: number;
+  /** The number of appends whose outcome the client never learned. */
+  readonly unknown: number;
+  /** The number of terms that had a leader. */
+  readonly leaders: number;
+  /** The last log index if all nodes ended with the same committed log, or null otherwise. */
+  readonly lastIndex: number | null;
+  /** The number of crashes and partitions, and the number of datagrams with each kind of fault. */
+  readonly faults: Readonly<
+    Record<"crashes" | "partitions" | "lost" | "duplicated" | "delayed" | "blocked", number>
+  >;
+  /** A hash of the run. Identical runs have the same hash. */
+  readonly fingerprint: string;
+  /** The number of simulated events that ran. */
+  readonly events: number;
+  readonly simulatedMs: number;
+  /** False if the run was interrupted. */
+  readonly finished: boolean;
+}
+
+/** Matches the address of a node's machine, 10.0.0.ID, and captures the node ID. */
+const NODE_HOST = /^10\.0\.0\.(\d+)$/;
+
+/** A simulated cluster whose faults and appends are reported as events. */
+export class Simulation {
+  readonly cluster: SimCluster;
+  /** A description of each safety violation so far. */
+  readonly violations: string[] = [];
+  readonly #onEvent: (event: SimulationEvent) => void;
+  readonly #checker = new SafetyChecker((message) => this.violations.push(message));
+  readonly #contents = new DatagramContents();
+  readonly #isolated = new Set<NodeId>();
+  /** The term of the last heartbeat that the current partitions have blocked, by link. */
+  readonly #blockedHeartbeatTerms = new Map<string, number>();
+  /** The text of each acknowledged entry, by log index. */
+  readonly #acknowledged = new Map<LogIndex, string>();
+  #unknownCount = 0;
+
+  /** Creates the machines of a cluster, but does not start them. */
+  constructor(
+    plan: Pick<ClusterPlan, "seed" | "nodes" | "timings" | "linkQuality">,
+    onEvent: (event: SimulationEvent) => void,
+  ) {
+    this.#onEvent = onEvent;
+    this.cluster = new SimCluster(
+      { ...plan, ...FIXED_SETTINGS },
+      {
+        // The clock of a process starts at 0, so its own times differ from the simulated time.
+        onTraceEvent: (event) => onEvent({ ...event, timeMs: this.cluster.nowMs }),
+        onExit: ({ id }, exit) => {
+          if (exit.type === "bug")
+            this.violations.push(`node ${id} stopped because of an internal error: ${exit.text}`);
+        },
+        onStep: ({ id, node }) => {
+          if (node?.replica) this.#checker.check(id, node.replica);
+        },
+        onDatagramFault: (fault, link, datagram) => this.#handleFault(fault, link, datagram),
+      },
+    );
+    this.cluster.network.recorder = (from, to, datagram, plaintext) =>
+      this.#contents.record(from, to, datagram, plaintext);
+  }
+
+  /** Starts the node on `machine`, unless it is running. */
+  start(machine: SimMachine): void {
+    if (machine.running) return;
+    this.#onEvent({ type: "launch", timeMs: this.cluster.nowMs, node: machine.id });
+    machine.start();
+  }
+
+  /** Kills the node on `machine`. Its disk keeps its contents. */
+  crash(machine: SimMachine): void {
+    this.cluster.recordFault("kill", `node ${machine.id} crashes`);
+    this.#onEvent({ type: "down", timeMs: this.cluster.nowMs, node: machine.id, cause: "crashed" });
+    machine.kill();
+  }
+
+  /** Returns whether `machine` is partitioned from the other nodes. */
+  isIsolated(machine: SimMachine): boolean {
+    return this.#isolated.has(machine.id);
+  }
+
+  /** Partitions `machine` from the other nodes, or ends its partition. */
+  setIsolated(machine: SimMachine, isIsolated: boolean): void {
+    const { network, machines, nowMs } = this.cluster;
+    if (isIsolated) {
+      this.cluster.recordFault("partition", `node ${machine.id} is partitioned`);
+      this.#isolated.add(machine.id);
+    } else this.#isolated.delete(machine.id);
+    this.#blockedHeartbeatTerms.clear();
+    network.healAll();
+    const cuts: [NodeId, NodeId][] = [];
+    for (const from of machines.values()) {
+      for (const to of machines.values()) {
+        if (from === to || !(this.isIsolated(from) || this.isIsolated(to))) continue;
+        network.cut(from.host, to.host);
+        if (from.id < to.id) cuts.push([from.id, to.id]);
+      }
+    }
+    const change = { node: machine.id, isIsolated };
+    this.#onEvent({ type: "partition", timeMs: nowMs, cuts, change });
+  }
+
+  /**
+   * Lets `choose` drop or delay the Raft messages between nodes. All messages in a datagram share
+   * the longest delay.
+   *
+   * @param choose - Returns the additional delay in milliseconds, or Infinity to drop the message.
+   */
+  intercept(choose: (message: TracedMessage, from: NodeId, to: NodeId) => number): void {
+    this.cluster.network.interceptor = (fromAddress, toAddress, datagram) => {
+      const [from, to] = [endpointAt(fromAddress.host), endpointAt(toAddress.host)];
+      if (from === "client" || to === "client") return 0;
+      const messages = this.#contents.describe(datagram).filter((item) => typeof item !== "string");
+      return Math.max(0, ...messages.map((message) => choose(message, from, to)));
+    };
+  }
+
+  /**
+   * Appends one entry through `client`, and reports the request and its outcome. Resolves when the
+   * client has an acknowledgment or has stopped waiting.
+   *
+   * @param payload - The entry, if it differs from the `text` by which the events refer to it.
+   */
+  async append(client: RaftClient, text: string, payload = text): Promise<void> {
+    const { cluster } = this;
+    this.#onEvent({ type: "request", timeMs: cluster.nowMs, text });
+    try {
+      const { index, term, persistedOn, tookMs } = await client.send(payload);
+      this.#acknowledged.set(index, payload);
+      const result = { term, persistedOn, tookMs };
+      this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index, result });
+    } catch (failure) {
+      if (!(failure instanceof RaftError)) throw failure;
+      if (failure.code === "OUTCOME_UNKNOWN") this.#unknownCount += 1;
+      const [error = ""] = failure.message.split("\n");
+      this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index: null, error });
+    }
+  }
+
+  /**
+   * Returns the last log index if all nodes are running and have the same, fully committed log.
+   * Returns null otherwise.
+   */
+  convergedIndex(): LogIndex | null {
+    const replicas = [...this.cluster.machines.values()].map(({ node }) => node?.replica ?? null);
+    const [first] = replicas;
+    if (first === undefined || first === null) return null;
+    const { lastIndex, lastChecksum } = first.log;
+    const isConverged = replicas.every(
+      (replica) =>
+        replica?.log.lastIndex === lastIndex &&
+        replica.log.lastChecksum === lastChecksum &&
+        replica.core.commitIndex === lastIndex,
+    );
+    return isConverged ? lastIndex : null;
+  }
+
+  /**
+   * Ends the run. If the logs have converged, first checks that they contain every acknowledged
+   * entry.
+   *
+   * @param finished - False if the run was interrupted.
+   */
+  finish(finished: boolean): SimulationResult {
+    const { cluster } = this;
+    const lastIndex = this.convergedIndex();
+    if (lastIndex !== null && finished) this.violations.push(...this.#findLostEntries());
+    const datagrams = (fault: NetworkFault): number => cluster.minorFaults.get(fault) ?? 0;
+    const result: SimulationResult = {
+      violations: this.violations,
+      acknowledged: this.#acknowledged.size,
+      unknown: this.#unknownCount,
+      leaders: this.#checker.leaders.size,
+      lastIndex,
+      faults: {
+        crashes: cluster.majorFaults.get("kill") ?? 0,
+        partitions: cluster.majorFaults.get("partition") ?? 0,
+        lost: datagrams("lost"),
+        duplicated: datagrams("duplicated"),
+        delayed: datagrams("delayed"),
+        blocked: datagrams("partitioned"),
+      },
+      fingerprint: cluster.fingerprint.toHex(),
+      events: cluster.scheduler.eventCount,
+      simulatedMs: cluster.nowMs,
+      finished,
+    };
+    cluster.shutDown();
+    return result;
+  }
+
+  #handleFault(fault: NetworkFault, link: string, datagram: Uint8Array): void {
+    if (!isMessageFault(fault)) return;
+    const [from = "client", to = "client"] = link.split(">").map(endpointAt);
+    const timeMs = this.cluster.nowMs;
+    for (const contents of this.#contents.describe(datagram)) {
+      if (typeof contents === "string") {
+        this.#onEvent({ type: "datagram", timeMs, fault, from, to, contents });
+      } else if (from !== "client" && to !== "client") {
+        if (fault === "partitioned" && contents.type === "heartbeat") {
+          // Like the nodes, leave out a heartbeat that only repeats the previous one.
+          if (this.#blockedHeartbeatTerms.get(link) === contents.term) continue;
+          this.#blockedHeartbeatTerms.set(link, contents.term);
+        }
+        this.#onEvent({ type: "fault", timeMs, fault, from, to, message: contents });
+      }
+    }
+  }
+
+  /**
+   * Describes each acknowledged entry that is not at its index in the log. Reads only the first
+   * node's log, so all logs must have converged.
+   */
+  #findLostEntries(): readonly string[] {
+    const log = [...this.cluster.machines.values()][0]?.node?.replica?.log;
+    return [...this.#acknowledged].flatMap(([index, text]) => {
+      const read = log?.read(index, 0) ?? null;
+      const payload = read && payloadsOf(read.bytes, 0)?.[index - read.firstIndex];
+      const stored = payload ? new TextDecoder().decode(payload) : null;
+      if (stored === text) return [];
+      const found = stored === null ? "no client entry" : `"${stored}"`;
+      return [`"${text}" was acknowledged at index ${index}, but the log has ${found} at that index`];
+    });
+  }
+}
+
+/** Returns whether an event belongs in a `Recording`. */
+export function isTraceEvent(event: SimulationEvent): event is TraceEvent {
+  return event.type !== "launch" && event.type !== "datagram";
+}
+
+const FIXED_SETTINGS = {
+  limits: {
+    minSegmentBytes: 65_536,
+    maxSegmentBytes: 1_048_576,
+    maxCacheBytes: 1_048_576,
+    cachePageBytes: 65_536,
+    maxSessions: 1_024,
+  },
+  maxDatagramBytes: 1_200,
+  receiveBufferBytes: 1_048_576,
+  verbose: false,
+} as const;
+
+function endpointAt(host: string): NodeId | "client" {
+  const id = NODE_HOST.exec(host)?.[1];
+  return id === undefined ? "client" : Number(id);
+}
+
+function isMessageFault(fault: NetworkFault): fault is MessageFault {
+  return ["lost", "partitioned", "duplicated", "delayed"].includes(fault);
+}
