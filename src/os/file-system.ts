@@ -189,6 +189,31 @@ export function fileSize(path: string): number {
   return withDiskErrors(path, () => fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0);
 }
 
+/**
+ * Checks that this user may create or replace a file, without changing anything.
+ *
+ * @throws {DiskFailure} If the path is a directory, its directory is missing, or access is denied.
+ */
+export function checkWritableFile(path: string): void {
+  const directory = dirname(path);
+  if (path.endsWith("/") || isDirectory(path))
+    throw new DiskFailure("EISDIR", path, "the path names a directory, and not a file");
+  if (!isDirectory(directory))
+    throw new DiskFailure("ENOENT", path, `the directory ${directory} does not exist`);
+  withDiskErrors(path, () =>
+    fs.accessSync(fs.existsSync(path) ? path : directory, fs.constants.W_OK),
+  );
+}
+
+/**
+ * Creates or replaces a file that is not secret, so the user's umask decides its mode.
+ *
+ * @throws {DiskFailure} If the file cannot be written.
+ */
+export function writeTextFile(path: string, text: string): void {
+  withDiskErrors(path, () => fs.writeFileSync(path, text));
+}
+
 /** Replaces a file atomically and durably. The new file has mode 0600. */
 export function writeFileAtomically(path: string, bytes: Uint8Array): void {
   const temporaryPath = `${path}.new`;

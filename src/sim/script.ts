@@ -7,7 +7,13 @@ import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import { captureState } from "../node/recorder/node-state.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
-import type { EntryLabel, NodeState, Recording, TracedMessage, TraceEvent } from "../trace/events.ts";
+import type {
+  EntryLabel,
+  NodeState,
+  Recording,
+  TracedMessage,
+  TraceEvent,
+} from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK } from "./network.ts";

@@ -259,7 +259,9 @@ export class Simulation {
       const stored = payload ? new TextDecoder().decode(payload) : null;
       if (stored === text) return [];
       const found = stored === null ? "no client entry" : `"${stored}"`;
-      return [`"${text}" was acknowledged at index ${index}, but the log has ${found} at that index`];
+      return [
+        `"${text}" was acknowledged at index ${index}, but the log has ${found} at that index`,
+      ];
     });
   }
 }

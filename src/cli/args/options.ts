@@ -279,11 +279,7 @@ export const FLAGS = {
   before: valueFlag("INDEX", "Delete all entries before this index", "required"),
   // Options of `raft simulate`.
   scenario: {
-    ...valueFlag(
-      "NAME",
-      "Run one of the scenarios above instead of random faults",
-      "none",
-    ),
+    ...valueFlag("NAME", "Run one of the scenarios above instead of random faults", "none"),
     valueChoices: SCENARIO_NAMES,
   },
   seed: valueFlag(
@@ -315,11 +311,7 @@ export const FLAGS = {
     0,
   ),
   trace: booleanFlag("Print every message when it is delivered or dropped"),
-  html: valueFlag(
-    "FILE",
-    "Write a replay of the run to one HTML file that works offline",
-    "none",
-  ),
+  html: valueFlag("FILE", "Write a replay of the run to one HTML file that works offline", "none"),
   // Options of `raft bench`.
   outstanding: valueFlag(
     "N",

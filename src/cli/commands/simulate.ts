@@ -9,7 +9,11 @@ import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
 import { MAX_RECORDED_EVENTS, RecordingBuilder } from "../../sim/recording.ts";
-import { SCENARIO_NAMES, SCENARIO_SUMMARIES, type ScenarioName } from "../../sim/scenarios/names.ts";
+import {
+  SCENARIO_NAMES,
+  SCENARIO_SUMMARIES,
+  type ScenarioName,
+} from "../../sim/scenarios/names.ts";
 import { runScenario } from "../../sim/scenarios/run.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
 import type { Recording } from "../../trace/events.ts";
@@ -24,7 +28,14 @@ import { SimulationLines } from "../output/simulation-lines.ts";
 
 /** The options that describe a run with random faults. A scenario decides all of them itself. */
 const RANDOM_RUN_FLAGS = [
-  "seed", "nodes", "entries", "loss", "duplicate", "reorder", "crash", "partition",
+  "seed",
+  "nodes",
+  "entries",
+  "loss",
+  "duplicate",
+  "reorder",
+  "crash",
+  "partition",
 ] as const;
 
 /** The user's choices about the output. */
@@ -54,9 +65,7 @@ export const simulateCommand: RaftCommand = {
       return name === null ? null : `--scenario ${name}`;
     },
   },
-  args: pickFlags(
-    "scenario", ...RANDOM_RUN_FLAGS, "trace", "html", "json", "verbose",
-  ),
+  args: pickFlags("scenario", ...RANDOM_RUN_FLAGS, "trace", "html", "json", "verbose"),
   json: {
     shape:
       "{seed, nodes, entries, crashes, partitions, loss, duplicate, reorder, violations, acknowledged, unknown, leaders, lastIndex, faults: {crashes, partitions, lost, duplicated, delayed, blocked}, fingerprint, events, finished, simulatedMs, safe}",
@@ -71,8 +80,14 @@ export const simulateCommand: RaftCommand = {
       ["fingerprint", "Hash of the run; identical runs have the same hash"],
       ["finished", "False if the simulation was interrupted"],
       ["trace", "Only with --trace: the lines of the trace"],
-      ["traceEvents", "Only with --trace: the events from which the lines and the replay are made. Their fields may change between releases"],
-      ["scenario, failures", "Only with --scenario, in place of the fields from seed to reorder: its name, and the situations that it expected but did not reach"],
+      [
+        "traceEvents",
+        "Only with --trace: the events from which the lines and the replay are made. Their fields may change between releases",
+      ],
+      [
+        "scenario, failures",
+        "Only with --scenario, in place of the fields from seed to reorder: its name, and the situations that it expected but did not reach",
+      ],
     ],
   },
   examples: [
@@ -105,7 +120,8 @@ export const simulateCommand: RaftCommand = {
       trace: args.isEnabled("trace"),
       needsRecording: htmlPath !== null,
     };
-    if (htmlPath === "") args.problems.push("option --html requires a file, but its value is empty");
+    if (htmlPath === "")
+      args.problems.push("option --html requires a file, but its value is empty");
     args.throwIfInvalid();
     if (htmlPath !== null) checkOutputFile("the HTML file", htmlPath);
 
@@ -151,7 +167,10 @@ export function readSimulateOptions(args: ArgumentReader, wallMs: number): Demon
 function readScenario(args: ArgumentReader): ScenarioName | null {
   const conflicts = RANDOM_RUN_FLAGS.filter((name) => args.isSpecified(name));
   if (args.isSpecified("scenario") && conflicts.length > 0) {
-    const flags = formatList(conflicts.map((name) => `--${name}`), "or");
+    const flags = formatList(
+      conflicts.map((name) => `--${name}`),
+      "or",
+    );
     args.problems.push(
       `cannot use --scenario together with ${flags}, because a scenario has its own nodes, entries and faults`,
     );
@@ -266,7 +285,11 @@ function formatCounts(options: DemonstrationOptions, result: SimulationResult): 
  *
  * @param failures - The situations that a scenario did not reach.
  */
-function formatVerdict(result: SimulationResult, failures: readonly string[], command: string): string {
+function formatVerdict(
+  result: SimulationResult,
+  failures: readonly string[],
+  command: string,
+): string {
   const { violations, lastIndex } = result;
   return [
     ...(result.finished ? [] : ["The run was interrupted."]),

@@ -91,7 +91,9 @@ export async function runPhasesAToC(script: Script): Promise<void> {
   script.crash(5);
   script.deliverAll();
   script.drop(({ type }, _from, to) => type === "append" && to === 4);
-  script.drop((message, _from, to) => to === 3 && message.type === "append" && message.prevLogIndex === 3);
+  script.drop(
+    (message, _from, to) => to === 3 && message.type === "append" && message.prevLogIndex === 3,
+  );
   script.restart(1);
   await script.untilLeader(1, 4);
   await script.until('node 1 knows that nodes 2 and 3 have "ant"', () =>
