@@ -11,17 +11,18 @@ const EXPORT = /^export (?:abstract |async )?(?:function\*?|class|interface|type
 export const DOCUMENTATION_RULES: readonly Rule[] = [
   {
     title: "every file opens with a comment that states its purpose",
-    check: forEachFile(/\.ts$/, (text) =>
+    check: forEachFile(/\.tsx?$/, (text) =>
       /^(#!.*\n)?\/\*\*\s+\S/.test(text) ? [] : ["does not open with a comment"],
     ),
-    invalid: [{ "src/raft/a.ts": 'import { a } from "./b.ts";' }],
+    invalid: [{ "src/raft/a.ts": 'import { a } from "./b.ts";' }, { "src/ui/page/a.tsx": "" }],
     valid: [{ "src/cli/main.ts": "#!/usr/bin/env bun\n/** The entry point. */" }],
   },
   {
     title: "every exported symbol has a TSDoc comment",
-    check: forEachFile(/\.ts$/, findUndocumentedExports),
+    check: forEachFile(/\.tsx?$/, findUndocumentedExports),
     invalid: [
       { "src/raft/a.ts": "/** The purpose of the file. */\n\nexport const A = 1;" },
+      { "src/ui/page/a.tsx": "/** The purpose of the file. */\n\nexport function A() {}" },
       { "test/support/a.ts": "// Not TSDoc.\nexport async function a() {}" },
     ],
     valid: [
@@ -55,11 +56,11 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     title: "comments and documents mention only source files that exist",
     check: (files) => {
       const names = new Set(Object.keys(files).map((path) => basename(path)));
-      return forEachFile(/(?<!changelog)\.md$|\.ts$/, (text, path) => {
+      return forEachFile(/(?<!changelog)\.md$|\.tsx?$/, (text, path) => {
         const prose = path.endsWith(".md")
           ? text
           : findAll(text, /^\s*(\/\/|\/?\*).*/gm).join("\n");
-        const mentions = findAll(prose, /(?<![\w.*>-])[a-z][\w-]*(\.test|\.config|\.d)?\.ts\b/g);
+        const mentions = findAll(prose, /(?<![\w.*>-])[a-z][\w-]*(\.test|\.config|\.d)?\.tsx?\b/g);
         return mentions.filter((name) => !names.has(name));
       })(files);
     },
@@ -69,7 +70,7 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
 ];
 
 function isSourceFile(path: string): boolean {
-  return /^src\/.*\.ts$/.test(path);
+  return /^src\/.*\.tsx?$/.test(path);
 }
 
 function findUndocumentedExports(text: string): string[] {
@@ -94,8 +95,8 @@ function findBrokenLinks(text: string, path: string, files: Files): string[] {
       const isFolder = Object.keys(files).some((each) => each.startsWith(`${targetPath}/`));
       return isFolder ? [] : [`${link} leads to no file`];
     }
-    const isSymbol = target.endsWith(".ts") && /^`[\w#.]+(\(\))?`$/.test(label);
-    if (!isSymbol || label.endsWith(".ts`")) return [];
+    const isSymbol = /\.tsx?$/.test(target) && /^`[\w#.]+(\(\))?`$/.test(label);
+    if (!isSymbol || /\.tsx?`$/.test(label)) return [];
     const isPresent = (name: string) => new RegExp(`\\b${name}\\b`).test(targetText);
     return findAll(label, /\w+/g).every(isPresent) ? [] : [`${link}: the file has no such symbol`];
   });

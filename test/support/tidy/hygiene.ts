@@ -10,7 +10,7 @@ const MAX_DIAGRAM_COLUMNS = 120;
 export const HYGIENE_RULES: readonly Rule[] = [
   {
     title: `a line has at most ${MAX_COLUMNS} columns`,
-    check: forEachFile(/\.ts$/, (text) =>
+    check: forEachFile(/\.tsx?$/, (text) =>
       text
         .split("\n")
         .flatMap((line, i) => (isTooLong(line) ? [`line ${i + 1} has ${line.length}`] : [])),

@@ -35,10 +35,11 @@ function findCycles(files: Files): string[] {
       return;
     }
     for (const specifier of new Set(importSpecifiers(files[path] ?? ""))) {
-      if (/^\..*\.ts$/.test(specifier)) visit(join(dirname(path), specifier), [...importers, path]);
+      if (/^\..*\.tsx?$/.test(specifier))
+        visit(join(dirname(path), specifier), [...importers, path]);
     }
     finished.add(path);
   };
-  for (const path of Object.keys(files)) if (/^src\/.*\.ts$/.test(path)) visit(path, []);
+  for (const path of Object.keys(files)) if (/^src\/.*\.tsx?$/.test(path)) visit(path, []);
   return cycles;
 }

@@ -45,6 +45,9 @@ const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   transport: [],
 };
 
+/** The packages and files that src/ui/page may import, besides the types of src/raft. */
+const PAGE_IMPORTS = /^(preact(\/hooks)?$|src\/(ui\/page\/|ui\/api\.ts$|trace\/|base\/))/;
+
 const RUNTIME_GLOBALS = [
   ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],
   ...["crypto", "setTimeout", "setInterval", "setImmediate", "queueMicrotask"],
@@ -60,7 +63,7 @@ const RUNTIME_USE = new RegExp(
 export const LAYER_RULES: readonly Rule[] = [
   {
     title: "a folder imports only the layers below it",
-    check: forEachFile(/^src\/.*\.ts$/, (text, path) =>
+    check: forEachFile(/^src\/.*\.tsx?$/, (text, path) =>
       importSpecifiers(text).flatMap((specifier) => checkImport(path, specifier)),
     ),
     invalid: [
@@ -87,6 +90,39 @@ export const LAYER_RULES: readonly Rule[] = [
       { "src/etcd/server/a.ts": 'import { b } from "../store/b.ts";' },
       { "src/etcd/a.ts": 'import { b } from "./transport/b.ts";' },
     ],
+  },
+  {
+    title: "the web page imports only code that runs in a browser",
+    check: forEachFile(/^src\/ui\/page\/.*\.tsx?$/, (text, path) =>
+      importSpecifiers(text.replace(/^import type [^;]*\/raft\/[^;]*;/gm, "")).filter(
+        (specifier) =>
+          !PAGE_IMPORTS.test(
+            specifier.startsWith(".") ? join(dirname(path), specifier) : specifier,
+          ),
+      ),
+    ),
+    invalid: [
+      { "src/ui/page/a.tsx": 'import { b } from "../html.ts";' },
+      { "src/ui/page/live/a.ts": 'import type { B } from "../../../client/b.ts";' },
+      { "src/ui/page/a.tsx": 'import { b } from "../../raft/b.ts";' },
+      { "src/ui/page/a.tsx": 'import { b } from "node:fs";' },
+    ],
+    valid: [
+      { "src/ui/page/a.tsx": 'import { b } from "preact/hooks";\nimport { c } from "../api.ts";' },
+      { "src/ui/page/a.tsx": 'import type { B } from "../../raft/b.ts";' },
+      { "src/ui/page/live/a.tsx": 'import { b } from "../../../trace/b.ts";' },
+    ],
+  },
+  {
+    title: "the web page never inserts text as HTML",
+    check: forEachFile(/^src\/ui\/page\/.*\.tsx?$/, (text) =>
+      findAll(text, /(inner|outer|insertAdjacent)HTML|document\.write/gi),
+    ),
+    invalid: [
+      { "src/ui/page/a.tsx": "<p dangerouslySetInnerHTML={{ __html: text }} />" },
+      { "src/ui/page/a.ts": "element.innerHTML = text;" },
+    ],
+    valid: [{ "src/ui/page/a.tsx": "<p>{text}</p>" }],
   },
   {
     title: "src/raft, src/base and src/etcd/store do not use the runtime",
@@ -120,7 +156,7 @@ export const LAYER_RULES: readonly Rule[] = [
   {
     title: "code that the simulator runs uses no function that Node 20 lacks",
     check: forEachFile(
-      /^src\/(?!(cli|http|bench|supervisor|os\/posix|etcd\/transport)\/).*\.ts$/,
+      /^src\/(?!(cli|http|bench|supervisor|os\/posix|etcd\/transport)\/).*\.tsx?$/,
       (text) =>
         findAll(
           stripCommentsAndStrings(text),
@@ -135,7 +171,7 @@ export const LAYER_RULES: readonly Rule[] = [
 function checkImport(path: string, specifier: string): string[] {
   const from = topFolderOf(path);
   if (!specifier.startsWith(".")) return checkPackageImport(from, specifier);
-  if (!/\.(ts|json|md|yml)$/.test(specifier)) return [`${specifier} has no file extension`];
+  if (!/\.(tsx?|json|md|yml)$/.test(specifier)) return [`${specifier} has no file extension`];
   const target = join(dirname(path), specifier);
   const to = topFolderOf(target);
   if (from === "etcd" && !isAllowedInEtcd(path, target))

@@ -13,7 +13,7 @@ const VAGUE_NAME = /^(utils?|helpers?|misc|common|shared|lib|stuff)(\.|$)/i;
 export const LAYOUT_RULES: readonly Rule[] = [
   {
     title: "tests are kept apart from their fixtures and tools",
-    check: forEachFile(/\.ts$/, (_, path) => {
+    check: forEachFile(/\.tsx?$/, (_, path) => {
       if (TEST_FOLDERS.test(path) === path.endsWith(".test.ts")) return [];
       return [TEST_FOLDERS.test(path) ? "belongs in test/support" : "is not in a test folder"];
     }),
@@ -54,7 +54,7 @@ export const LAYOUT_RULES: readonly Rule[] = [
     title: "no two exported types in src share a name",
     check: (files) => {
       const firstPaths = new Map<string, string>();
-      return forEachFile(/^src\/.*\.ts$/, (text, path) =>
+      return forEachFile(/^src\/.*\.tsx?$/, (text, path) =>
         findAll(text, /(?<=^export (abstract )?(class|interface|type) )\w+/gm).flatMap((name) => {
           const firstPath = firstPaths.get(name) ?? path;
           firstPaths.set(name, firstPath);

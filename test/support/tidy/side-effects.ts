@@ -62,7 +62,7 @@ const SIDE_EFFECTS: readonly SideEffect[] = [
 ];
 
 /** The files to which the rules apply. The examples are users' programs, and are not simulated. */
-const PRODUCT_CODE = /^src\/(?!examples\/).*\.ts$/;
+const PRODUCT_CODE = /^src\/(?!examples\/).*\.tsx?$/;
 
 /** One rule for each kind of side effect. */
 export const SIDE_EFFECT_RULES: readonly Rule[] = SIDE_EFFECTS.map(

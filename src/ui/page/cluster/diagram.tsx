@@ -9,8 +9,9 @@ import {
   connect,
   type Curve,
   DIAGRAM,
-  LABEL_HEIGHT,
+  LABEL,
   labelWidth,
+  MAX_SPARSE_NODES,
   type NodeLayout,
   placeArrows,
   type PlacedArrow,
@@ -69,7 +70,7 @@ export function ClusterDiagram({ scene, actor = null, stepId = "" }: ClusterDiag
   );
 }
 
-/** Draws a faint line between every two running nodes, and a dotted line for every cut. */
+/** Draws a dotted line for every cut. In a small cluster, faint lines connect the other nodes. */
 function Links({ scene, layout }: { scene: Scene; layout: NodeLayout }): VNode {
   const running = scene.nodes.filter((node) => node.down === null).map((node) => node.id);
   const isCut = (a: NodeId, b: NodeId) =>
@@ -84,7 +85,7 @@ function Links({ scene, layout }: { scene: Scene; layout: NodeLayout }): VNode {
       .join("");
   return (
     <g>
-      <path class="links" d={pathOfAll(links)} />
+      {scene.nodes.length <= MAX_SPARSE_NODES && <path class="links" d={pathOfAll(links)} />}
       <path class="cuts" d={pathOfAll(scene.cuts)} />
     </g>
   );
@@ -122,7 +123,7 @@ function Node(props: {
         />
       )}
       <FittedText class="node-id" y={-13} size={34} width={70} text={String(node.id)} />
-      <FittedText class="node-role" y={9} size={18} width={102} text={role} />
+      <FittedText class="node-role" y={9} size={18} width={98} text={role} />
       <FittedText class="node-term" y={29} size={16} width={84} text={term} />
       {badge !== null && (
         <g class="node-badge" data-cut={badge === "cut off"} transform={`translate(0 ${BADGE.y})`}>
@@ -177,7 +178,8 @@ function ArrowLine({ arrow, curve }: PlacedArrow): VNode {
   );
 }
 
-function ArrowLabel({ arrow, curve, label }: PlacedArrow): VNode {
+function ArrowLabel({ arrow, curve, label }: PlacedArrow): VNode | null {
+  if (label === null) return null;
   const origin = {
     "--from-x": `${curve.start.x - label.x}px`,
     "--from-y": `${curve.start.y - label.y}px`,
@@ -185,7 +187,7 @@ function ArrowLabel({ arrow, curve, label }: PlacedArrow): VNode {
   return (
     <g transform={`translate(${label.x} ${label.y})`}>
       <g class="arrow-label" data-phase={arrow.phase} style={origin}>
-        <Pill text={arrow.label} height={LABEL_HEIGHT} fontSize={16} />
+        <Pill text={arrow.label} {...LABEL} />
       </g>
     </g>
   );

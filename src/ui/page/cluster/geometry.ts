@@ -6,8 +6,11 @@ import type { Arrow } from "../../../trace/steps.ts";
 /** The size of the diagram. Its origin is in the center. */
 export const DIAGRAM = { width: 520, height: 480 };
 
-/** The height of an arrow's label. */
-export const LABEL_HEIGHT = 28;
+/** The size of an arrow's label. */
+export const LABEL = { height: 28, fontSize: 16 };
+
+/** The largest cluster whose diagram has room for straight arrows that each have a label. */
+export const MAX_SPARSE_NODES = 5;
 
 /** The space between the outermost nodes and the edge of the diagram. */
 const MARGIN = 12;
@@ -16,9 +19,11 @@ const CLEARANCE = 7;
 /** How far each of two opposite arrows bends to its own side. */
 const LANE_OFFSET = 42;
 /** The radius of a node in a cluster of 1 to 9 nodes. */
-const NODE_RADII = [110, 80, 78, 70, 65, 60, 57, 53, 50];
+const NODE_RADII = [110, 80, 76, 68, 62, 59, 56, 53, 50];
 /** Where a label rests if there is room: 0 is the start of its arrow and 1 is the end. */
 const LABEL_POSITIONS = { sent: 0.5, dropped: 0.5, received: 0.7 };
+/** How far a label may move away from its own arrow in order not to cover another arrow. */
+const CROSSING_COST = 20;
 
 /** A position in the diagram. */
 export interface Point {
@@ -49,7 +54,8 @@ export interface Curve {
 export interface PlacedArrow {
   readonly arrow: Arrow;
   readonly curve: Curve;
-  readonly label: Box;
+  /** Null if the arrow is part of a broadcast, and another arrow has the label for all of them. */
+  readonly label: Box | null;
 }
 
 /** Places the nodes clockwise on an ellipse that fills the diagram. */
@@ -80,7 +86,8 @@ export function placeNodes(ids: readonly NodeId[]): NodeLayout {
 export function connect(layout: NodeLayout, from: NodeId, to: NodeId, offset = 0): Curve | null {
   const [a, b] = [layout.centers.get(from), layout.centers.get(to)];
   if (a === undefined || b === undefined || from === to) return null;
-  const middle = between(between(a, b, 0.5), { x: 0, y: 0 }, layout.centers.size > 5 ? 0.6 : 0);
+  const bend = layout.centers.size > MAX_SPARSE_NODES ? 0.55 : 0;
+  const middle = between(between(a, b, 0.5), { x: 0, y: 0 }, bend);
   const control = beside(middle, a, b, offset);
   const edge = (center: Point) =>
     between(center, control, (layout.radius + CLEARANCE) / distance(center, control));
@@ -104,15 +111,24 @@ export function placeArrows(
   });
   const arrowheads = curves.map(({ curve }) => ({ ...curve.end, width: 22, height: 22 }));
   const taken = [...obstacles, ...arrowheads];
-  // The shortest arrows have the fewest good places for a label, so they choose first.
+  const messageOf = ({ from, label, phase }: Arrow) => `${from} ${phase} ${label}`;
   const length = ({ curve }: { curve: Curve }) => distance(curve.start, curve.end);
-  return curves
-    .toSorted((a, b) => length(a) - length(b))
-    .map(({ arrow, curve }) => {
-      const label = placeLabel(layout, arrow, curve, taken);
-      taken.push(label);
-      return { arrow, curve, label };
+  // The shortest arrows have the fewest good places for a label, so they choose first.
+  const sorted = curves.toSorted((a, b) => length(a) - length(b));
+  const longest = new Map(sorted.map(({ arrow }) => [messageOf(arrow), arrow]));
+  const isSparse = layout.centers.size <= MAX_SPARSE_NODES;
+  return sorted.map(({ arrow, curve }) => {
+    if (!isSparse && longest.get(messageOf(arrow)) !== arrow) return { arrow, curve, label: null };
+    const otherArrows = curves
+      .filter((other) => other.arrow !== arrow)
+      .flatMap((other) => fractions(16).map((position) => pointOn(other.curve, position)));
+    const label = placeLabel(arrow, curve, (box) => {
+      if (!isFree(box, layout, taken)) return Infinity;
+      return otherArrows.some((point) => distanceTo(box, point) < 4) ? CROSSING_COST : 0;
     });
+    taken.push(label);
+    return { arrow, curve, label };
+  });
 }
 
 /** Returns the width of a rounded label that holds `text` in bold type of the given size. */
@@ -120,17 +136,17 @@ export function labelWidth(text: string, fontSize: number): number {
   return fontSize * (0.54 * text.length + 1.2);
 }
 
-/** Returns the free box that is nearest to the label's preferred place on its curve. */
-function placeLabel(layout: NodeLayout, arrow: Arrow, curve: Curve, taken: readonly Box[]): Box {
-  const size = { width: labelWidth(arrow.label, 16), height: LABEL_HEIGHT };
+/** Returns the box with the least sum of `costOf` and its distance from the preferred place. */
+function placeLabel(arrow: Arrow, curve: Curve, costOf: (box: Box) => number): Box {
+  const size = { width: labelWidth(arrow.label, LABEL.fontSize), height: LABEL.height };
   const preferred = LABEL_POSITIONS[arrow.phase];
   let best = { box: { ...pointOn(curve, preferred), ...size }, cost: Infinity };
-  for (let offset = 0; offset <= 160 && offset < best.cost; offset += 8) {
-    for (let position = 0.1; position < 0.91; position += 0.05) {
-      const cost = offset + 30 * Math.abs(position - preferred);
+  for (let offset = 0; offset < Math.min(best.cost, DIAGRAM.height / 2); offset += 8) {
+    for (const position of fractions(20)) {
       for (const side of [offset, -offset]) {
         const box = { ...beside(pointOn(curve, position), curve.start, curve.end, side), ...size };
-        if (cost < best.cost && isFree(box, layout, taken)) best = { box, cost };
+        const cost = offset + 30 * Math.abs(position - preferred) + costOf(box);
+        if (cost < best.cost) best = { box, cost };
       }
     }
   }
@@ -138,14 +154,10 @@ function placeLabel(layout: NodeLayout, arrow: Arrow, curve: Curve, taken: reado
 }
 
 function isFree(box: Box, layout: NodeLayout, taken: readonly Box[]): boolean {
-  const gapTo = (point: Point) => ({
-    x: Math.max(0, Math.abs(point.x - box.x) - box.width / 2),
-    y: Math.max(0, Math.abs(point.y - box.y) - box.height / 2),
-  });
-  const coversNode = (center: Point) =>
-    distance(gapTo(center), { x: 0, y: 0 }) < layout.radius + CLEARANCE / 2;
+  const coversNode = (center: Point) => distanceTo(box, center) < layout.radius + CLEARANCE / 2;
   const coversBox = (other: Box) =>
-    gapTo(other).x < other.width / 2 + 2 && gapTo(other).y < other.height / 2 + 2;
+    Math.abs(other.x - box.x) < (other.width + box.width) / 2 + 2 &&
+    Math.abs(other.y - box.y) < (other.height + box.height) / 2 + 2;
   return (
     2 * Math.abs(box.x) + box.width <= DIAGRAM.width &&
     2 * Math.abs(box.y) + box.height <= DIAGRAM.height &&
@@ -154,8 +166,20 @@ function isFree(box: Box, layout: NodeLayout, taken: readonly Box[]): boolean {
   );
 }
 
+function distanceTo(box: Box, point: Point): number {
+  return Math.hypot(
+    Math.max(0, Math.abs(point.x - box.x) - box.width / 2),
+    Math.max(0, Math.abs(point.y - box.y) - box.height / 2),
+  );
+}
+
+/** Returns the numbers that divide the range from 0 to 1 into equal parts. */
+function fractions(parts: number): number[] {
+  return Array.from({ length: parts - 1 }, (_, at) => (at + 1) / parts);
+}
+
 /** Returns the point of a curve at `position`, from 0 at its start to 1 at its end. */
-export function pointOn({ start, control, end }: Curve, position: number): Point {
+function pointOn({ start, control, end }: Curve, position: number): Point {
   return between(between(start, control, position), between(control, end, position), position);
 }
 

@@ -1,8 +1,8 @@
 /** Chooses the part of the logs that fits on the screen, and looks up the entries in it. */
 
 import type { LogIndex, Term } from "../../../base/types.ts";
-import type { TermRun } from "../../../raft/types.ts";
 import type { NodeState } from "../../../trace/events.ts";
+import { termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Scene } from "../../../trace/steps.ts";
 
 /** The narrowest legible column, in rem. It is used if the whole logs then fit. */
@@ -46,18 +46,11 @@ export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] 
   return range(Math.max(1, last - wideCount + 1), wideCount);
 }
 
-/** Returns the term at an index, or null if the entry does not exist or is too old to be listed. */
-export function termAt(
-  log: { readonly termRuns: readonly TermRun[]; readonly lastIndex: LogIndex },
-  index: LogIndex,
-): Term | null {
-  if (index > log.lastIndex) return null;
-  return log.termRuns.findLast((run) => run.firstIndex <= index)?.term ?? null;
-}
-
-/** Returns the term of the entry that the node has deleted at an index, or null. */
-export function overwrittenTermAt({ overwritten }: NodeView, index: LogIndex): Term | null {
-  return overwritten === null || index < overwritten.firstIndex ? null : termAt(overwritten, index);
+/** Returns the term of the entry that the node has deleted at an index, if any. */
+export function overwrittenTermAt({ overwritten }: NodeView, index: LogIndex): Term | undefined {
+  return overwritten === null || index < overwritten.firstIndex
+    ? undefined
+    : termAt(overwritten, index);
 }
 
 /** Returns the status of an entry that is in the node's log. */

@@ -3,11 +3,12 @@
 import type { RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
+import { formatEntryText } from "../../../trace/entry-text.ts";
+import { termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
-import { formatEntryText } from "../../../trace/entry-text.ts";
 import { formatNumber, formatRole, termColor } from "./describe.ts";
-import { chooseColumns, overwrittenTermAt, statusAt, termAt } from "./log-window.ts";
+import { chooseColumns, overwrittenTermAt, statusAt } from "./log-window.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
@@ -116,11 +117,11 @@ function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {
   const term = termAt(state, index);
   const oldTerm = overwrittenTermAt(node, index);
   const textOf = (entryTerm: Term) => formatEntry(labelOf(index, entryTerm));
-  if (term !== null) {
+  if (term !== undefined) {
     return (
       <>
         <Entry text={textOf(term)} term={term} status={statusAt(state, index)} />
-        {oldTerm !== null && oldTerm !== term && (
+        {oldTerm !== undefined && oldTerm !== term && (
           <s class="replaced" title={`Overwritten: ${textOf(oldTerm)}, term ${oldTerm}`}>
             <span class="visually-hidden">overwritten: </span>
             <span class="replaced-text">{textOf(oldTerm)}</span> <span>term {oldTerm}</span>
@@ -129,7 +130,8 @@ function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {
       </>
     );
   }
-  if (oldTerm !== null) return <Entry text={textOf(oldTerm)} term={oldTerm} status="deleted" />;
+  if (oldTerm !== undefined)
+    return <Entry text={textOf(oldTerm)} term={oldTerm} status="deleted" />;
   if (index > state.lastIndex) return <div class="no-entry" />;
   return (
     <div class="no-entry" title="This entry is trimmed, or too old to be listed.">
@@ -152,7 +154,7 @@ function Entry({ text, term, status }: { text: string; term: Term; status: strin
       </span>{" "}
       <span class="entry-status">
         {status === "committed" && <Icon name="check" />}
-        {status}
+        <span>{status}</span>
       </span>
     </div>
   );
@@ -163,7 +165,9 @@ function Legend(): VNode {
     <ul class="log-legend" aria-hidden="true">
       {["in memory", "on disk", "committed"].map((status) => (
         <li key={status}>
-          <span class="entry" data-status={status} />
+          <span class="entry" data-status={status}>
+            {status === "committed" && <Icon name="check" />}
+          </span>
           {status}
         </li>
       ))}

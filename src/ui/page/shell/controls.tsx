@@ -8,8 +8,8 @@ import { formatKey, type Shortcut } from "./shortcuts.ts";
 const ICONS = {
   back: "M15 5l-7 7 7 7",
   forward: "M9 5l7 7-7 7",
-  jumpBack: "M18 5l-7 7 7 7M6 5v14",
-  jumpForward: "M6 5l7 7-7 7M18 5v14",
+  jumpBack: "M11 6l-6 6 6 6M19 6l-6 6 6 6",
+  jumpForward: "M5 6l6 6-6 6M13 6l6 6-6 6",
   play: "M7 4.5v15l12-7.5z",
   pause: "M8 5v14M16 5v14",
   check: "M4 13l5 5L20 6",
