@@ -1,6 +1,7 @@
 /** Answers questions about the recorded state of nodes, for the replay and for the live view. */
 
-import type { LogIndex, Term } from "../base/types.ts";
+import type { LogIndex, NodeId, Term } from "../base/types.ts";
+import { majorityOf } from "../raft/membership.ts";
 import type { NodeState } from "./events.ts";
 
 /**
@@ -41,4 +42,21 @@ export function latestLeaderTerm(states: readonly (NodeState | null)[]): Term {
  */
 export function isOldLeader(state: NodeState | null, leaderTerm: Term): boolean {
   return state?.role === "leader" && state.term < leaderTerm;
+}
+
+/** Returns the number of votes, or of copies of an entry, that form a majority of the voters. */
+export function quorumOf(state: NodeState): number {
+  return majorityOf(state.voters.length);
+}
+
+/** Returns the last index that a voter has synced, as far as the leader with `state` knows. */
+export function syncedIndexOf(state: NodeState, voter: NodeId): LogIndex {
+  if (voter === state.leader) return state.durableIndex;
+  return state.matchIndexes.find(({ id }) => id === voter)?.matchIndex ?? 0;
+}
+
+/** Returns the last index that a majority has synced, as far as the leader with `state` knows. */
+export function majorityIndexOf(state: NodeState): LogIndex {
+  const indexes = state.voters.map((voter) => syncedIndexOf(state, voter));
+  return indexes.sort((a, b) => b - a)[quorumOf(state) - 1] ?? 0;
 }

@@ -1,56 +1,123 @@
-/** Turns a recording into the steps of a replay. */
+/** Turns a recording into the steps of a replay. README.md explains the stages. */
 
-import type { NodeId } from "../base/types.ts";
-import type { EntryLabel, Recording } from "./events.ts";
-import { isOldLeader, latestLeaderTerm } from "./node-state.ts";
-import type { Arrow, NodeView, Period, Replay, Step } from "./steps.ts";
+import type { Term } from "../base/types.ts";
+import type { EntryLabel, NodeState, Recording } from "./events.ts";
+import { beginsPhase, groupEvents, type NodeGroup, type ObserverGroup } from "./groups.ts";
+import { orderEvents } from "./order/causal-order.ts";
+import { findPeriods } from "./periods.ts";
+import { SceneTracker } from "./scenes.ts";
+import { describeSilence } from "./sentences/election.ts";
+import { DESCRIBERS, describeSkipped } from "./sentences/node.ts";
+import { describeObserved } from "./sentences/observer.ts";
+import type { Context } from "./sentences/phrases.ts";
+import { StepList } from "./step-list.ts";
+import type { Replay, Step } from "./steps.ts";
 
-/** Orders the events of `recording` and turns them into steps. */
+/**
+ * Orders the events of `recording` by cause, groups them into steps, and explains each step. The
+ * recording may have gaps, and the clocks of its nodes may disagree.
+ */
 export function buildReplay(recording: Recording): Replay {
-  const labels = new Map<string, EntryLabel>();
-  const views = new Map<NodeId, NodeView>();
-  const steps: Step[] = [];
-  const periods: Period[] = [];
-  let cuts: Step["scene"]["cuts"] = [];
-  let note: Step["note"] = null;
-  for (const label of recording.labels) labels.set(`${label.index}/${label.term}`, label);
-  for (const event of [...recording.events].sort((a, b) => a.timeMs - b.timeMs)) {
-    const arrows: Arrow[] = [];
-    if ("state" in event) {
-      for (const label of event.entries) labels.set(`${label.index}/${label.term}`, label);
-      const { node: id, state } = event;
-      views.set(id, { id, state, down: null, isOldLeader: false, overwritten: null });
-      if (event.type === "send")
-        arrows.push({ from: id, to: event.to, label: event.message.type, phase: "sent" });
-      if (event.type === "receive")
-        arrows.push({ from: event.from, to: id, label: event.message.type, phase: "received" });
-    } else if (event.type === "partition") cuts = event.cuts;
-    else if (event.type === "note") note = event;
-    else if (event.type === "down" && views.has(event.node))
-      views.set(event.node, { ...views.get(event.node)!, down: event.cause });
-    const term = latestLeaderTerm([...views.values()].map((view) => view.state));
-    const nodes = [...views.values()]
-      .sort((a, b) => a.id - b.id)
-      .map((view) => ({ ...view, isOldLeader: isOldLeader(view.state, term) }));
-    const leader =
-      nodes.find((view) => view.state?.role === "leader" && !view.isOldLeader && !view.down)?.id ??
-      null;
-    const last = periods.at(-1);
-    if (last?.term === term && last.leader === leader)
-      periods[periods.length - 1] = { ...last, stepCount: last.stepCount + 1 };
-    else periods.push({ firstStep: steps.length, stepCount: 1, term, leader });
-    const actor = "node" in event ? event.node : null;
-    const landmark = event.type === "timer" ? "election" : event.type === "down" ? "fault" : null;
-    steps.push({
-      id: String(steps.length),
-      timeMs: event.timeMs,
-      actor,
-      sentence: `${actor === null ? "The observer" : `Node ${actor}`} records "${event.type}".`,
-      details: [],
-      landmark,
-      note,
-      scene: { nodes, arrows, cuts },
-    });
+  const labelOf = indexLabels(recording);
+  const narrator = new Narrator(labelOf);
+  for (const group of groupEvents(orderEvents(recording.events))) {
+    if (group.kind === "node") narrator.addNodeGroup(group);
+    else narrator.addObserverGroup(group);
   }
-  return { steps, periods, labelOf: (index, term) => labels.get(`${index}/${term}`) };
+  const { steps } = narrator.list;
+  return { steps, periods: findPeriods(steps), labelOf };
+}
+
+function indexLabels({ labels, events }: Recording): Replay["labelOf"] {
+  const byTerm = new Map<Term, Map<number, EntryLabel>>();
+  const add = (label: EntryLabel): void => {
+    byTerm.set(label.term, (byTerm.get(label.term) ?? new Map()).set(label.index, label));
+  };
+  labels.forEach(add);
+  for (const event of events) if ("entries" in event) event.entries.forEach(add);
+  return (index, term) => byTerm.get(term)?.get(index);
+}
+
+/** Applies each group to the scene, and adds the steps that explain it. */
+class Narrator {
+  readonly #scenes = new SceneTracker();
+  readonly list = new StepList(this.#scenes);
+  readonly #context: Context;
+  /** The term of the election that already has a landmark, or 0 if no election is in progress. */
+  #electionTerm: Term = 0;
+
+  constructor(labelOf: Replay["labelOf"]) {
+    this.#context = { cluster: this.#scenes, labelOf };
+  }
+
+  addNodeGroup(group: NodeGroup): void {
+    const { topic, events, shown } = group;
+    const first = events[0]!;
+    const { node, skipped, type } = first.event;
+    if (skipped > 0) {
+      const sentence = describeSkipped(first.event);
+      this.list.add({ first, prelude: "skipped", sentence, shown: [], landmark: null });
+    }
+    let landmark = this.#landmarkOf(group);
+    const isTimeout =
+      topic === "pre-vote" || (topic === "candidacy" && first.before?.role !== "pre-candidate");
+    if (type === "timer" && isTimeout) {
+      const sentence = describeSilence(first, this.#context);
+      this.list.add({ first, prelude: "silence", sentence, shown: [], landmark });
+      landmark = null;
+    }
+    const before = this.#scenes.viewOf(node)?.state ?? null;
+    for (const linked of events) this.#scenes.applyNodeEvent(linked);
+    if (type === "start" || hasChanged(before, events.at(-1)!.event.state)) this.list.forget(node);
+    if (topic === null) return;
+    const sentence = DESCRIBERS[topic](group, this.#context);
+    this.list.addUnlessRepeated(node, { first, sentence, shown, landmark });
+  }
+
+  addObserverGroup(group: ObserverGroup): void {
+    const first = group.events[0]!;
+    const { event } = first;
+    const shown = group.events.map((linked) => linked.event);
+    for (const observed of shown) this.#scenes.applyObserverEvent(observed);
+    if (event.type === "note") this.list.note = { title: event.title, text: event.text };
+    if (beginsPhase(event)) this.list.forget();
+    if (event.type === "down" || event.type === "partition") this.#electionTerm = 0;
+    const isFault = event.type === "down" || event.type === "partition";
+    const landmark = event.type === "note" ? "note" : isFault ? "fault" : null;
+    const draft = {
+      first,
+      sentence: describeObserved(shown, this.#context),
+      shown,
+      landmark,
+    } as const;
+    if (event.type === "fault") this.list.addUnlessRepeated(event.from, draft);
+    else this.list.add(draft);
+  }
+
+  /** Marks the first sign of each election: a timeout, a transfer, or else the candidacy itself. */
+  #landmarkOf({ topic, main: { event, before } }: NodeGroup): Step["landmark"] {
+    const { state } = event;
+    // The pre-vote has failed, because the leader is alive.
+    if (before?.role === "pre-candidate" && state.leader !== null) this.#electionTerm = 0;
+    const isTransfer = event.type === "send" && event.message.type === "timeoutNow";
+    if (!isTransfer && topic !== "pre-vote" && topic !== "candidacy") return null;
+    const term = topic === "candidacy" ? state.term : state.term + 1;
+    if (term <= this.#electionTerm) return null;
+    this.#electionTerm = term;
+    return "election";
+  }
+}
+
+/** Checks whether two states differ in anything that the page draws, except for the timer. */
+function hasChanged(before: NodeState | null, after: NodeState): boolean {
+  return (
+    before === null ||
+    before.role !== after.role ||
+    before.term !== after.term ||
+    before.leader !== after.leader ||
+    before.votedFor !== after.votedFor ||
+    before.lastIndex !== after.lastIndex ||
+    before.durableIndex !== after.durableIndex ||
+    before.commitIndex !== after.commitIndex
+  );
 }

@@ -19,7 +19,7 @@ export interface Step {
   readonly id: string;
   /** The time on the recording's clock, in milliseconds. It never decreases from step to step. */
   readonly timeMs: number;
-  /** The node that acts in this step. Null for a client, the network or a note. */
+  /** The node that acts in this step. Null for several nodes, a client, the network or a note. */
   readonly actor: NodeId | null;
   /** What happened and why, as one sentence that ends with the section of the paper, if any. */
   readonly sentence: string;

@@ -1,0 +1,88 @@
+/** Turns the messages of a step into arrows, and into lines in the notation of Figure 2. */
+
+import type { NodeId } from "../base/types.ts";
+import type { TracedMessage, TraceEvent } from "./events.ts";
+import { formatMessage } from "./format.ts";
+import type { Arrow } from "./steps.ts";
+
+/** The longest label that fits between two nodes. */
+const MAX_LABEL_LENGTH = 12;
+
+/** Returns the arrows of `events`. Of several messages in one direction, the last one is drawn. */
+export function arrowsOf(events: readonly TraceEvent[]): readonly Arrow[] {
+  const arrows: Arrow[] = [];
+  for (const event of events) {
+    if (!("message" in event)) continue;
+    const [from, to] = endsOf(event);
+    const arrow = { from, to, label: formatLabel(event.message), phase: phaseOf(event) };
+    const index = arrows.findIndex((other) => other.from === from && other.to === to);
+    arrows[index === -1 ? arrows.length : index] = arrow;
+  }
+  return arrows;
+}
+
+/** Returns one line for each distinct message of `events`: "1 -> 2  TimeoutNow  term=3". */
+export function detailsOf(events: readonly TraceEvent[]): readonly string[] {
+  const details: string[] = [];
+  for (const event of events) {
+    if (!("message" in event)) continue;
+    const line = `${endsOf(event).join(" -> ")}  ${formatMessage(event.message)}`;
+    if (!details.includes(line)) details.push(line);
+  }
+  return details;
+}
+
+type MessageEvent = Extract<TraceEvent, { message: TracedMessage }>;
+
+function endsOf(event: MessageEvent): readonly [from: NodeId, to: NodeId] {
+  if (event.type === "fault") return [event.from, event.to];
+  return event.type === "send" ? [event.node, event.to] : [event.from, event.node];
+}
+
+function phaseOf(event: MessageEvent): Arrow["phase"] {
+  if (event.type !== "fault") return event.type === "send" ? "sent" : "received";
+  return event.fault === "lost" || event.fault === "partitioned" ? "dropped" : "sent";
+}
+
+const VOTE_LABELS = { granted: "yes", rejected: "no", deferred: "not now" } as const;
+
+function formatLabel(message: TracedMessage): string {
+  switch (message.type) {
+    case "preVote":
+      return "pre-vote?";
+    case "vote":
+      return "vote?";
+    case "preVoteReply":
+    case "voteReply":
+      return VOTE_LABELS[message.result];
+    case "append": {
+      const { prevLogIndex, lastIndex } = message;
+      const count = lastIndex - prevLogIndex;
+      if (count === 0) return "match?";
+      if (count === 1) return firstThatFits(`entry ${lastIndex}`, "1 entry");
+      return firstThatFits(
+        `entries ${prevLogIndex + 1}-${lastIndex}`,
+        `${count} entries`,
+        "entries",
+      );
+    }
+    case "appendReply":
+      return message.result === "matched"
+        ? firstThatFits(`have ${message.matchIndex}`, "ok")
+        : "no";
+    case "heartbeat":
+      return "heartbeat";
+    case "heartbeatReply":
+      return firstThatFits(`term ${message.term}`, "reply");
+    case "installSnapshot":
+      return "snapshot";
+    case "timeoutNow":
+      return "take over";
+    case "lostData":
+      return "data lost";
+  }
+}
+
+function firstThatFits(...labels: readonly string[]): string {
+  return labels.find((label) => label.length <= MAX_LABEL_LENGTH)!;
+}

@@ -1,0 +1,133 @@
+/** Writes the sentences about the leader's side of log replication. */
+
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import type { NodeState, TracedMessage } from "../events.ts";
+import type { NodeGroup } from "../groups.ts";
+import { majorityIndexOf, quorumOf, syncedIndexOf, termAt } from "../node-state.ts";
+import {
+  capitalize,
+  type Context,
+  formatEntries,
+  formatLabeledEntries,
+  formatNodeSet,
+  formatSubject,
+  quote,
+  type Receipt,
+  recipientsOf,
+  sendersOf,
+  sentMessage,
+} from "./phrases.ts";
+
+/** Describes the entries that the leader appends, and sends if it does so in the same step. */
+export function describeAppend(group: NodeGroup, context: Context): string {
+  const { event, before } = group.main;
+  const { node, state } = event;
+  const { firstIndex, lastIndex } = event as Extract<typeof event, { type: "append" }>;
+  const peers = recipientsOf(group, "append");
+  const entries = formatEntries(firstIndex, lastIndex);
+  const pronoun = firstIndex === lastIndex ? "it" : "them";
+  const sending = peers.length > 0 ? ` and sends ${pronoun} to ${formatNodeSet(peers)}` : "";
+  const label = firstIndex === lastIndex ? context.labelOf(lastIndex, state.term) : undefined;
+  if (label === undefined) return `Leader ${node} appends ${entries}${sending} (§5.3).`;
+  if (label.kind === "noop")
+    return `Leader ${node} begins its term with an empty entry, a no-op: it appends ${entries}${sending} (§8).`;
+  if (label.kind === "configuration") {
+    const change = formatMembershipChange(before, state);
+    return `Leader ${node} ${change}: it appends the new configuration as ${entries}${sending} (thesis §4.1).`;
+  }
+  const content =
+    label.kind === "entry" ? quote(label.text) : `an internal record (${quote(label.kind)})`;
+  return `Leader ${node} appends ${content} as ${entries}${sending} (§5.3).`;
+}
+
+function formatMembershipChange(before: NodeState | null, after: NodeState): string {
+  const members = (state: NodeState) => [...state.voters, ...state.learners];
+  for (const id of before === null ? [] : [...members(before), ...members(after)]) {
+    const roleIn = (state: NodeState) =>
+      state.voters.includes(id) ? "voter" : state.learners.includes(id) ? "learner" : null;
+    const [oldRole, newRole] = [roleIn(before!), roleIn(after)];
+    if (oldRole === newRole) continue;
+    if (newRole === null) return `removes node ${id}`;
+    return oldRole === null ? `adds node ${id} as a ${newRole}` : `makes node ${id} a ${newRole}`;
+  }
+  return "changes the members";
+}
+
+/** Describes an AppendEntries message that does not directly follow the append of its entries. */
+export function describeSend(
+  group: NodeGroup,
+  { prevLogIndex, lastIndex }: Extract<TracedMessage, { type: "append" }>,
+  context: Context,
+): string {
+  const { node, state } = group.main.event;
+  const peers = formatNodeSet(recipientsOf(group, "append"));
+  if (lastIndex === prevLogIndex)
+    return `Leader ${node} asks ${peers} whether the logs match up to entry ${prevLogIndex} (§5.3).`;
+  const entries = formatLabeledEntries(context, state, prevLogIndex + 1, lastIndex);
+  return `Leader ${node} has no acknowledgment of ${entries} from ${peers}, so it sends ${lastIndex > prevLogIndex + 1 ? "them" : "it"} (§5.3).`;
+}
+
+/** Describes a failed consistency check, and the leader's next attempt if the step includes it. */
+export function describeRejection(group: NodeGroup): string {
+  const { node, from, message } = group.main.event as Receipt<"appendReply">;
+  if (message.result !== "conflict")
+    return `Leader ${node} sends node ${from} no more entries, because the log of that node cannot be trusted.`;
+  const snapshot = sentMessage(group, "installSnapshot");
+  if (snapshot !== undefined)
+    return `Node ${from} needs entries that leader ${node} has trimmed, so the leader sends a snapshot up to entry ${snapshot.lastIncludedIndex} (§7).`;
+  const retry = sentMessage(group, "append");
+  if (retry === undefined || retry.prevLogIndex >= message.prevLogIndex)
+    return `Leader ${node} learns that the log of node ${from} did not match its own at entry ${message.prevLogIndex} (§5.3).`;
+  const action =
+    retry.lastIndex > retry.prevLogIndex
+      ? `sends ${formatEntries(retry.prevLogIndex + 1, retry.lastIndex)}`
+      : `checks entry ${retry.prevLogIndex}`;
+  return `The log of node ${from} does not match at entry ${message.prevLogIndex}, so leader ${node} goes back and ${action} (§5.3).`;
+}
+
+/** Describes acknowledgments that commit nothing yet. */
+export function describeAcknowledgment(group: NodeGroup): string {
+  const { node, state, from, message } = group.main.event as Receipt<"appendReply">;
+  const index = message.matchIndex;
+  const count = holdersOf(state, index).length;
+  const senders = sendersOf(group).filter((id) => id === from || syncedIndexOf(state, id) >= index);
+  const news = `Leader ${node} learns that ${formatNodeSet(senders)} ${senders.length > 1 ? "have" : "has"} entry ${index}`;
+  if (state.learners.includes(from))
+    return `${news}, but a learner does not count toward a majority (thesis §4.2.1).`;
+  if (count >= quorumOf(state)) return `${news} on disk (§5.3).`;
+  return `${news}, which makes ${count} of the ${quorumOf(state)} copies that a commit needs (§5.3).`;
+}
+
+/** Explains why the leader does not commit an entry that is on a majority (Figure 8). */
+export function describeEarlierTerm({ main }: NodeGroup, context: Context): string {
+  const { node, state } = main.event;
+  const index = majorityIndexOf(state);
+  const entry = capitalize(formatLabeledEntries(context, state, index, index));
+  const term = termAt(state, index);
+  const origin = term === undefined ? "an earlier term" : `term ${term}`;
+  return `${entry} is on a majority, but leader ${node} does not commit it: it is from ${origin}, not from term ${state.term} (§5.4.2).`;
+}
+
+/** Describes a commit, including the entries of earlier terms that it covers. */
+export function describeCommit({ main }: NodeGroup, context: Context): string {
+  const { node, state } = main.event;
+  const index = state.commitIndex;
+  const firstIndex = main.before!.commitIndex + 1;
+  const lastRun = state.termRuns.at(-1);
+  const ownIndex = lastRun?.term === state.term ? lastRun.firstIndex : firstIndex;
+  if (firstIndex < ownIndex) {
+    const earlier = formatLabeledEntries(context, state, firstIndex, ownIndex - 1);
+    return `Entry ${index} of its own term is on a majority, so leader ${node} commits it, and with it the earlier ${earlier} (§5.4.2).`;
+  }
+  const entries = formatLabeledEntries(context, state, firstIndex, index);
+  const pronoun = firstIndex === index ? "it" : "them";
+  const holders = holdersOf(state, index);
+  if (state.voters.length === 1 && holders[0] === node)
+    return `Leader ${node} is the only voter, so it commits ${entries} as soon as it has synced ${pronoun} to disk (§5.3).`;
+  return `${formatSubject(holders)}, a majority, ${holders.length > 1 ? "have" : "has"} ${entries} on disk, so leader ${node} commits ${pronoun} (§5.3).`;
+}
+
+/** Returns the voters that have synced an entry, as far as the leader knows. */
+function holdersOf(state: NodeState, index: LogIndex): readonly NodeId[] {
+  return state.voters.filter((id) => syncedIndexOf(state, id) >= index);
+}

@@ -1,0 +1,122 @@
+/** Chooses the sentence for a group of a node's events, and writes those that fit no other file. */
+
+import type { NodeTraceEvent } from "../events.ts";
+import type { NodeGroup } from "../groups.ts";
+import { changeOf, type Topic } from "../topics.ts";
+import {
+  describeCandidacy,
+  describeDecision,
+  describePreVote,
+  describeStepDown,
+  describeTally,
+  describeVictory,
+  describeVoteRequest,
+} from "./election.ts";
+import { describeHeartbeat, describeReceipt, describeSync } from "./follower.ts";
+import {
+  describeAcknowledgment,
+  describeAppend,
+  describeCommit,
+  describeEarlierTerm,
+  describeRejection,
+  describeSend,
+} from "./leader.ts";
+import {
+  type Context,
+  formatEntries,
+  formatNodeSet,
+  formatNumber,
+  recipientsOf,
+  type Sentence,
+} from "./phrases.ts";
+
+/** The function that writes the sentence for each topic. */
+export const DESCRIBERS: Readonly<Record<Topic, (group: NodeGroup, context: Context) => Sentence>> =
+  {
+    start: describeStart,
+    "data loss": describeDataLoss,
+    decision: describeDecision,
+    "pre-vote": describePreVote,
+    candidacy: describeCandidacy,
+    victory: describeVictory,
+    "step down": describeStepDown,
+    tally: describeTally,
+    "leader lost": describeLostLeader,
+    "transfer timeout": describeTransferTimeout,
+    request: describeRequest,
+    append: describeAppend,
+    commit: describeCommit,
+    "earlier term": describeEarlierTerm,
+    acknowledgment: describeAcknowledgment,
+    rejection: describeRejection,
+    receipt: describeReceipt,
+    heartbeat: describeHeartbeat,
+    sync: describeSync,
+  };
+
+/** Reports the events that a busy node left out before `event`. */
+export function describeSkipped({ node, skipped }: NodeTraceEvent): string {
+  return `Node ${node} was busy, so ${formatNumber(skipped)} of its events ${skipped === 1 ? "was" : "were"} not recorded.`;
+}
+
+function describeStart({ main }: NodeGroup): Sentence {
+  const { node, state } = main.event;
+  if (!state.voters.includes(node))
+    return `Node ${node} starts as a learner, which copies the log but does not vote (thesis §4.2.1).`;
+  if (state.term === 0 && state.lastIndex === 0) {
+    return {
+      one: "starts as a follower with an empty log (§5.2).",
+      many: "start as followers with empty logs (§5.2).",
+    };
+  }
+  const log = state.lastIndex === 0 ? "an empty log" : `a log up to entry ${state.lastIndex}`;
+  return {
+    one: `starts as a follower with what its disk holds: term ${state.term} and ${log} (Figure 2).`,
+    many: `start as followers with what their disks hold: term ${state.term} and ${log} (Figure 2).`,
+  };
+}
+
+function describeDataLoss({ main: { event } }: NodeGroup): string {
+  const { node, state } = event;
+  const loss = changeOf(event, "lostData");
+  if (loss === undefined) {
+    const { peer, index } = changeOf(event, "diverged")!;
+    const action =
+      state.role === "leader" ? "sends that node no more entries" : "stops voting and appending";
+    return `Node ${node} finds that its log and that of node ${peer} differ at the committed entry ${index}, so it ${action}.`;
+  }
+  const entries = formatEntries(loss.durableIndex + 1, loss.matchIndex);
+  return loss.peer === node
+    ? `Node ${node} finds that its disk has lost the acknowledged ${entries}, so it stops voting.`
+    : `Leader ${node} finds that node ${loss.peer} has lost the acknowledged ${entries}, and no longer counts that node.`;
+}
+
+function describeLostLeader({ main }: NodeGroup): string {
+  const { node, state } = main.event;
+  return state.learners.includes(node)
+    ? `No heartbeat reaches node ${node}, but a learner does not start an election (thesis §4.2.1).`
+    : `No heartbeat reaches node ${node}, but it may not start an election, so it waits for a leader.`;
+}
+
+function describeTransferTimeout({ main: { event } }: NodeGroup): string {
+  const { to } = changeOf(event, "transfer")!;
+  return `Node ${to} has not taken over in time, so leader ${event.node} cancels the transfer and accepts entries again (thesis §3.10).`;
+}
+
+function describeRequest(group: NodeGroup, context: Context): string {
+  const { node, message } = group.main.event as Extract<NodeTraceEvent, { type: "send" }>;
+  const peers = formatNodeSet(recipientsOf(group, message.type));
+  switch (message.type) {
+    case "preVote":
+    case "vote":
+      return describeVoteRequest(group, message.type);
+    case "append":
+      return describeSend(group, message, context);
+    case "installSnapshot":
+      return `Leader ${node} has trimmed entries that ${peers} needs, so it sends a snapshot up to entry ${message.lastIncludedIndex} (§7).`;
+    case "timeoutNow":
+      return `Node ${node} transfers its leadership: ${peers} has the whole log, and is told to start an election (thesis §3.10).`;
+    default:
+      return `Leader ${node} tells ${peers} that it has lost acknowledged entries and must stop voting.`;
+  }
+}

@@ -1,0 +1,113 @@
+/** Writes the sentences about outages, the network and clients. */
+
+import { formatList } from "../../base/lists.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { ObserverEvent, TracedMessage } from "../events.ts";
+import type { Scene } from "../steps.ts";
+import {
+  type Context,
+  formatEntries,
+  formatNodeSet,
+  formatNumber,
+  formatSubject,
+  quote,
+  type Sentence,
+} from "./phrases.ts";
+
+/** The most broken links that a sentence lists. */
+const MAX_LISTED_CUTS = 4;
+
+const OUTAGE_VERBS = {
+  crashed: ["crashes", "crash"],
+  stopped: ["is stopped", "are stopped"],
+  killed: ["is killed", "are killed"],
+  unreachable: ["no longer responds", "no longer respond"],
+} as const;
+
+/** Describes one observer event, or the same fault of several messages from one sender. */
+export function describeObserved(events: readonly ObserverEvent[], context: Context): Sentence {
+  const event = events[0]!;
+  switch (event.type) {
+    case "down": {
+      const [one, many] = OUTAGE_VERBS[event.cause];
+      const isLeader = context.cluster.viewOf(event.node)?.state?.role === "leader";
+      return isLeader ? `Leader ${event.node} ${one}.` : { one: `${one}.`, many: `${many}.` };
+    }
+    case "up":
+      return { one: "responds again.", many: "respond again." };
+    case "overflow":
+      return `The event buffer of node ${event.node} overflowed, so ${formatNumber(event.count)} of its events ${event.count === 1 ? "is" : "are"} missing here.`;
+    case "partition":
+      return describePartition(event.cuts, context);
+    case "fault":
+      return describeFaults(events as readonly Fault[]);
+    case "request":
+      return `A client asks the cluster to append ${quote(event.text)}.`;
+    case "response":
+      return event.index === null
+        ? `The client stops waiting, and does not know whether ${quote(event.text)} will be committed (§8).`
+        : `The client learns that ${quote(event.text)} is committed as entry ${event.index}.`;
+    case "note":
+      return event.text;
+  }
+}
+
+function describePartition(cuts: Scene["cuts"], { cluster }: Context): string {
+  if (cuts.length === 0)
+    return "The partition ends, and messages can travel between all nodes again.";
+  const isCut = (a: NodeId, b: NodeId) =>
+    cuts.some((cut) => a !== b && cut.includes(a) && cut.includes(b));
+  const ids = [...new Set([...cluster.nodes.map(({ id }) => id), ...cuts.flat()])].sort(
+    (a, b) => a - b,
+  );
+  // The network has split cleanly if the sets of reachable nodes do not overlap.
+  const reachable = ids.map((id) => ids.filter((other) => !isCut(id, other)));
+  const sides = [...new Map(reachable.map((side) => [side.join(), side])).values()];
+  if (sides.flat().length === ids.length) {
+    const [smallest, ...others] = sides.sort((a, b) => a.length - b.length);
+    if (others.length > 1)
+      return `The network splits into ${sides.length} parts that cannot reach each other.`;
+    return `The network splits: ${formatNodeSet(smallest!)} can no longer reach ${formatNodeSet(others[0]!)}.`;
+  }
+  if (cuts.length > MAX_LISTED_CUTS)
+    return `The network changes, and ${cuts.length} pairs of nodes cannot reach each other.`;
+  if (cuts.length === 1) return `${formatSubject(cuts[0]!)} can no longer reach each other.`;
+  return `The network changes, and the links ${formatList(cuts.map((cut) => cut.join("-")))} are cut.`;
+}
+
+type Fault = Extract<ObserverEvent, { type: "fault" }>;
+
+const FAULT_PHRASES = {
+  lost: "The network loses",
+  partitioned: "The partition blocks",
+  duplicated: "The network duplicates",
+  delayed: "The network delays",
+} as const;
+
+function describeFaults(faults: readonly Fault[]): string {
+  const { fault, from } = faults[0]!;
+  const names = new Set(faults.map(({ message }) => formatMessageName(message)));
+  const name = names.size === 1 ? [...names].join() : "the messages";
+  return `${FAULT_PHRASES[fault]} ${name} from node ${from} to ${formatNodeSet(faults.map(({ to }) => to))}.`;
+}
+
+const MESSAGE_NAMES: Readonly<Record<TracedMessage["type"], string>> = {
+  preVote: "the pre-vote request",
+  preVoteReply: "the pre-vote reply",
+  vote: "the vote request",
+  voteReply: "the vote reply",
+  append: "the log check",
+  appendReply: "the rejection",
+  heartbeat: "a heartbeat",
+  heartbeatReply: "a heartbeat reply",
+  installSnapshot: "the snapshot",
+  timeoutNow: "the request to take over",
+  lostData: "the notice of lost entries",
+};
+
+function formatMessageName(message: TracedMessage): string {
+  if (message.type === "append" && message.lastIndex > message.prevLogIndex)
+    return `the message with ${formatEntries(message.prevLogIndex + 1, message.lastIndex)}`;
+  if (message.type === "appendReply" && message.result === "matched") return "the acknowledgment";
+  return MESSAGE_NAMES[message.type];
+}

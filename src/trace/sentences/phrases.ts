@@ -1,0 +1,107 @@
+/** Defines what a sentence is built from, and the phrases that several sentences share. */
+
+import { formatNodes } from "../../base/lists.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import { formatEntryText } from "../entry-text.ts";
+import type { NodeState, NodeTraceEvent, TracedMessage } from "../events.ts";
+import type { NodeGroup } from "../groups.ts";
+import { termAt } from "../node-state.ts";
+import type { SceneTracker } from "../scenes.ts";
+import type { Replay } from "../steps.ts";
+
+/** The longest text of an entry that a sentence quotes, in characters. */
+const MAX_QUOTED_LENGTH = 20;
+
+/** What a sentence may know besides its own events. */
+export interface Context {
+  /** The cluster after the events of the step. */
+  readonly cluster: Pick<SceneTracker, "nodes" | "viewOf" | "majorityIndexOfDeleted">;
+  readonly labelOf: Replay["labelOf"];
+}
+
+/**
+ * A complete sentence, or a predicate in the singular and the plural. If several nodes in a row
+ * have the same predicate, they share one step: "Nodes 2 and 3 vote for node 1".
+ */
+export type Sentence = string | { readonly one: string; readonly many: string };
+
+/** Formats a count with thousands separators: "1,204". */
+export function formatNumber(count: number): string {
+  return String(count).replace(/\B(?=(\d{3})+$)/g, ",");
+}
+
+/** Formats nodes as the subject of a sentence: "Node 2" or "Nodes 2 and 3". */
+export function formatSubject(ids: readonly NodeId[]): string {
+  return capitalize(formatNodeSet(ids));
+}
+
+/** Formats nodes in ascending order without repetitions: "node 2" or "nodes 2 and 3". */
+export function formatNodeSet(ids: readonly NodeId[]): string {
+  return formatNodes([...new Set(ids)].sort((a, b) => a - b));
+}
+
+/** Makes the first letter of a phrase uppercase. */
+export function capitalize(phrase: string): string {
+  return phrase.charAt(0).toUpperCase() + phrase.slice(1);
+}
+
+/** Quotes the untrusted text of an entry. */
+export function quote(text: string): string {
+  return `"${formatEntryText(text, MAX_QUOTED_LENGTH)}"`;
+}
+
+/** Formats a range of entries: "entry 3", "entries 3 and 4" or "entries 3 to 6". */
+export function formatEntries(firstIndex: LogIndex, lastIndex: LogIndex): string {
+  if (firstIndex >= lastIndex) return `entry ${lastIndex}`;
+  return `entries ${firstIndex} ${lastIndex === firstIndex + 1 ? "and" : "to"} ${lastIndex}`;
+}
+
+/** Formats a range of entries in `log`, with the text of a single client entry: `entry 3 ("x")`. */
+export function formatLabeledEntries(
+  { labelOf }: Context,
+  log: Pick<NodeState, "termRuns" | "lastIndex">,
+  firstIndex: LogIndex,
+  lastIndex: LogIndex,
+): string {
+  const entries = formatEntries(firstIndex, lastIndex);
+  const label =
+    firstIndex >= lastIndex ? labelOf(lastIndex, termAt(log, lastIndex) ?? 0) : undefined;
+  return label?.kind === "entry" ? `${entries} (${quote(label.text)})` : entries;
+}
+
+/** Returns the nodes to which the step sends a message of the given type. */
+export function recipientsOf({ shown }: NodeGroup, type: TracedMessage["type"]): readonly NodeId[] {
+  return shown.flatMap((event) =>
+    event.type === "send" && event.message.type === type ? [event.to] : [],
+  );
+}
+
+/** Returns the nodes from which the step receives a message. */
+export function sendersOf({ shown }: NodeGroup): readonly NodeId[] {
+  return [...new Set(shown.flatMap((event) => (event.type === "receive" ? [event.from] : [])))];
+}
+
+/** Returns the first message of the given type that the step sends, or undefined. */
+export function sentMessage<Type extends TracedMessage["type"]>(
+  { shown }: NodeGroup,
+  type: Type,
+): Extract<TracedMessage, { type: Type }> | undefined {
+  const send = shown.find((event) => event.type === "send" && event.message.type === type);
+  return send?.type === "send"
+    ? (send.message as Extract<TracedMessage, { type: Type }>)
+    : undefined;
+}
+
+/** The receipt of a message of the given type. */
+export type Receipt<Type extends TracedMessage["type"] = TracedMessage["type"]> = Extract<
+  NodeTraceEvent,
+  { type: "receive" }
+> & { readonly message: Extract<TracedMessage, { type: Type }> };
+
+/** Checks whether an event is the receipt of a message of the given type. */
+export function isReceipt<Type extends TracedMessage["type"]>(
+  event: NodeTraceEvent,
+  type: Type,
+): event is Receipt<Type> {
+  return event.type === "receive" && event.message.type === type;
+}

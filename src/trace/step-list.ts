@@ -1,0 +1,96 @@
+/** Collects the steps of a replay, and keeps them few by merging and omitting repetitions. */
+
+import type { NodeId } from "../base/types.ts";
+import { arrowsOf, detailsOf } from "./arrows.ts";
+import type { TraceEvent } from "./events.ts";
+import { type LinkedEvent, laneOf } from "./order/lanes.ts";
+import type { SceneTracker } from "./scenes.ts";
+import { formatSubject, type Sentence } from "./sentences/phrases.ts";
+import type { Step } from "./steps.ts";
+
+/** The longest time between the actions of several nodes that share a step. */
+const MAX_SHARED_STEP_MS = 100;
+
+/** The content of a step before it is merged with its neighbors. */
+export interface Draft {
+  /** The first event of the step, which gives the step its ID, its time and its actor. */
+  readonly first: LinkedEvent;
+  /** Set if the step shows the time before `first`, and not the event itself. */
+  readonly prelude?: "silence" | "skipped";
+  readonly sentence: Sentence;
+  /** The events whose messages the step draws. */
+  readonly shown: readonly TraceEvent[];
+  readonly landmark: Step["landmark"];
+}
+
+/** The steps of a replay that is being built. */
+export class StepList {
+  readonly steps: Step[] = [];
+  /** The note that new steps get. */
+  note: Step["note"] = null;
+  readonly #scenes: SceneTracker;
+  /** The plural predicate of the last step, and the nodes that it is about. */
+  #shared: { readonly predicate: string; readonly actors: NodeId[] } | null = null;
+  /** For each node, the sentences that would tell nothing new. */
+  readonly #told = new Map<NodeId, Set<string>>();
+
+  constructor(scenes: SceneTracker) {
+    this.#scenes = scenes;
+  }
+
+  /** Adds a step with the current scene, or extends the last step if it says the same. */
+  add({ first, prelude, sentence, shown, landmark }: Draft): void {
+    const actor = laneOf(first);
+    const last = this.steps.at(-1);
+    const timeMs = Math.max(first.timeMs, last?.timeMs ?? -Infinity);
+    const arrows = arrowsOf(shown);
+    const details = detailsOf(shown);
+    const shared = this.#shared;
+    if (typeof sentence !== "string" && actor !== null && last !== undefined && shared !== null) {
+      const isSame = shared.predicate === sentence.many && !shared.actors.includes(actor);
+      if (isSame && timeMs - last.timeMs <= MAX_SHARED_STEP_MS) {
+        shared.actors.push(actor);
+        this.steps[this.steps.length - 1] = {
+          ...last,
+          actor: null,
+          sentence: `${formatSubject(shared.actors)} ${sentence.many}`,
+          details: [...last.details, ...details],
+          scene: this.#scenes.takeScene(timeMs, [...last.scene.arrows, ...arrows]),
+        };
+        return;
+      }
+    }
+    const isComplete = typeof sentence === "string";
+    this.#shared = isComplete ? null : { predicate: sentence.many, actors: [actor!] };
+    this.#scenes.beginStep();
+    this.steps.push({
+      // Positions change when old events are dropped, and corrected times when events are added.
+      id: `${actor ?? "observer"}/${first.event.timeMs}/${first.ordinal}${prelude ? `/${prelude}` : ""}`,
+      timeMs,
+      actor,
+      sentence: isComplete ? sentence : `Node ${actor} ${sentence.one}`,
+      details,
+      landmark,
+      note: this.note,
+      scene: this.#scenes.takeScene(timeMs, arrows, prelude === "silence" ? actor : null),
+    });
+  }
+
+  /**
+   * Adds a step unless the same was said about `node` since the last call of `forget`. A node that
+   * is cut off would otherwise fill the replay with its retries.
+   */
+  addUnlessRepeated(node: NodeId, draft: Draft): void {
+    const text = typeof draft.sentence === "string" ? draft.sentence : draft.sentence.one;
+    const told = this.#told.get(node) ?? new Set();
+    if (told.has(text)) return;
+    this.#told.set(node, told.add(text));
+    this.add(draft);
+  }
+
+  /** Allows the sentences about one node, or about all nodes, to appear again. */
+  forget(node?: NodeId): void {
+    if (node === undefined) this.#told.clear();
+    else this.#told.delete(node);
+  }
+}
