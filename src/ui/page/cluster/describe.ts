@@ -12,7 +12,9 @@ export function termColor(term: Term): number {
 }
 
 /** Formats a number with thousands separators. */
-export const formatNumber: (value: number) => string = new Intl.NumberFormat("en-US").format;
+export function formatNumber(value: number): string {
+  return value.toLocaleString("en-US");
+}
 
 /** Returns the role of a node in one or two words, or the reason why it is down. */
 export function formatRole({ id, state, down, isOldLeader }: NodeView): string {

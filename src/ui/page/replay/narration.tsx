@@ -13,7 +13,7 @@ const TEXT_SCALES = [1, 0.93, 0.86, 0.8, 0.74, 0.68];
 /** Splits a sentence before a reference at its end, such as "(§5.2)" or "(thesis §9.6)". */
 const BEFORE_REFERENCE = /(?=\([^()]*§[^()]*\)\.?$)/;
 
-/** Shows the sentence of a step and its messages. Screen readers announce it unless it is playing. */
+/** Shows the sentence of a step and its messages. Screen readers announce it while paused. */
 export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean }): VNode {
   const [sentence, reference] = step.sentence.split(BEFORE_REFERENCE);
   const box = useFittedText<HTMLParagraphElement>(step.sentence);

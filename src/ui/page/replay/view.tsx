@@ -1,4 +1,4 @@
-/** Shows a replay: the cluster and its logs at one step, and the sentence that explains the step. */
+/** Shows a replay: the cluster and its logs at one step, and a sentence that explains it. */
 
 import type { VNode } from "preact";
 import { useEffect, useMemo } from "preact/hooks";

@@ -1,0 +1,49 @@
+/** Tests the words with which the page describes a node. */
+
+import { describe, expect, it } from "vitest";
+import type { NodeState } from "../../../../src/trace/events.ts";
+import type { NodeView, Scene } from "../../../../src/trace/steps.ts";
+import { describeNode } from "../../../../src/ui/page/cluster/describe.ts";
+import { sceneOf } from "../../../support/browser/scenes.ts";
+
+const TIMER = "election timer at 120 of 300 ms";
+
+function describeFirst(
+  state: Partial<NodeState>,
+  view: Partial<NodeView> = {},
+  cuts: Scene["cuts"] = [],
+): string {
+  const scene = { ...sceneOf(state, {}, {}), cuts };
+  return describeNode({ ...scene.nodes[0]!, ...view }, scene);
+}
+
+describe("describeNode", () => {
+  it("counts the votes of a candidate and the pre-votes of a pre-candidate", () => {
+    expect(describeFirst({ role: "candidate", votes: [1, 3] })).toBe(
+      `Node 1: candidate, term 1, 2 of 3 votes, ${TIMER}`,
+    );
+    expect(describeFirst({ role: "pre-candidate", votes: [1] })).toContain("1 of 3 pre-votes");
+  });
+
+  it("names a follower's vote only until it knows the leader", () => {
+    expect(describeFirst({ votedFor: 2, leader: null })).toContain("voted for 2");
+    expect(describeFirst({ votedFor: 2, leader: 2 })).toBe(`Node 1: follower, term 1, ${TIMER}`);
+  });
+
+  it("distinguishes learners and non-members from followers", () => {
+    expect(describeFirst({ voters: [2, 3], learners: [1] })).toContain("learner");
+    expect(describeFirst({ voters: [2, 3] })).toContain("non-member");
+  });
+
+  it("calls a node cut off only if it can reach no other node", () => {
+    const cuts = [2, 3].map((other) => [1, other] as const);
+    expect(describeFirst({ role: "leader" }, { isOldLeader: true }, cuts)).toBe(
+      "Node 1: old leader, term 1, cut off",
+    );
+    expect(describeFirst({ role: "leader" }, {}, cuts.slice(1))).toBe("Node 1: leader, term 1");
+  });
+
+  it("shows neither the role nor the timer of a node that is down", () => {
+    expect(describeFirst({ role: "candidate" }, { down: "killed" })).toBe("Node 1: killed, term 1");
+  });
+});

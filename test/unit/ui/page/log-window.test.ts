@@ -1,0 +1,42 @@
+/** Tests which indexes the page shows if the logs are short, long or far apart. */
+
+import { describe, expect, it } from "vitest";
+import type { Scene } from "../../../../src/trace/steps.ts";
+import { chooseColumns, type WindowOptions } from "../../../../src/ui/page/cluster/log-window.ts";
+import { sceneOf } from "../../../support/browser/scenes.ts";
+
+/** Returns the first and last index in a width that holds 7 wide or 13 narrow columns. */
+function windowOf(scene: Scene, options: Partial<WindowOptions> = {}): unknown[] {
+  const columns = chooseColumns(scene, { widthRem: 42, highestIndex: 0, focus: null, ...options });
+  return [columns[0], columns.at(-1)];
+}
+
+describe("chooseColumns", () => {
+  it("shows empty columns if all logs are empty", () => {
+    expect(windowOf(sceneOf({}, {}))).toEqual([1, 6]);
+  });
+
+  it("shows the whole logs if they fit into narrow columns", () => {
+    expect(windowOf(sceneOf({ lastIndex: 12 }, { lastIndex: 4 }))).toEqual([1, 12]);
+  });
+
+  it("reserves the columns that later steps will fill", () => {
+    expect(windowOf(sceneOf({ lastIndex: 2 }), { highestIndex: 11 })).toEqual([1, 11]);
+  });
+
+  it("shows the end of long logs, even if a follower is far behind", () => {
+    const scene = sceneOf({ role: "leader", lastIndex: 1_234_567 }, { lastIndex: 9 });
+    expect(windowOf(scene)).toEqual([1_234_561, 1_234_567]);
+  });
+
+  it("keeps the end of the leader's log visible if another log is much longer", () => {
+    const scene = sceneOf({ role: "leader", lastIndex: 100 }, { lastIndex: 900 });
+    expect(windowOf(scene)).toEqual([97, 103]);
+  });
+
+  it("moves to the focus only if it is not visible already", () => {
+    const scene = sceneOf({ role: "leader", lastIndex: 100 }, { lastIndex: 50 });
+    expect(windowOf(scene, { focus: 94 })).toEqual([94, 100]);
+    expect(windowOf(scene, { focus: 50 })).toEqual([47, 53]);
+  });
+});
