@@ -58,7 +58,7 @@ const CLIENT_TIMEOUT_MS = 200;
 /** The simulated time for which `Script.until` waits. */
 const CONDITION_TIMEOUT_MS = 10_000;
 /** The "random" number from which a favored node computes its election timeout. */
-const FAVORED_DRAW = 0;
+const FAVORED_DRAW = 0.05;
 /** The smallest random number from which the other nodes compute their election timeouts. */
 const MIN_UNFAVORED_DRAW = 0.7;
 
@@ -139,7 +139,7 @@ export class Script {
   }
 
   /**
-   * Gives the listed nodes the shortest election timeout and the others a long one, from the next
+   * Gives the listed nodes the same short election timeout and the others a long one, from the next
    * time that each node resets its timer. Without arguments, makes all timeouts random again.
    */
   favor(...ids: NodeId[]): void {

@@ -18,13 +18,14 @@ import { runScenario } from "../../sim/scenarios/run.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
 import type { Recording } from "../../trace/events.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { pickFlags, SIMULATE } from "../args/options.ts";
+import { customFlag, DEFAULT_UI_PORT, pickFlags, SIMULATE } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
 import { parseFraction } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { checkOutputFile, writeOutputFile } from "../host/user-file.ts";
 import { formatScenario } from "../output/scenario-text.ts";
 import { SimulationLines } from "../output/simulation-lines.ts";
+import type { PageOptions } from "../ui/serve-page.ts";
 
 /** The options that describe a run with random faults. A scenario decides all of them itself. */
 const RANDOM_RUN_FLAGS = [
@@ -65,7 +66,17 @@ export const simulateCommand: RaftCommand = {
       return name === null ? null : `--scenario ${name}`;
     },
   },
-  args: pickFlags("scenario", ...RANDOM_RUN_FLAGS, "trace", "html", "json", "verbose"),
+  args: {
+    ...pickFlags("scenario", ...RANDOM_RUN_FLAGS, "trace", "html"),
+    ui: customFlag("ui", "After the run, serve its replay and open it in a browser, until Ctrl-C"),
+    port: customFlag(
+      "port",
+      "With --ui, the TCP port on which to serve the replay; 0 means any free port",
+      `port ${DEFAULT_UI_PORT}, or a free port if that one is in use`,
+    ),
+    "no-open": customFlag("no-open", "With --ui, print the address but do not open a browser"),
+    ...pickFlags("json", "verbose"),
+  },
   json: {
     shape:
       "{seed, nodes, entries, crashes, partitions, loss, duplicate, reorder, violations, acknowledged, unknown, leaders, lastIndex, faults: {crashes, partitions, lost, duplicated, delayed, blocked}, fingerprint, events, finished, simulatedMs, safe}",
@@ -96,12 +107,15 @@ export const simulateCommand: RaftCommand = {
     ["simulate --crash 2 --partition 2 --loss 10%", "Watch the cluster recover from faults"],
     ["simulate --nodes 5 --seed 4711", "Repeat exactly the same run each time"],
     ["simulate --scenario figure-8", "Print the logs in each phase of Figure 8 of the Raft paper"],
+    ["simulate --scenario election --ui", "Step through an election in the browser"],
+    ["simulate --seed 7 --crash 1 --ui", "Step through a run with a random crash"],
     ["simulate --scenario figure-7 --html repair.html", "Write a replay to hand out"],
   ],
   list: { title: "Scenarios (--scenario NAME)", items: Object.entries(SCENARIO_SUMMARIES) },
   notes: [
     "The simulation runs the real node and client code in one process, with a simulated clock, network and disks. It does not need or affect a running cluster. Each event is printed with the simulated time in seconds.",
     "A scenario leads the same code through a case from the Raft paper. It only crashes nodes, drops or delays messages, and chooses the random election timeouts. It prints an explanation of each phase, and the logs side by side.",
+    `--ui and --html show the run as a replay that you can step through in both directions. A replay has at most the first ${MAX_RECORDED_EVENTS} events of a run.`,
     "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. For example, `1 -> 2` marks a message from node 1 to node 2, entries=[2] means that it carries the entry at index 2, and entries=[8..12] the entries at indexes 8 to 12.",
     "--trace also shows each message that the network drops, duplicates or delays. It does not show messages to a crashed node. It also hides heartbeats and heartbeat replies that only repeat the previous one.",
     "Unlike in Figure 2 of the Raft paper, a node sends PreVote before an election, to ask whether it could win (section 9.6 of Ongaro's dissertation).",
@@ -109,16 +123,17 @@ export const simulateCommand: RaftCommand = {
     "A follower that rejects AppendEntries returns two fields that are not in the Raft paper: hintIndex and hintTerm. They identify the follower's last entry that could still match the leader's log, so that the leader can retry from there.",
     "After every event, the simulator checks the five safety properties from Figure 3 of the Raft paper: Election Safety, Leader Append-Only, Log Matching, Leader Completeness and State Machine Safety. If one is violated, the exit code is 1.",
   ],
-  exitCodes: [130],
+  exitCodes: [8, 130],
   handlesShutdown: true,
   async run(args, context) {
     const scenario = readScenario(args);
     const options = readSimulateOptions(args, context.clock.wallMs());
     const htmlPath = args.text("html");
+    const page = readPageOptions(args);
     const output = {
       json: args.isEnabled("json"),
       trace: args.isEnabled("trace"),
-      needsRecording: htmlPath !== null,
+      needsRecording: htmlPath !== null || page !== null,
     };
     if (htmlPath === "")
       args.problems.push("option --html requires a file, but its value is empty");
@@ -134,6 +149,10 @@ export const simulateCommand: RaftCommand = {
       writeOutputFile("the HTML file", htmlPath, renderPage(recording));
       if (!output.json)
         context.terminal.printMessage(`Wrote the replay to ${htmlPath}. Open it in a browser.`);
+    }
+    if (page !== null && !context.signal.aborted) {
+      const { serveRecording } = await import("../ui/serve-page.ts");
+      await serveRecording(recording, page, context);
     }
     return exitCode;
   },
@@ -176,6 +195,21 @@ function readScenario(args: ArgumentReader): ScenarioName | null {
     );
   }
   return args.read("scenario", parseScenarioName, null);
+}
+
+/** Reads the options of `--ui`. Returns null without that option. */
+function readPageOptions(args: ArgumentReader): PageOptions | null {
+  const port = args.readInteger("port", "a port", 0, 65_535);
+  if (!args.isEnabled("ui")) {
+    for (const name of ["port", "no-open"] as const)
+      if (args.isSpecified(name)) args.problems.push(`option --${name} requires --ui`);
+    return null;
+  }
+  if (args.isEnabled("json"))
+    args.problems.push(
+      "cannot use --ui together with --json\nTo get both the JSON and a replay, use --html FILE.",
+    );
+  return { port, opensBrowser: !args.isEnabled("no-open") };
 }
 
 function parseScenarioName(text: string): Parsed<ScenarioName> {

@@ -29,24 +29,10 @@ const HISTORY: readonly (readonly [leader: NodeId, ...entries: string[]])[] = [
 export const figure7: Scenario = {
   title: "Figure 7: log repair",
   description:
-    "Crashes and lost messages have left seven different logs. The leader of term 8 makes them all equal to its own (§5.3).",
+    "Seven terms with partitions and lost messages have left seven different logs. The leader of term 8 makes them all equal to its own (§5.3).",
   nodes: 7,
   async run(script) {
-    // A follower receives only those entries that it has in the figure.
-    script.drop(
-      (message, _from, to) =>
-        message.type === "append" && termInFigure(to, message.lastIndex) !== message.term,
-    );
-    for (const [at, [leader, ...entries]] of HISTORY.entries()) {
-      script.favor(leader);
-      script.restartAll();
-      await script.untilLeader(leader, at + 1);
-      await untilReplicated(script, leader);
-      for (const text of entries) {
-        await script.send(leader, text);
-        await untilReplicated(script, leader);
-      }
-    }
+    await runTerms1To7(script);
     script.deliverAll();
     script.favor(1);
     script.restartAll();
@@ -74,6 +60,33 @@ export const figure7: Scenario = {
     );
   },
 };
+
+/** Produces the logs of the figure with real elections, appends and lost messages. */
+async function runTerms1To7(script: Script): Promise<void> {
+  for (const [at, [leader, ...entries]] of HISTORY.entries()) {
+    script.deliverAll();
+    // Only the intended leader can campaign.
+    script.drop(({ type }, from) => type === "preVote" && from !== leader);
+    // A follower receives only those entries that it has in the figure.
+    script.drop(
+      (message, _from, to) =>
+        message.type === "append" && termInFigure(to, message.lastIndex) !== message.term,
+    );
+    const previous = HISTORY[at - 1]?.[0];
+    if (previous !== undefined) {
+      script.isolate(previous);
+      await script.until(`node ${previous} steps down`, () => !script.hasRole(previous, "leader"));
+      script.reconnect(previous);
+    }
+    await script.untilLeader(leader, at + 1);
+    await untilReplicated(script, leader);
+    for (const text of entries) {
+      await script.send(leader, text);
+      await untilReplicated(script, leader);
+    }
+    await script.untilHeartbeat();
+  }
+}
 
 function termInFigure(id: NodeId, index: number): Term {
   return Number(LOGS[id - 1]?.split(" ")[index - 1]);

@@ -22,8 +22,9 @@ export const figure8: Scenario = {
   description:
     'The entry "ant" reaches three of five disks and is still overwritten. This is why a leader never commits an entry of an earlier term by counting its copies (§5.4.2).',
   nodes: 5,
-  // The wide range lets one node time out twice before any other node does.
-  timings: { ...DEFAULT_TIMINGS, electionMaxMs: 1_500 },
+  // A restarted node waits a second for missing members, and then needs two timeouts to win. The
+  // wide range keeps the other nodes from campaigning first.
+  timings: { ...DEFAULT_TIMINGS, electionMaxMs: 4_000 },
   async run(script) {
     await runPhasesAToC(script);
 

@@ -47,6 +47,13 @@ export const splitVote: Scenario = {
     script.deliverAll();
     await script.untilLeader(3, 3);
     await script.untilCommitted(3);
-    script.checkLogs("1", "1 3", "1 3", "1 3", "1 3");
+
+    script.note(
+      "The old leader returns",
+      "Node 1 restarts as a follower and catches up. No log has an entry of term 2, because that term never had a leader. The split vote cost one more timeout, but no data.",
+    );
+    script.restart(1);
+    await script.untilCommitted(3);
+    script.checkLogs("1 3", "1 3", "1 3", "1 3", "1 3");
   },
 };
