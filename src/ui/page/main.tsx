@@ -4,6 +4,7 @@ import { render, type VNode } from "preact";
 import type { Recording } from "../../trace/events.ts";
 import { buildReplay } from "../../trace/replay.ts";
 import { RECORDING_ELEMENT_ID } from "../api.ts";
+import { LivePage } from "./live/page.tsx";
 import { ReplayView } from "./replay/view.tsx";
 import { App } from "./shell/app.tsx";
 
@@ -17,6 +18,6 @@ function simulationPage(recording: Recording): VNode {
 
 const json = document.getElementById(RECORDING_ELEMENT_ID)?.textContent;
 render(
-  json ? simulationPage(JSON.parse(json) as Recording) : <App title="raft">{null}</App>,
+  json ? simulationPage(JSON.parse(json) as Recording) : <LivePage />,
   document.getElementById("app")!,
 );

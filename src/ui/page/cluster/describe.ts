@@ -1,5 +1,6 @@
 /** Puts the state of a node into words, for the diagram, the logs and screen readers. */
 
+import { printable } from "../../../base/text.ts";
 import type { Term } from "../../../base/types.ts";
 import type { NodeView, Scene } from "../../../trace/steps.ts";
 
@@ -39,7 +40,7 @@ export function formatBadge(node: NodeView, scene: Scene): string | null {
 }
 
 /** Returns everything that the diagram shows about a node, as one line. */
-export function describeNode(node: NodeView, scene: Scene): string {
+export function describeNode(node: NodeView, scene: Scene, host: string | null = null): string {
   const timer = node.down === null ? node.state?.timer : null;
   const facts = [
     formatRole(node),
@@ -47,6 +48,7 @@ export function describeNode(node: NodeView, scene: Scene): string {
     formatBadge(node, scene),
     timer &&
       `election timer at ${Math.max(0, Math.round(timer.remainingMs))} of ${Math.round(timer.timeoutMs)} ms`,
+    host !== null && `host ${printable(host)}`,
   ];
   return `Node ${node.id}: ${facts.filter(Boolean).join(", ")}`;
 }

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import type { NodeId } from "../../../base/types.ts";
+import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { NodeView, Scene } from "../../../trace/steps.ts";
 import { describeNode, formatBadge, formatNumber, formatRole } from "./describe.ts";
 import {
@@ -22,6 +23,8 @@ import {
 const NODE_RADIUS = 60;
 const RING_RADIUS = 56.5;
 const BADGE = { y: 54, height: 21, fontSize: 13.5 };
+/** The number of characters of a host name that fit below a node. */
+const MAX_HOST_LENGTH = 14;
 
 interface ClusterDiagramProps {
   readonly scene: Scene;
@@ -29,10 +32,14 @@ interface ClusterDiagramProps {
   readonly actor?: NodeId | null;
   /** A value that changes whenever the messages should start to move again. */
   readonly stepId?: string;
+  /** The host names to show below the nodes. They may contain any character. */
+  readonly hosts?: ReadonlyMap<NodeId, string | null>;
 }
 
 /** Draws a scene as large as its parent element allows, and describes it for screen readers. */
-export function ClusterDiagram({ scene, actor = null, stepId = "" }: ClusterDiagramProps): VNode {
+export function ClusterDiagram(props: ClusterDiagramProps): VNode {
+  const { scene, actor = null, stepId = "" } = props;
+  const hostOf = ({ id }: NodeView) => props.hosts?.get(id) ?? null;
   if (scene.nodes.length === 0) return <p class="placeholder">No node is known yet.</p>;
   const { width, height } = DIAGRAM;
   const layout = placeNodes(scene.nodes.map((node) => node.id));
@@ -51,12 +58,17 @@ export function ClusterDiagram({ scene, actor = null, stepId = "" }: ClusterDiag
           ))}
         </g>
         {scene.nodes.map((node) => (
-          <Node key={node.id} {...{ node, scene, layout }} isActor={node.id === actor} />
+          <Node
+            key={node.id}
+            {...{ node, scene, layout }}
+            host={hostOf(node)}
+            isActor={node.id === actor}
+          />
         ))}
       </svg>
       <ul class="visually-hidden" aria-label="Nodes and messages">
         {[
-          ...scene.nodes.map((node) => describeNode(node, scene)),
+          ...scene.nodes.map((node) => describeNode(node, scene, hostOf(node))),
           ...scene.cuts.map(([a, b]) => `Nodes ${a} and ${b} cannot communicate`),
           ...scene.arrows.map(
             ({ from, to, label, phase }) =>
@@ -95,9 +107,10 @@ function Node(props: {
   node: NodeView;
   scene: Scene;
   layout: NodeLayout;
+  host: string | null;
   isActor: boolean;
 }): VNode {
-  const { node, scene, layout } = props;
+  const { node, scene, layout, host } = props;
   const { x, y } = layout.centers.get(node.id)!;
   const role = formatRole(node);
   const badge = formatBadge(node, scene);
@@ -111,7 +124,7 @@ function Node(props: {
       data-down={node.down !== null}
       transform={`translate(${x} ${y}) scale(${layout.radius / NODE_RADIUS})`}
     >
-      <title>{describeNode(node, scene)}</title>
+      <title>{describeNode(node, scene, host)}</title>
       {props.isActor && <circle class="node-halo" r={NODE_RADIUS + 7} />}
       <circle class="node-body" r={RING_RADIUS} pathLength={100} />
       {timer && (
@@ -125,6 +138,15 @@ function Node(props: {
       <FittedText class="node-id" y={-13} size={34} width={70} text={String(node.id)} />
       <FittedText class="node-role" y={9} size={18} width={98} text={role} />
       <FittedText class="node-term" y={29} size={16} width={84} text={term} />
+      {badge === null && host !== null && (
+        <g class="node-host" transform={`translate(0 ${BADGE.y})`}>
+          <Pill
+            text={formatEntryText(host, MAX_HOST_LENGTH)}
+            height={BADGE.height}
+            fontSize={BADGE.fontSize}
+          />
+        </g>
+      )}
       {badge !== null && (
         <g class="node-badge" data-cut={badge === "cut off"} transform={`translate(0 ${BADGE.y})`}>
           <Pill text={badge} height={BADGE.height} fontSize={BADGE.fontSize} />

@@ -19,14 +19,16 @@ interface ReplayViewProps {
   readonly replay: Replay;
   /**
    * The simulation that the replay is from. Its replay opens with an introduction, and keeps the
-   * step in the address as `#step=N`. The replay of a real cluster opens at the latest landmark.
+   * step in the address as `#step=N`.
    */
   readonly simulation?: Pick<Recording, "description" | "command">;
+  /** Returns the position at which the replay of a real cluster opens. The default is 0. */
+  readonly startOf?: (replay: Replay) => number;
 }
 
 /** Shows one step of a replay at a time, with the controls to move through it. */
-export function ReplayView({ replay, simulation }: ReplayViewProps): VNode {
-  if (replay.steps.length > 0) return <Player replay={replay} simulation={simulation} />;
+export function ReplayView(props: ReplayViewProps): VNode {
+  if (props.replay.steps.length > 0) return <Player {...props} />;
   return (
     <div class="panel">
       <p class="placeholder">There is nothing to replay, because no events have been recorded.</p>
@@ -34,15 +36,16 @@ export function ReplayView({ replay, simulation }: ReplayViewProps): VNode {
   );
 }
 
-function Player({ replay: original, simulation }: ReplayViewProps): VNode {
+function Player({ replay: original, simulation, startOf }: ReplayViewProps): VNode {
   const isSimulation = simulation !== undefined;
   const replay = useMemo(
     () => (simulation ? withIntroduction(original, simulation) : original),
     [original, simulation],
   );
   const { steps, labelOf } = replay;
-  const playback = usePlayback(steps, () =>
-    isSimulation ? (stepInAddress() ?? 0) : steps.findLastIndex((step) => step.landmark !== null),
+  const playback = usePlayback(
+    steps,
+    () => (isSimulation ? stepInAddress() : startOf?.(replay)) ?? 0,
   );
   useStepInAddress(playback, isSimulation);
   const highestIndex = useMemo(() => highestIndexOf(steps), [steps]);

@@ -63,6 +63,8 @@ interface DialogProps {
   readonly class?: string;
   /** Called when the user has closed the dialog. The caller must then stop rendering it. */
   readonly onClose: () => void;
+  /** Handles the dialog's own keys. The shortcuts of the page are off while it is open. */
+  readonly onKeyDown?: (event: KeyboardEvent) => void;
   readonly children: ComponentChildren;
 }
 
@@ -76,7 +78,13 @@ export function Dialog(props: DialogProps): VNode {
     return () => element.close();
   }, []);
   return (
-    <dialog ref={dialog} class={props.class} aria-labelledby={titleId} onClose={props.onClose}>
+    <dialog
+      ref={dialog}
+      class={props.class}
+      aria-labelledby={titleId}
+      onClose={props.onClose}
+      onKeyDown={props.onKeyDown}
+    >
       <div class="dialog-title">
         <h2 id={titleId}>{props.title}</h2>
         <button

@@ -1,0 +1,185 @@
+/** Offers the actions of the live view, and reports their results. */
+
+import type { VNode } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { printable } from "../../../base/text.ts";
+import type { Action, ActionResult, Health } from "../../api.ts";
+import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
+import type { Leader } from "./cluster.ts";
+import { StopDialog, TransferDialog } from "./dialogs.tsx";
+import { requestAction } from "./requests.ts";
+
+/** The length limit of the text field, in UTF-16 code units. The server accepts more. */
+const MAX_ENTRY_LENGTH = 1_000;
+
+const PENDING_MESSAGES = {
+  append: "Appending the entry…",
+  transfer: "Transferring leadership…",
+  stop: "Stopping the leader…",
+};
+
+const OUTCOME_LABELS = { done: "Done:", failed: "Failed:", unknown: "Outcome unknown:" };
+
+const UNKNOWN_APPEND_ADVICE =
+  "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it under “Newest entries”.";
+
+/** The state of the actions. It outlives the live view, so that it survives a visit to the replay. */
+export interface Actions {
+  /** The contents of the text field. */
+  readonly draft: string;
+  readonly setDraft: (text: string) => void;
+  /** The action that is in progress, or null. Only one runs at a time. */
+  readonly pending: Action | null;
+  /** The result of the latest action, or null if there is none or the user has dismissed it. */
+  readonly result: (ActionResult & Pick<Action, "type">) | null;
+  readonly perform: (action: Action) => void;
+  readonly dismiss: () => void;
+}
+
+/** Returns the state of the actions. The text of an append stays in the field unless it succeeds. */
+export function useActions(token: string | null): Actions {
+  const [draft, setDraft] = useState("");
+  const [pending, setPending] = useState<Action | null>(null);
+  const [result, setResult] = useState<Actions["result"]>(null);
+  const isRunning = useRef(false);
+  const run = async (action: Action) => {
+    if (token === null || isRunning.current) return;
+    isRunning.current = true;
+    setPending(action);
+    setResult(null);
+    const response = await requestAction(token, action);
+    if (action.type === "append" && response.outcome === "done")
+      setDraft((text) => (text === action.text ? "" : text));
+    setResult({ ...response, type: action.type });
+    setPending(null);
+    isRunning.current = false;
+  };
+  const perform = (action: Action) => void run(action);
+  return { draft, setDraft, pending, result, perform, dismiss: () => setResult(null) };
+}
+
+/** Returns the full explanation of an action that has not succeeded, for the list of problems. */
+export function adviceOf(result: Actions["result"]): Health["problems"] {
+  if (result === null || result.outcome === "done") return [];
+  const [summary = "", ...rest] = result.message.split("\n");
+  const isUnknownAppend = result.type === "append" && result.outcome === "unknown";
+  const lines = [
+    `${OUTCOME_LABELS[result.outcome]} ${summary}`,
+    ...(isUnknownAppend ? [UNKNOWN_APPEND_ADVICE] : []),
+    ...rest,
+  ];
+  return [lines.map((line) => ({ text: line.trim(), isCommand: line.startsWith("    ") }))];
+}
+
+interface ActionBarProps {
+  readonly actions: Actions;
+  readonly isConnected: boolean;
+  readonly leader: Leader | null;
+  /** Called when the user starts an action. */
+  readonly onAction: () => void;
+  /** Opens the replay at the latest election. Null if the page has no events of an election. */
+  readonly onReplay: (() => void) | null;
+}
+
+/** Shows the text field, the buttons and the result of the latest action. */
+export function ActionBar(props: ActionBarProps): VNode {
+  const { actions, isConnected, leader, onReplay } = props;
+  const field = useRef<HTMLInputElement>(null);
+  // A dialog keeps the leader that it has named. The server refuses to stop any other.
+  const [dialog, setDialog] = useState<{ type: "transfer" | "stop"; leader: Leader } | null>(null);
+  const isIdle = isConnected && actions.pending === null;
+  const hasTarget = isIdle && leader !== null;
+  const open = (type: "transfer" | "stop") => () => {
+    if (hasTarget) setDialog({ type, leader });
+  };
+  const perform = (action: Action) => {
+    props.onAction();
+    actions.perform(action);
+  };
+  const handleClose = (action: Action | null) => {
+    setDialog(null);
+    if (action !== null) perform(action);
+  };
+  const handleSubmit = (event: Event) => {
+    event.preventDefault();
+    if (actions.draft === "") field.current?.focus();
+    else if (isIdle) perform({ type: "append", text: actions.draft });
+  };
+
+  const append = { keys: ["a"], label: "Append an entry", run: () => field.current?.focus() };
+  const transfer = { keys: ["t"], label: "Transfer leadership", run: open("transfer") };
+  const stop = { keys: ["s"], label: "Stop the leader", run: open("stop") };
+  const replay = { keys: ["e"], label: "Replay the election", run: () => onReplay?.() };
+  useShortcuts([append, transfer, stop, replay]);
+
+  return (
+    <section class="live-actions" aria-label="Actions">
+      <form onSubmit={handleSubmit}>
+        <input
+          ref={field}
+          aria-label="Text of a new entry"
+          placeholder="Text of a new entry"
+          aria-keyshortcuts="a"
+          autocomplete="off"
+          maxLength={MAX_ENTRY_LENGTH}
+          value={actions.draft}
+          onInput={(event) => actions.setDraft(event.currentTarget.value)}
+          // The other shortcuts work again once the field has lost the focus.
+          onKeyDown={(event) => event.key === "Escape" && event.currentTarget.blur()}
+        />
+        <button type="submit" aria-disabled={!isIdle}>
+          Append <kbd aria-hidden="true">A</kbd>
+        </button>
+      </form>
+      <KeyButton shortcut={transfer} isDisabled={!hasTarget} />
+      <KeyButton shortcut={stop} isDisabled={!hasTarget} class="live-stop" />
+      <KeyButton shortcut={replay} isDisabled={onReplay === null} class="primary live-replay" />
+      <Result actions={actions} />
+      {dialog?.type === "transfer" && (
+        <TransferDialog leader={dialog.leader} onClose={handleClose} />
+      )}
+      {dialog?.type === "stop" && <StopDialog leader={dialog.leader} onClose={handleClose} />}
+    </section>
+  );
+}
+
+/** Shows a button with the label and the key of a shortcut. */
+export function KeyButton(props: {
+  readonly shortcut: Shortcut;
+  readonly class?: string;
+  readonly isDisabled?: boolean;
+}): VNode {
+  const { keys, label, run } = props.shortcut;
+  return (
+    <button
+      type="button"
+      class={props.class}
+      aria-keyshortcuts={keys.join(" ")}
+      aria-disabled={props.isDisabled}
+      onClick={run}
+    >
+      {label} <kbd aria-hidden="true">{formatKey(keys[0]!)}</kbd>
+    </button>
+  );
+}
+
+function Result({ actions: { pending, result, dismiss } }: { readonly actions: Actions }): VNode {
+  return (
+    <div class="live-result" data-outcome={result?.outcome}>
+      <p role="status">
+        {pending !== null && PENDING_MESSAGES[pending.type]}
+        {result !== null && (
+          <>
+            <strong>{OUTCOME_LABELS[result.outcome]}</strong>{" "}
+            {printable(result.message.split("\n")[0]!)}
+          </>
+        )}
+      </p>
+      {result !== null && result.outcome !== "done" && (
+        <button type="button" onClick={dismiss}>
+          Dismiss
+        </button>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,52 @@
+/** Derives what the live view shows and permits from the nodes of an update. */
+
+import type { NodeId, Term } from "../../../base/types.ts";
+import type { Scene } from "../../../trace/steps.ts";
+import type { LiveNode } from "../../api.ts";
+
+/** The running node that leads the latest term. */
+export interface Leader {
+  readonly id: NodeId;
+  readonly term: Term;
+  readonly host: string | null;
+  /** The number of voters in the leader's configuration. */
+  readonly voterCount: number;
+  /** The other voters that are running, by ascending ID. */
+  readonly otherVoters: readonly LiveNode[];
+}
+
+/** Returns the leader, or null if no running node is one. */
+export function findLeader(nodes: readonly LiveNode[]): Leader | null {
+  const latestTerm = latestLedTerm(nodes);
+  const running = nodes.filter(({ down }) => down === null);
+  for (const { id, host, state } of running) {
+    if (state?.role !== "leader" || state.term !== latestTerm) continue;
+    const otherVoters = running.filter((node) => node.id !== id && state.voters.includes(node.id));
+    return { id, term: state.term, host, voterCount: state.voters.length, otherVoters };
+  }
+  return null;
+}
+
+/** Returns the picture of the nodes. It has no messages, because they are too fast to watch. */
+export function sceneOf(nodes: readonly LiveNode[]): Scene {
+  const latestTerm = latestLedTerm(nodes);
+  return {
+    nodes: nodes.map(({ id, state, down }) => ({
+      id,
+      state,
+      down,
+      isOldLeader: state?.role === "leader" && state.term < latestTerm,
+      overwritten: null,
+    })),
+    arrows: [],
+    cuts: [],
+  };
+}
+
+/** Returns the latest term for which any node knows a leader, or 0. */
+function latestLedTerm(nodes: readonly LiveNode[]): Term {
+  return Math.max(
+    0,
+    ...nodes.map(({ state }) => (state === null || state.leader === null ? 0 : state.term)),
+  );
+}

@@ -1,0 +1,131 @@
+/** Asks the user where to transfer leadership, and to confirm that the leader is to stop. */
+
+import type { ComponentChildren } from "preact";
+import type { NodeId } from "../../../base/types.ts";
+import { formatEntryText } from "../../../trace/entry-text.ts";
+import type { Action } from "../../api.ts";
+import { Dialog } from "../shell/controls.tsx";
+import type { Leader } from "./cluster.ts";
+import { Untrusted } from "./panels.tsx";
+
+/** The number of characters of a host name that the title of a dialog shows. */
+const MAX_HOST_LENGTH = 64;
+
+interface LeaderDialogProps {
+  readonly leader: Leader;
+  /** Called with the action that the user has chosen, or with null to cancel. */
+  readonly onClose: (action: Action | null) => void;
+}
+
+/** Offers the running voters as the next leader. */
+export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
+  const choice = (to: NodeId | null, key: string | null, title: string, text: ComponentChildren) =>
+    ({ action: { type: "transfer", to }, key, title, text }) as const;
+  const choices = leader.otherVoters.map(({ id, host }) =>
+    choice(id, id < 10 ? String(id) : null, `Node ${id}`, <Untrusted text={host ?? ""} />),
+  );
+  if (choices.length > 0)
+    choices.unshift(choice(null, "a", "Automatic", "The most up-to-date voter"));
+  return (
+    <ChoiceDialog
+      title={`Transfer leadership from node ${leader.id}`}
+      choices={choices}
+      onClose={onClose}
+    >
+      <p>
+        {choices.length === 0
+          ? "No other voter is running, so no node can take over."
+          : "The leader brings the chosen node up to date, and tells it to start an election."}
+      </p>
+    </ChoiceDialog>
+  );
+}
+
+/** Names the node that would stop, warns of the consequences, and offers two ways to stop it. */
+export function StopDialog({ leader, onClose }: LeaderDialogProps) {
+  const { id, term, host, voterCount, otherVoters } = leader;
+  const quorum = Math.floor(voterCount / 2) + 1;
+  const keepsQuorum = otherVoters.length >= quorum;
+  const choices: Choice[] = [
+    {
+      action: { type: "stop", id, term, kill: false },
+      key: "g",
+      title: "Stop gracefully",
+      text: keepsQuorum ? "The node transfers leadership first." : "The node shuts down in order.",
+    },
+    {
+      action: { type: "stop", id, term, kill: true },
+      key: "k",
+      title: "Kill, like a power failure",
+      text: keepsQuorum
+        ? "The followers time out and hold an election."
+        : "The node exits immediately.",
+    },
+  ];
+  const title = `Stop node ${id}${host === null ? "" : ` on ${formatEntryText(host, MAX_HOST_LENGTH)}`}?`;
+  return (
+    <ChoiceDialog title={title} choices={choices} onClose={onClose}>
+      <p>
+        Node {id} is the leader in term {term}. This page cannot start it again. To do that, repeat
+        the <code>raft up</code> command on its machine.
+      </p>
+      {!keepsQuorum && (
+        <p class="live-dialog-warning">
+          <strong>The cluster will lose its quorum.</strong> It needs {quorum} of {voterCount}{" "}
+          {voterCount === 1 ? "voter" : "voters"}, and would have {otherVoters.length} left. It
+          accepts no appends until enough voters are running again.
+        </p>
+      )}
+    </ChoiceDialog>
+  );
+}
+
+/** One button of a dialog. */
+interface Choice {
+  readonly action: Action;
+  /** The key that chooses it, in lowercase. */
+  readonly key: string | null;
+  readonly title: string;
+  readonly text: ComponentChildren;
+}
+
+interface ChoiceDialogProps extends Pick<LeaderDialogProps, "onClose"> {
+  readonly title: string;
+  readonly choices: readonly Choice[];
+  readonly children: ComponentChildren;
+}
+
+/** Shows a dialog with one button per choice. It opens with the focus on Close, which is harmless. */
+function ChoiceDialog({ title, choices, children, onClose }: ChoiceDialogProps) {
+  const handleKeyDown = (event: KeyboardEvent) => {
+    if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
+    const choice = choices.find(({ key }) => key === event.key.toLowerCase());
+    if (choice === undefined) return;
+    event.preventDefault();
+    onClose(choice.action);
+  };
+  return (
+    <Dialog
+      title={title}
+      class="live-dialog"
+      onClose={() => onClose(null)}
+      onKeyDown={handleKeyDown}
+    >
+      {children}
+      <div class="live-choices">
+        {choices.map(({ action, key, title, text }) => (
+          <button
+            key={title}
+            type="button"
+            aria-keyshortcuts={key ?? undefined}
+            onClick={() => onClose(action)}
+          >
+            <strong>{title}</strong>
+            {key !== null && <kbd aria-hidden="true">{key.toUpperCase()}</kbd>}
+            <span>{text}</span>
+          </button>
+        ))}
+      </div>
+    </Dialog>
+  );
+}

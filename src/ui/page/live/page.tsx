@@ -1,0 +1,84 @@
+/** Connects the page of a running cluster to the server, and switches between its two views. */
+
+import type { VNode } from "preact";
+import { useEffect, useMemo, useState } from "preact/hooks";
+import { buildReplay } from "../../../trace/replay.ts";
+import { ReplayView } from "../replay/view.tsx";
+import { App, type View } from "../shell/app.tsx";
+import { useActions } from "./actions.tsx";
+import { latestElectionStart } from "./election.ts";
+import { GrowingRecording, type PageHistory } from "./history.ts";
+import { useToken } from "./token.ts";
+import { useLiveUpdates } from "./use-live-updates.ts";
+import { verdictOf } from "./verdict.ts";
+import { LiveView } from "./view.tsx";
+
+/** The shortest time from one build of an open replay to the next. */
+const MIN_REBUILD_INTERVAL_MS = 1_000;
+
+/** The time between two builds as a multiple of a build's duration, for slow machines. */
+const REBUILD_INTERVAL_FACTOR = 20;
+
+/** Shows the live view of the cluster that `raft ui` watches, or the replay of its events. */
+export function LivePage(): VNode {
+  const token = useToken();
+  const state = useLiveUpdates(token);
+  const actions = useActions(token);
+  // The recording exists only while the replay is shown.
+  const [opened, setOpened] = useState<{ history: PageHistory; recording: GrowingRecording }>();
+  const { history, update } = state;
+  const recording = opened?.history === history ? opened.recording : undefined;
+  const view = recording === undefined ? "live" : "replay";
+  const showView = (next: View) => {
+    if (next === view) return;
+    setOpened(next === "live" ? undefined : { history, recording: new GrowingRecording(history) });
+  };
+
+  const title = update === null ? "Cluster" : `Cluster “${update.cluster}”`;
+  const verdict = verdictOf(state, false);
+  const isBusy = update?.isSampling === true && !verdict.isStale;
+  const notices = [
+    recording && verdict.tone === "bad" && `Now: ${verdict.title}.`,
+    recording?.isFull && "The replay is full. Open it again for newer events.",
+    isBusy && "The cluster is busy, so the replay shows a sample.",
+    !isBusy && recording?.isSampled && "The cluster was busy, so the replay shows a sample.",
+    history.hasGap && "A buffer overflowed, so the replay lacks some events.",
+  ].filter((notice) => typeof notice === "string");
+  const status = (
+    <p class="live-notices" role="status">
+      {notices.map((notice) => (
+        <span key={notice}>{notice} </span>
+      ))}
+    </p>
+  );
+  return (
+    <App title={title} views={{ current: view, onChange: showView }} status={status}>
+      {recording === undefined ? (
+        <LiveView state={state} actions={actions} onReplay={() => showView("replay")} />
+      ) : (
+        <LiveReplay recording={recording} title={title} />
+      )}
+    </App>
+  );
+}
+
+/** Shows the replay, and adds new events to its end now and then. */
+function LiveReplay({ recording, title }: { recording: GrowingRecording; title: string }): VNode {
+  const [snapshot, setSnapshot] = useState(() => recording.toRecording(title));
+  const { view, buildMs } = useMemo(() => {
+    const startedMs = performance.now();
+    const replay = buildReplay(snapshot);
+    // The element is memoized too, so that an update from the server does not render it again.
+    const element = <ReplayView replay={replay} startOf={latestElectionStart} />;
+    return { view: element, buildMs: performance.now() - startedMs };
+  }, [snapshot]);
+
+  useEffect(() => {
+    const intervalMs = Math.max(MIN_REBUILD_INTERVAL_MS, REBUILD_INTERVAL_FACTOR * buildMs);
+    const timer = setInterval(() => {
+      if (recording.extend()) setSnapshot(recording.toRecording(title));
+    }, intervalMs);
+    return () => clearInterval(timer);
+  }, [recording, title, buildMs]);
+  return view;
+}

@@ -1,0 +1,108 @@
+/** Lists the newest entries, the locks and the state machines of the cluster. */
+
+import type { ComponentChildren } from "preact";
+import { printable } from "../../../base/text.ts";
+import type { LiveUpdate, LockRow, StateMachineRow } from "../../api.ts";
+import { formatMeasurement } from "./numbers.ts";
+
+/** Lists the newest committed client entries, newest first. */
+export function EntriesPanel({ entries }: Pick<LiveUpdate, "entries">) {
+  return (
+    <Panel title="Newest entries">
+      {entries.length === 0 ? (
+        <Empty text="No entries. Try:" command="raft send hello" />
+      ) : (
+        <ul>
+          {entries.map(({ index, text }) => (
+            <li key={index} class="live-entry">
+              <span class="muted">{index}</span>{" "}
+              {text === "" ? <span class="muted">(empty)</span> : <Untrusted text={text} />}
+            </li>
+          ))}
+        </ul>
+      )}
+    </Panel>
+  );
+}
+
+/** Lists the locks, consumers and run-once jobs with their holders. */
+export function LocksPanel({ locks }: Pick<LiveUpdate, "locks">) {
+  return (
+    <Panel title="Locks">
+      {locks === null ? (
+        <p class="muted">Unknown until a leader responds.</p>
+      ) : locks.length === 0 ? (
+        <Empty text="No locks. Try:" command="raft lock a -- sleep 60" />
+      ) : (
+        <NameList rows={locks.map((lock) => [lock.name, describeLock(lock)])} />
+      )}
+    </Panel>
+  );
+}
+
+/** Lists the state machines with their latest snapshots. */
+export function StateMachinesPanel({ stateMachines }: Pick<LiveUpdate, "stateMachines">) {
+  return (
+    <Panel title="State machines">
+      {stateMachines === null ? (
+        <p class="muted">No node has reported them.</p>
+      ) : stateMachines.length === 0 ? (
+        <Empty text="No state machines. Try:" command="raft kv put color blue" />
+      ) : (
+        <NameList rows={stateMachines.map((row) => [row.name, describeSnapshot(row)])} />
+      )}
+    </Panel>
+  );
+}
+
+/**
+ * Shows text that a client or node has chosen. Control characters become visible, and right-to-left
+ * text cannot reorder the words around it.
+ */
+export function Untrusted({ text }: { readonly text: string }) {
+  const shown = printable(text);
+  return <bdi title={shown}>{shown}</bdi>;
+}
+
+function Panel(props: { readonly title: string; readonly children: ComponentChildren }) {
+  return (
+    <section class="panel live-panel" aria-label={props.title}>
+      <h2>{props.title}</h2>
+      {/* The list scrolls, so the keyboard must be able to reach it. */}
+      <div class="live-panel-body" tabIndex={0}>
+        {props.children}
+      </div>
+    </section>
+  );
+}
+
+function Empty({ text, command }: { readonly text: string; readonly command: string }) {
+  return (
+    <p class="muted">
+      {text} <code>{command}</code>
+    </p>
+  );
+}
+
+function NameList({ rows }: { readonly rows: readonly (readonly [string, string])[] }) {
+  return (
+    <ul>
+      {rows.map(([name, description]) => (
+        <li key={name} class="live-named">
+          <Untrusted text={name} /> <Untrusted text={description} />
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function describeLock({ kind, holder, token }: LockRow): string {
+  if (holder === null) return `${kind}, not held`;
+  return token === null ? `${kind} held by ${holder}` : `${kind}, token ${token}, ${holder}`;
+}
+
+function describeSnapshot({ snapshotIndex, snapshotBytes }: StateMachineRow): string {
+  if (snapshotIndex === null) return "no snapshot yet";
+  const size = snapshotBytes === null ? "" : `, ${formatMeasurement(snapshotBytes)} bytes`;
+  return `snapshot at index ${snapshotIndex}${size}`;
+}

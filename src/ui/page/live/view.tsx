@@ -1,0 +1,89 @@
+/** Lays out the live view: the verdict, the nodes, their logs, the actions and the panels. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { LiveUpdate } from "../../api.ts";
+import { ClusterDiagram } from "../cluster/diagram.tsx";
+import { LogTable } from "../cluster/logs.tsx";
+import { useShortcuts } from "../shell/shortcuts.ts";
+import { ActionBar, type Actions, adviceOf, KeyButton } from "./actions.tsx";
+import { Chart } from "./chart.tsx";
+import { findLeader, sceneOf } from "./cluster.ts";
+import { Remedies, VerdictBanner } from "./health.tsx";
+import { EntriesPanel, LocksPanel, StateMachinesPanel } from "./panels.tsx";
+import type { LiveState } from "./use-live-updates.ts";
+import { verdictOf } from "./verdict.ts";
+
+interface LiveViewProps {
+  readonly state: LiveState;
+  readonly actions: Actions;
+  /** Opens the replay at the latest election. */
+  readonly onReplay: () => void;
+}
+
+/** Shows the latest state of the cluster, or the state at which the user has paused the view. */
+export function LiveView({ state: latest, actions, onReplay }: LiveViewProps): VNode {
+  const [paused, setPaused] = useState<LiveState | null>(null);
+  const state = paused ?? latest;
+  const { update, history } = state;
+  const verdict = verdictOf(state, paused !== null);
+  const pause = {
+    keys: ["p"],
+    label: paused === null ? "Pause" : "Resume",
+    run: () => setPaused(paused === null && update !== null ? latest : null),
+  };
+  useShortcuts([pause]);
+
+  if (update === null) {
+    return (
+      <div class="live-empty">
+        <VerdictBanner verdict={verdict} />
+        {verdict.problems.length > 0 && <Remedies problems={verdict.problems} />}
+      </div>
+    );
+  }
+  const scene = sceneOf(update.nodes);
+  const hosts = new Map(update.nodes.map(({ id, host }) => [id, host]));
+  const problems = [...adviceOf(actions.result), ...verdict.problems];
+  const isConnected = latest.connection === "connected";
+  return (
+    <div class="live" data-stale={verdict.isStale} data-has-problems={problems.length > 0}>
+      <VerdictBanner verdict={verdict}>
+        <KeyButton shortcut={pause} />
+      </VerdictBanner>
+      <section class="panel live-diagram" aria-label="Cluster">
+        <ClusterDiagram scene={scene} hosts={hosts} />
+        {verdict.isStale && scene.nodes.length > 0 && <p class="live-stale">Not current</p>}
+      </section>
+      <ActionBar
+        actions={actions}
+        isConnected={isConnected}
+        leader={isConnected ? findLeader(latest.update?.nodes ?? []) : null}
+        onAction={() => setPaused(null)}
+        onReplay={history.hasElection ? onReplay : null}
+      />
+      {problems.length > 0 && <Remedies problems={problems} />}
+      <section class="panel live-logs" aria-label="Logs">
+        {scene.nodes.length === 0 ? (
+          <p class="placeholder">No log is known yet.</p>
+        ) : (
+          <LogTable scene={scene} labelOf={history.labelOf} />
+        )}
+      </section>
+      <Panels update={update} />
+    </div>
+  );
+}
+
+function Panels({ update }: { readonly update: LiveUpdate }): VNode {
+  const { samples, nowMs } = update;
+  return (
+    <div class="live-panels">
+      <Chart title="Commit rate" unit="entries/s" field="commitRate" {...{ samples, nowMs }} />
+      <Chart title="Commit latency" unit="ms" field="latencyMs" {...{ samples, nowMs }} />
+      <EntriesPanel entries={update.entries} />
+      <LocksPanel locks={update.locks} />
+      <StateMachinesPanel stateMachines={update.stateMachines} />
+    </div>
+  );
+}
