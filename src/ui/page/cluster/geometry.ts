@@ -24,6 +24,8 @@ const NODE_RADII = [110, 80, 76, 68, 62, 59, 56, 53, 50];
 const LABEL_POSITIONS = { sent: 0.5, dropped: 0.5, received: 0.7 };
 /** How far a label may move away from its own arrow in order not to cover another arrow. */
 const CROSSING_COST = 20;
+/** A label that is farther from its arrow than this would seem to belong to another one. */
+const MAX_LABEL_OFFSET = 90;
 
 /** A position in the diagram. */
 export interface Point {
@@ -54,7 +56,7 @@ export interface Curve {
 export interface PlacedArrow {
   readonly arrow: Arrow;
   readonly curve: Curve;
-  /** Null if the arrow is part of a broadcast, and another arrow has the label for all of them. */
+  /** Null if another arrow of the same broadcast has the label, or if there is no room. */
   readonly label: Box | null;
 }
 
@@ -126,7 +128,7 @@ export function placeArrows(
       if (!isFree(box, layout, taken)) return Infinity;
       return otherArrows.some((point) => distanceTo(box, point) < 4) ? CROSSING_COST : 0;
     });
-    taken.push(label);
+    if (label !== null) taken.push(label);
     return { arrow, curve, label };
   });
 }
@@ -136,12 +138,15 @@ export function labelWidth(text: string, fontSize: number): number {
   return fontSize * (0.54 * text.length + 1.2);
 }
 
-/** Returns the box with the least sum of `costOf` and its distance from the preferred place. */
-function placeLabel(arrow: Arrow, curve: Curve, costOf: (box: Box) => number): Box {
+/**
+ * Returns the box with the least sum of `costOf` and its distance from the preferred place, or null
+ * if every box has an infinite cost.
+ */
+function placeLabel(arrow: Arrow, curve: Curve, costOf: (box: Box) => number): Box | null {
   const size = { width: labelWidth(arrow.label, LABEL.fontSize), height: LABEL.height };
   const preferred = LABEL_POSITIONS[arrow.phase];
-  let best = { box: { ...pointOn(curve, preferred), ...size }, cost: Infinity };
-  for (let offset = 0; offset < Math.min(best.cost, DIAGRAM.height / 2); offset += 8) {
+  let best: { box: Box | null; cost: number } = { box: null, cost: Infinity };
+  for (let offset = 0; offset < Math.min(best.cost, MAX_LABEL_OFFSET); offset += 8) {
     for (const position of fractions(20)) {
       for (const side of [offset, -offset]) {
         const box = { ...beside(pointOn(curve, position), curve.start, curve.end, side), ...size };

@@ -55,8 +55,11 @@ describe("placeArrows", () => {
         ...arrow,
         label: `entries ${arrow.to}-10`,
       }));
-      const labels = placeArrows(layout, [reply, ...arrows], []).map(({ label }) => label!);
-      expect(labels).toHaveLength(count);
+      const labels = placeArrows(layout, [reply, ...arrows], []).flatMap(
+        ({ label }) => label ?? [],
+      );
+      // A large cluster may have no room for all of them.
+      expect(labels.length).toBeGreaterThanOrEqual(Math.min(count, 5));
       for (const label of labels) {
         const distances = [...layout.centers.values()].map((center) => distanceTo(label, center));
         expect(Math.min(...distances)).toBeGreaterThan(layout.radius);
