@@ -4,6 +4,7 @@
  */
 
 import { MAX_NODE_ID } from "../base/limits.ts";
+import { messageOf } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
@@ -73,13 +74,14 @@ async function append(
 ): Promise<ActionResult> {
   const text = entry.slice(0, MAX_EVENT_TEXT_CHARACTERS);
   collector.record({ type: "request", text, timeMs: clock.monotonicMs() });
-  let index = null;
+  const response = () => ({ type: "response", text, timeMs: clock.monotonicMs() }) as const;
   try {
-    const result = await client.send(entry);
-    ({ index } = result);
-    return { outcome: "done", message: `Entry ${index} was committed in term ${result.term}.` };
-  } finally {
-    collector.record({ type: "response", text, index, timeMs: clock.monotonicMs() });
+    const { index, term, persistedOn, tookMs } = await client.send(entry);
+    collector.record({ ...response(), index, result: { term, persistedOn, tookMs } });
+    return { outcome: "done", message: `Entry ${index} was committed in term ${term}.` };
+  } catch (error) {
+    collector.record({ ...response(), index: null, error: messageOf(error).split("\n")[0] });
+    throw error;
   }
 }
 

@@ -240,13 +240,12 @@ export class Collector {
     for (let count = 0; count < MAX_TRACE_BURST; count++) {
       const { position } = tracker;
       if (position === null || !tracker.isTraceable || !this.#isOpen) return;
-      const { bootId, sequence: fromSequence } = position;
       const sentMs = this.#clock.monotonicMs();
       const report = await this.#client
-        .trace(tracker.id, { bootId, fromSequence, timeoutMs: TRACE_TIMEOUT_MS })
+        .trace(tracker.id, { ...position, timeoutMs: TRACE_TIMEOUT_MS })
         .catch(asResult);
       if (report instanceof RaftError) return;
-      if (report === null) return tracker.handleTraceUnsupported(bootId);
+      if (report === null) return tracker.handleTraceUnsupported(position.bootId);
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();
       if (!report.hasMore) return;
     }

@@ -58,9 +58,9 @@ export class NodeTracker {
   }
 
   /** The position of the next event to request. Null if no process has responded yet. */
-  get position(): { readonly bootId: string; readonly sequence: number } | null {
+  get position(): { readonly bootId: string; readonly fromSequence: number } | null {
     const process = this.#process;
-    return process && { bootId: process.bootId, sequence: process.nextSequence };
+    return process && { bootId: process.bootId, fromSequence: process.nextSequence };
   }
 
   /** Whether the node may respond to a trace request. A status report ends both exceptions. */
@@ -81,7 +81,8 @@ export class NodeTracker {
   handleTrace(report: TraceReport, sentMs: MonotonicMs, nowMs: MonotonicMs): boolean {
     const before = this.#summary();
     const process = this.#handleContact(report.bootId, sentMs, nowMs);
-    if (process === null) return false;
+    // An event after the "down" event of a killed process would show that process as running.
+    if (process === null || process.exit === "killed") return false;
     const offsetMs = updateOffset(process, report.nowMs, sentMs, nowMs);
     const count = report.firstSequence - process.nextSequence;
     if (count > 0) {
