@@ -46,16 +46,6 @@ describe("raft help", () => {
   });
 });
 
-describe("the getting-started guide", () => {
-  it("has working steps for crashing the leader and retrying a write", async () => {
-    const fixture = await startCluster(3);
-    const crash = await runSection(fixture, "getting-started", "Crash the leader");
-    expect(crash).toMatch(/no-op[^]*no-op.*\n\d+ +after the crash/);
-    const retry = await runSection(fixture, "getting-started", "Retry a write");
-    expect(retry.match(/^\d+ +paid$/gm)).toHaveLength(1);
-  });
-});
-
 describe("the operations guide", () => {
   const runOperation = (fixture: ProcessFixture, title: string) =>
     runSection(fixture, "operations", title);

@@ -10,6 +10,7 @@ import {
   samplesInDeclarations,
   samplesInDocument,
 } from "../support/package/code-samples.ts";
+import { exerciseTitles, runExercise } from "../support/package/lab-fixture.ts";
 import { outputOf, ProjectFixture, RUNTIMES } from "../support/package/project-fixture.ts";
 import { TutorialFixture } from "../support/package/tutorial-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -132,5 +133,11 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
 describe("the state machine tutorial", () => {
   it("shows the real output of every step, on Node.js and with killed nodes", async () => {
     await new TutorialFixture(project, readDocument(TUTORIAL)).run();
+  });
+});
+
+describe("the lab course", () => {
+  it.each(exerciseTitles({ needsPackage: true }))("shows the real output of %s", async (title) => {
+    await runExercise(title, project);
   });
 });

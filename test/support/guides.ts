@@ -69,7 +69,7 @@ export function sectionOf(markdown: string, title: string): string {
 export function commandsOf(markdown: string): string[][] {
   return partsOf(markdown).codeBlocks.flatMap(({ language, lines }) => {
     if (language === "console")
-      return lines.filter((line) => line.startsWith("$ ")).flatMap(raftCommandsIn);
+      return lines.filter((line) => /^\d?\$ /.test(line)).flatMap(raftCommandsIn);
     if (!["", "sh", "bash", "cron", "crontab", "ini"].includes(language)) return [];
     return lines.join("\n").replaceAll("\\\n", " ").split("\n").flatMap(raftCommandsIn);
   });

@@ -19,8 +19,13 @@ interface Guide {
 export const GUIDES: readonly Guide[] = [
   {
     name: "getting-started",
-    description: "Set up a cluster in a lab and experiment with Raft",
+    description: "Set up a cluster on one machine or on three",
     load: () => import("../../docs/getting-started.md", { with: { type: "text" } }),
+  },
+  {
+    name: "lab",
+    description: "A lab course: six exercises with a real cluster",
+    load: () => import("../../docs/lab.md", { with: { type: "text" } }),
   },
   {
     name: "concepts",
