@@ -6,16 +6,18 @@
  * causal order, because it never takes a receipt whose send has not been shown.
  */
 
-import type { NodeTraceEvent, ObserverEvent, TracedMessage, TraceEvent } from "./events.ts";
+import type { NodeTraceEvent, ObserverEvent, TraceEvent } from "./events.ts";
 import { isNodeEvent, type LinkedEvent, type LinkedNodeEvent } from "./order/lanes.ts";
 import { type Topic, topicOf } from "./topics.ts";
 
 /** The longest time between the first and the last event of a group. */
 const MAX_GROUP_DURATION_MS = 100;
-/** The longest time between two faults that belong to one broadcast. */
+/** The longest time between two messages that belong to one broadcast. */
 const MAX_BROADCAST_DURATION_MS = 5;
 /** The number of events after a dropped message that are searched for the rest of its broadcast. */
 const FAULT_SEARCH_LIMIT = 64;
+
+type Send = Extract<NodeTraceEvent, { type: "send" }>;
 
 /** Consecutive events of one node. */
 export interface NodeGroup {
@@ -99,8 +101,8 @@ function groupNodeEvents(
   for (let next = first.next; topic !== null && next !== null; next = next.next) {
     if (!canTake(next) || next.event.skipped > 0) break;
     const nextTopic = topicOf(next);
-    const isMain = supersedes(topic, main, nextTopic, next.event);
-    const isShown = isMain || completes(topic, main.event, nextTopic, next.event);
+    const isMain = supersedes(topic, main, shown, nextTopic, next.event);
+    const isShown = isMain || completes(topic, main.event, shown, nextTopic, next.event);
     if (!isShown && nextTopic !== null) break;
     events.push(next);
     if (!isShown) continue;
@@ -116,6 +118,7 @@ function groupNodeEvents(
 function supersedes(
   topic: Topic,
   main: LinkedNodeEvent,
+  shown: readonly NodeTraceEvent[],
   nextTopic: Topic | null,
   next: NodeTraceEvent,
 ): boolean {
@@ -123,10 +126,11 @@ function supersedes(
   switch (topic) {
     case "tally":
       return (
-        isGrant(event) === isGrant(next) &&
         next.type === "receive" &&
-        (nextTopic === "tally" || nextTopic === "candidacy" || nextTopic === "victory")
+        (nextTopic === topic || nextTopic === "candidacy" || nextTopic === "victory")
       );
+    case "rejection":
+      return nextTopic === topic && shown.every(({ type }) => type === "receive");
     case "acknowledgment":
       return nextTopic === topic || nextTopic === "commit" || nextTopic === "earlier term";
     // A new leader sends its first heartbeat and its no-op together.
@@ -143,16 +147,11 @@ function supersedes(
   }
 }
 
-function isGrant(event: NodeTraceEvent): boolean {
-  return (
-    event.type === "receive" && "result" in event.message && event.message.result === "granted"
-  );
-}
-
 /** Checks whether `next` is a direct consequence of `main`, such as its reply. */
 function completes(
   topic: Topic,
   main: NodeTraceEvent,
+  shown: readonly NodeTraceEvent[],
   nextTopic: Topic | null,
   next: NodeTraceEvent,
 ): boolean {
@@ -179,9 +178,12 @@ function completes(
         message.lastIndex === main.lastIndex
       );
     case "request":
-      return main.type === "send" && isSameRequest(main.message, message);
+      return main.type === "send" && isSameBurst(main, next);
     case "rejection":
-      return isToSender && (message.type === "append" || message.type === "installSnapshot");
+      return (
+        shown.some((event) => event.type === "receive" && event.from === to) &&
+        (message.type === "append" || message.type === "installSnapshot")
+      );
     case "heartbeat":
       return isToSender && message.type === "heartbeatReply" && message.term > main.message.term;
     case "receipt":
@@ -193,7 +195,11 @@ function completes(
   }
 }
 
-function isSameRequest(a: TracedMessage, b: TracedMessage): boolean {
-  if (a.type !== "append" || b.type !== "append") return a.type === b.type && a.round === b.round;
-  return a.prevLogIndex === b.prevLogIndex && a.lastIndex === b.lastIndex;
+/** Checks whether a send goes out together with `first`, to a further peer. */
+function isSameBurst(first: Send, next: Send): boolean {
+  return (
+    first.message.type === next.message.type &&
+    first.to !== next.to &&
+    next.timeMs - first.timeMs <= MAX_BROADCAST_DURATION_MS
+  );
 }

@@ -1,7 +1,7 @@
 /** Turns a recording into the steps of a replay. README.md explains the stages. */
 
 import type { Term } from "../base/types.ts";
-import type { EntryLabel, NodeState, Recording } from "./events.ts";
+import type { EntryLabel, NodeState, ObserverEvent, Recording } from "./events.ts";
 import { beginsPhase, groupEvents, type NodeGroup, type ObserverGroup } from "./groups.ts";
 import { orderEvents } from "./order/causal-order.ts";
 import { findPeriods } from "./periods.ts";
@@ -61,7 +61,8 @@ class Narrator {
     let landmark = this.#landmarkOf(group);
     const isTimeout =
       topic === "pre-vote" || (topic === "candidacy" && first.before?.role !== "pre-candidate");
-    if (type === "timer" && isTimeout) {
+    // The only voter does not wait for its timer.
+    if (type === "timer" && isTimeout && first.event.state.voters.length > 1) {
       const sentence = describeSilence(first, this.#context);
       this.list.add({ first, prelude: "silence", sentence, shown: [], landmark });
       landmark = null;
@@ -79,8 +80,9 @@ class Narrator {
     const { event } = first;
     const shown = group.events.map((linked) => linked.event);
     for (const observed of shown) this.#scenes.applyObserverEvent(observed);
+    if (shown.every(isHarmless)) return;
     if (event.type === "note") this.list.note = { title: event.title, text: event.text };
-    if (beginsPhase(event)) this.list.forget();
+    else if (beginsPhase(event)) this.list.forget();
     if (event.type === "down" || event.type === "partition") this.#electionTerm = 0;
     const isFault = event.type === "down" || event.type === "partition";
     const landmark = event.type === "note" ? "note" : isFault ? "fault" : null;
@@ -106,6 +108,12 @@ class Narrator {
     this.#electionTerm = term;
     return "election";
   }
+}
+
+/** Checks whether an event is a heartbeat or heartbeat reply that only arrives late or twice. */
+function isHarmless(event: ObserverEvent): boolean {
+  if (event.type !== "fault" || !event.message.type.startsWith("heartbeat")) return false;
+  return event.fault === "delayed" || event.fault === "duplicated";
 }
 
 /** Checks whether two states differ in anything that the page draws, except for the timer. */

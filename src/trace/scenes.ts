@@ -29,6 +29,8 @@ export class SceneTracker {
   #leaderTerm: Term = 0;
   /** For each term, the last of its entries that a majority had synced when a copy was deleted. */
   readonly #majorityIndexes = new Map<Term, LogIndex>();
+  /** For each term, the highest commit index that a node had in that term. */
+  readonly #commitIndexes = new Map<Term, LogIndex>();
 
   /** The nodes by ascending ID, with the timers of their last scene or event. */
   get nodes(): readonly NodeView[] {
@@ -46,6 +48,14 @@ export class SceneTracker {
    */
   majorityIndexOfDeleted(term: Term): LogIndex {
     return this.#majorityIndexes.get(term) ?? 0;
+  }
+
+  /** Returns the last entry that is known to have been committed before `term`. */
+  commitIndexBefore(term: Term): LogIndex {
+    let highest = 0;
+    for (const [earlier, index] of this.#commitIndexes)
+      if (earlier < term) highest = Math.max(highest, index);
+    return highest;
   }
 
   /** Applies an event that a node recorded. */
@@ -71,6 +81,8 @@ export class SceneTracker {
       isOldLeader: node.view.isOldLeader,
       overwritten: deleted ?? node.view.overwritten,
     };
+    if (state.commitIndex > (this.#commitIndexes.get(state.term) ?? 0))
+      this.#commitIndexes.set(state.term, state.commitIndex);
     if (state.term > this.#leaderTerm)
       this.#leaderTerm = Math.max(this.#leaderTerm, latestLeaderTerm([state]));
   }

@@ -18,7 +18,7 @@ export type Topic =
   | "victory"
   /** The node gave up its leadership or its campaign. */
   | "step down"
-  /** A campaigning node received a reply that does not decide the election. */
+  /** A campaigning node received a vote that does not decide the election. */
   | "tally"
   /** The timer of a node that may not campaign expired. */
   | "leader lost"
@@ -104,19 +104,15 @@ function topicOfReceipt(
   { from, message, state, changes }: Extract<NodeTraceEvent, { type: "receive" }>,
 ): Topic | null {
   switch (message.type) {
+    // The voter's own step has already explained a rejection.
     case "preVoteReply":
-    case "voteReply": {
-      const isCurrent =
-        message.type === "voteReply"
-          ? state.role === "candidate" && message.term === state.term
-          : state.role === "pre-candidate" && message.requestTerm === state.term + 1;
-      const isCounted = state.votes.includes(from) && before?.votes.includes(from) !== true;
-      return isCurrent && (isCounted || message.result !== "granted") ? "tally" : null;
-    }
+    case "voteReply":
+      return state.votes.includes(from) && before?.votes.includes(from) === false ? "tally" : null;
     case "appendReply": {
       if (state.role !== "leader" || message.term !== state.term) return null;
       const index = syncedIndexOf(state, from);
-      if (message.result !== "matched") return message.prevLogIndex > index ? "rejection" : null;
+      if (message.result === "conflict") return message.prevLogIndex > index ? "rejection" : null;
+      if (message.result !== "matched") return null;
       if (before === null) return "acknowledgment";
       const isNew = index > state.commitIndex && index > syncedIndexOf(before, from);
       return isNew ? "acknowledgment" : null;

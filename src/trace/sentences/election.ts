@@ -12,7 +12,6 @@ import {
   type Context,
   formatNodeSet,
   formatNumber,
-  formatSubject,
   isReceipt,
   recipientsOf,
   type Sentence,
@@ -107,25 +106,20 @@ export function describeVictory({ main }: NodeGroup, { cluster }: Context): stri
   });
   if (longer !== undefined)
     return `Node ${node} wins term ${state.term} with a shorter log than node ${longer}, because its last entry has a higher term (§5.4.1).`;
-  return `Node ${node} becomes the leader of term ${state.term} with the votes of ${formatNodeSet(votes)}, a majority of ${state.voters.length} (§5.2).`;
+  return `Node ${node} becomes the leader of term ${state.term} with the votes of ${formatNodeSet(votes)}, a majority (§5.2).`;
 }
 
-/** Describes replies that do not decide an election or a pre-vote. */
+/** Describes votes or pre-votes that do not decide anything yet. */
 export function describeTally(group: NodeGroup): string {
-  const { event } = group.main;
-  const { node, state } = event;
+  const { node, state } = group.main.event;
   const senders = sendersOf(group);
   const isPreVote = state.role === "pre-candidate";
-  const noun = isPreVote ? "pre-vote" : "vote";
-  const section = isPreVote ? "thesis §9.6" : "§5.2";
+  const [noun, section] = isPreVote ? ["pre-vote", "thesis §9.6"] : ["vote", "§5.2"];
   const count = state.votes.filter((id) => state.voters.includes(id)).length;
   const needed = quorumOf(state);
   if (count >= needed && isPreVote)
     return `Node ${node} has enough pre-votes, but waits briefly for a node with a lower ID, to avoid a split vote.`;
-  const score = `${count} of the ${needed} ${noun}s that it needs (${section}).`;
-  if (senders.every((id) => state.votes.includes(id)))
-    return `With the ${noun}${senders.length > 1 ? "s" : ""} of ${formatNodeSet(senders)}, node ${node} has ${score}`;
-  return `${formatSubject(senders)} ${senders.length > 1 ? "have" : "has"} declined, so node ${node} still has ${score}`;
+  return `With the ${noun}${senders.length > 1 ? "s" : ""} of ${formatNodeSet(senders)}, node ${node} has ${count} of the ${needed} ${noun}s that it needs (${section}).`;
 }
 
 type Vote = Extract<CoreEvent, { type: "vote" }>;
@@ -150,10 +144,10 @@ export function describeDecision({ main }: NodeGroup): Sentence {
   }
   const declined = `the ${request} for node ${vote.candidate}`;
   if (vote.reason === "abstaining")
-    return `Node ${node} declines ${declined}: a restored or recovered cluster may have replaced this one.`;
+    return `Node ${node} declines ${declined}: it must first rule out that a recovered cluster has replaced this one.`;
   if (vote.leader === node)
     return `Node ${node} declines ${declined}: it is still the leader itself (thesis §4.2.3).`;
-  const reason = `heard from leader ${vote.leader} only a moment ago (thesis §4.2.3).`;
+  const reason = `heard from leader ${vote.leader} too recently to give up on it (thesis §4.2.3).`;
   return { one: `declines ${declined}: it ${reason}`, many: `decline ${declined}: they ${reason}` };
 }
 
@@ -167,9 +161,14 @@ function describeGrant(vote: Extract<Vote, { result: "granted" }>): Sentence {
   const reason = (pronoun: "it" | "they"): string => {
     if (vote.candidateLastIndex < vote.voterLastIndex)
       return `the candidate's log is shorter, but ends in term ${vote.candidateLastTerm}, not ${vote.voterLastTerm} (§5.4.1)`;
+    if (
+      vote.candidateLastIndex === vote.voterLastIndex &&
+      vote.candidateLastTerm > vote.voterLastTerm
+    )
+      return `the candidate's last entry has term ${vote.candidateLastTerm}, which beats term ${vote.voterLastTerm} (§5.4.1)`;
     const have = pronoun === "it" ? "it has" : "they have";
     return vote.isPreVote
-      ? `${have} no live leader, and the log of ${candidate} is up to date (thesis §9.6)`
+      ? `${have} no live leader, and the candidate's log is up to date (thesis §9.6)`
       : `${have} not voted in term ${vote.term} yet, and the candidate's log is up to date (§5.2)`;
   };
   return {
@@ -187,8 +186,9 @@ function formatRejectionReason(
     case "log outdated":
       return [formatNewerLog(vote, "its"), formatNewerLog(vote, "their")];
     case "stale term": {
-      const rest = `already in term ${vote.currentTerm}, and node ${vote.candidate} asks about term ${vote.term} (§5.1)`;
-      return [`it is ${rest}`, `they are ${rest}`];
+      const begun = vote.term === vote.currentTerm ? "which" : `but term ${vote.currentTerm}`;
+      const reason = `node ${vote.candidate} wants to lead term ${vote.term}, ${begun} has already begun (§5.1)`;
+      return [reason, reason];
     }
     case "already voted": {
       const choice = vote.votedFor === voter ? "itself" : `node ${vote.votedFor}`;
@@ -206,7 +206,7 @@ function formatRejectionReason(
 
 function formatNewerLog(logs: LogComparison, pronoun: "its" | "their"): string {
   return logs.voterLastTerm === logs.candidateLastTerm
-    ? `${pronoun} last entry has the same term as the candidate's, but index ${logs.voterLastIndex}, not ${logs.candidateLastIndex} (§5.4.1)`
+    ? `${pronoun} last entry has index ${logs.voterLastIndex}, the candidate's has the same term but index ${logs.candidateLastIndex} (§5.4.1)`
     : `${pronoun} last entry has term ${logs.voterLastTerm}, ${logs.candidateLastIndex === 0 ? "and the candidate's log is empty" : `the candidate's has term ${logs.candidateLastTerm}`} (§5.4.1)`;
 }
 

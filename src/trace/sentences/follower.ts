@@ -40,23 +40,22 @@ function describeStaleMessage({ from, message, state }: Receipt): Sentence {
 function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Context): Sentence {
   const { node, from, state, message } = event;
   const { prevLogIndex, prevLogTerm, lastIndex } = message;
-  if (changeOf(event, "truncated")) return describeTruncation(event, context);
+  if (changeOf(event, "truncated")) return describeTruncation(group, event, context);
   const reply = sentMessage(group, "appendReply");
   if (reply?.result === "diverged" || reply?.result === "lost data")
     return `Node ${node} rejects the entries from leader ${from}, because its own log cannot be trusted.`;
 
-  const first = group.events[0]!;
-  const wasLeader = first.previous?.event.state.role === "leader";
   const isNewLeader = group.shown.some((shown) => changeOf(shown, "leader"));
   const localTerm = termAt(state, prevLogIndex);
   const sentence = (one: string, many: string): Sentence => {
-    if (wasLeader) return `Node ${node} steps down and follows leader ${from}. It ${one} (§5.3).`;
+    if (wasLeader(group))
+      return `Node ${node} steps down and follows leader ${from}. It ${one} (§5.3).`;
     if (!isNewLeader) return { one: `${one} (§5.3).`, many: `${many} (§5.3).` };
     const leader = `node ${from} as leader and`;
     return { one: `accepts ${leader} ${one} (§5.3).`, many: `accept ${leader} ${many} (§5.3).` };
   };
   const subject =
-    lastIndex > prevLogIndex ? formatEntries(prevLogIndex + 1, lastIndex) : "the check";
+    lastIndex > prevLogIndex ? formatEntries(prevLogIndex + 1, lastIndex) : "the log check";
   if (prevLogIndex > state.lastIndex) {
     const gap = (pronoun: string) => `${subject}: ${pronoun} entry ${prevLogIndex}`;
     return sentence(`rejects ${gap("it lacks")}`, `reject ${gap("they lack")}`);
@@ -65,7 +64,11 @@ function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Co
     const conflict = `entry ${prevLogIndex} has term ${localTerm}, the leader's has term ${prevLogTerm}`;
     return sentence(`rejects ${subject}: its ${conflict}`, `reject ${subject}: their ${conflict}`);
   }
-  const firstIndex = Math.max(prevLogIndex, group.main.before?.lastIndex ?? 0) + 1;
+  const { before } = group.main;
+  // What the message did is unclear if events are missing, or if the node has rejected it after all.
+  if (before === null || lastIndex > state.lastIndex || reply?.result === "conflict")
+    return sentence(`receives ${subject}`, `receive ${subject}`);
+  const firstIndex = Math.max(prevLogIndex, before.lastIndex) + 1;
   if (firstIndex > lastIndex) {
     const match = `the leader's up to entry ${lastIndex}`;
     return sentence(
@@ -75,7 +78,7 @@ function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Co
   }
   const entries = formatLabeledEntries(context, state, firstIndex, lastIndex);
   if (reply === undefined || reply.matchIndex < lastIndex)
-    return sentence(`appends ${entries}`, `append ${entries}`);
+    return sentence(`appends ${entries} to its log`, `append ${entries} to their logs`);
   const pronoun = firstIndex === lastIndex ? "it" : "them";
   if (isNewLeader) return sentence(`stores ${entries}`, `store ${entries}`);
   return sentence(
@@ -85,7 +88,11 @@ function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Co
 }
 
 /** Describes the deletion of conflicting entries, and says so if a majority had them (Figure 8). */
-function describeTruncation(event: Receipt<"append">, context: Context): Sentence {
+function describeTruncation(
+  group: NodeGroup,
+  event: Receipt<"append">,
+  context: Context,
+): Sentence {
   const { firstIndex, lastIndex, localEntryTerm, leaderEntryTerm } = changeOf(event, "truncated")!;
   const deleted = context.cluster.viewOf(event.node)!.overwritten!;
   const majorityIndex = Math.max(
@@ -96,14 +103,20 @@ function describeTruncation(event: Receipt<"append">, context: Context): Sentenc
     index >= firstIndex &&
     index <= context.cluster.majorityIndexOfDeleted(termAt(deleted, index)!)
   ) {
-    const entry = formatLabeledEntries(context, deleted, index, index);
-    const rest = `${entry} with the leader's log: it was on a majority, but never committed (§5.4.2).`;
+    const entry = formatLabeledEntries(context, deleted, firstIndex, index);
+    const rest = `${entry}, which ${firstIndex < index ? "were" : "was"} on a majority but never committed (§5.4.2).`;
     return { one: `overwrites ${rest}`, many: `overwrite ${rest}` };
   }
   const entries = formatLabeledEntries(context, deleted, firstIndex, lastIndex);
-  const rest = (pronoun: string) =>
-    `the uncommitted ${entries}: ${pronoun} entry ${firstIndex} has term ${localEntryTerm}, the leader's has term ${leaderEntryTerm} (§5.3).`;
-  return { one: `replaces ${rest("its")}`, many: `replace ${rest("their")}` };
+  const which = firstIndex < lastIndex ? "the first" : "it";
+  const rest = `the uncommitted ${entries}: ${which} has term ${localEntryTerm}, the leader's entry has term ${leaderEntryTerm} (§5.3).`;
+  if (wasLeader(group))
+    return `Node ${event.node} steps down, and replaces its uncommitted ${entries} with the log of leader ${event.from} (§5.3).`;
+  return { one: `replaces ${rest}`, many: `replace ${rest}` };
+}
+
+function wasLeader({ main }: NodeGroup): boolean {
+  return main.previous?.event.state.role === "leader";
 }
 
 /** Describes a heartbeat that is outdated, announces a leader, or carries a new commit index. */

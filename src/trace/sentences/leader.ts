@@ -28,15 +28,18 @@ export function describeAppend(group: NodeGroup, context: Context): string {
   const pronoun = firstIndex === lastIndex ? "it" : "them";
   const sending = peers.length > 0 ? ` and sends ${pronoun} to ${formatNodeSet(peers)}` : "";
   const label = firstIndex === lastIndex ? context.labelOf(lastIndex, state.term) : undefined;
+  if (state.termRuns.at(-1)?.firstIndex === lastIndex) {
+    // The first entry of a term can carry a format upgrade in place of the no-op.
+    const content = label?.kind === "format" ? "an internal entry" : "an empty entry, a no-op";
+    return `Leader ${node} begins its term with ${content}: it appends ${entries}${sending} (§8).`;
+  }
   if (label === undefined) return `Leader ${node} appends ${entries}${sending} (§5.3).`;
-  if (label.kind === "noop")
-    return `Leader ${node} begins its term with an empty entry, a no-op: it appends ${entries}${sending} (§8).`;
   if (label.kind === "configuration") {
     const change = formatMembershipChange(before, state);
     return `Leader ${node} ${change}: it appends the new configuration as ${entries}${sending} (thesis §4.1).`;
   }
   const content =
-    label.kind === "entry" ? quote(label.text) : `an internal record (${quote(label.kind)})`;
+    label.kind === "entry" ? quote(label.text) : `an internal ${quote(label.kind)} record`;
   return `Leader ${node} appends ${content} as ${entries}${sending} (§5.3).`;
 }
 
@@ -60,28 +63,45 @@ export function describeSend(
   context: Context,
 ): string {
   const { node, state } = group.main.event;
-  const peers = formatNodeSet(recipientsOf(group, "append"));
+  const recipients = recipientsOf(group, "append");
+  const peers = formatNodeSet(recipients);
+  if (!isOneRange(group))
+    return `Leader ${node} sends entries to ${peers}, continuing where it expects each log to match its own (§5.3).`;
   if (lastIndex === prevLogIndex)
     return `Leader ${node} asks ${peers} whether the logs match up to entry ${prevLogIndex} (§5.3).`;
   const entries = formatLabeledEntries(context, state, prevLogIndex + 1, lastIndex);
-  return `Leader ${node} has no acknowledgment of ${entries} from ${peers}, so it sends ${lastIndex > prevLogIndex + 1 ? "them" : "it"} (§5.3).`;
+  const pronoun = lastIndex > prevLogIndex + 1 ? "them" : "it";
+  return `Leader ${node} sends ${entries} to ${peers}, which ${recipients.length > 1 ? "have" : "has"} not acknowledged ${pronoun} yet (§5.3).`;
 }
 
-/** Describes a failed consistency check, and the leader's next attempt if the step includes it. */
-export function describeRejection(group: NodeGroup): string {
-  const { node, from, message } = group.main.event as Receipt<"appendReply">;
-  if (message.result !== "conflict")
-    return `Leader ${node} sends node ${from} no more entries, because the log of that node cannot be trusted.`;
+/** Checks whether all AppendEntries messages of a step carry the same entries. */
+function isOneRange(group: NodeGroup): boolean {
+  const last = sentMessage(group, "append");
+  return group.shown.every((event) => {
+    if (event.type !== "send" || event.message.type !== "append") return true;
+    const { prevLogIndex, lastIndex } = event.message;
+    return prevLogIndex === last?.prevLogIndex && lastIndex === last.lastIndex;
+  });
+}
+
+/** Describes failed consistency checks, and the leader's next attempt if the step includes it. */
+export function describeRejection(group: NodeGroup, context: Context): string {
+  const { node, state, from, message } = group.main.event as Receipt<"appendReply">;
+  const senders = sendersOf(group);
+  const retry = sentMessage(group, "append");
+  if (senders.length > 1) {
+    const action = retry === undefined ? "must look for" : "tries again from";
+    return `The logs of ${formatNodeSet(senders)} do not match that of leader ${node}, so it ${action} an earlier entry in each (§5.3).`;
+  }
   const snapshot = sentMessage(group, "installSnapshot");
   if (snapshot !== undefined)
     return `Node ${from} needs entries that leader ${node} has trimmed, so the leader sends a snapshot up to entry ${snapshot.lastIncludedIndex} (§7).`;
-  const retry = sentMessage(group, "append");
   if (retry === undefined || retry.prevLogIndex >= message.prevLogIndex)
     return `Leader ${node} learns that the log of node ${from} did not match its own at entry ${message.prevLogIndex} (§5.3).`;
   const action =
-    retry.lastIndex > retry.prevLogIndex
-      ? `sends ${formatEntries(retry.prevLogIndex + 1, retry.lastIndex)}`
-      : `checks entry ${retry.prevLogIndex}`;
+    retry.lastIndex > retry.prevLogIndex && isOneRange(group)
+      ? `sends ${formatLabeledEntries(context, state, retry.prevLogIndex + 1, retry.lastIndex)}`
+      : `tries entry ${retry.prevLogIndex}`;
   return `The log of node ${from} does not match at entry ${message.prevLogIndex}, so leader ${node} goes back and ${action} (§5.3).`;
 }
 
@@ -112,12 +132,14 @@ export function describeEarlierTerm({ main }: NodeGroup, context: Context): stri
 export function describeCommit({ main }: NodeGroup, context: Context): string {
   const { node, state } = main.event;
   const index = state.commitIndex;
-  const firstIndex = main.before!.commitIndex + 1;
+  // A new leader may not know what its predecessors have committed.
+  const firstIndex =
+    Math.max(main.before!.commitIndex, context.cluster.commitIndexBefore(state.term)) + 1;
   const lastRun = state.termRuns.at(-1);
   const ownIndex = lastRun?.term === state.term ? lastRun.firstIndex : firstIndex;
   if (firstIndex < ownIndex) {
-    const earlier = formatLabeledEntries(context, state, firstIndex, ownIndex - 1);
-    return `Entry ${index} of its own term is on a majority, so leader ${node} commits it, and with it the earlier ${earlier} (§5.4.2).`;
+    const earlier = formatLabeledEntries(context, state, firstIndex, index - 1);
+    return `Entry ${index} is on a majority and from the current term, so leader ${node} commits it, and with it ${earlier} (§5.4.2).`;
   }
   const entries = formatLabeledEntries(context, state, firstIndex, index);
   const pronoun = firstIndex === index ? "it" : "them";

@@ -38,6 +38,8 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
     case "overflow":
       return `The event buffer of node ${event.node} overflowed, so ${formatNumber(event.count)} of its events ${event.count === 1 ? "is" : "are"} missing here.`;
     case "partition":
+      if (event.change?.isIsolated === false && event.cuts.length > 0)
+        return `The partition of node ${event.change.node} ends, but other nodes are still cut off.`;
       return describePartition(event.cuts, context);
     case "fault":
       return describeFaults(events as readonly Fault[]);
@@ -45,10 +47,10 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
       return `A client asks the cluster to append ${quote(event.text)}.`;
     case "response":
       return event.index === null
-        ? `The client stops waiting, and does not know whether ${quote(event.text)} will be committed (§8).`
+        ? `The client stops waiting: it has no confirmation that ${quote(event.text)} is committed (§8).`
         : `The client learns that ${quote(event.text)} is committed as entry ${event.index}.`;
     case "note":
-      return event.text;
+      return `${event.title}.`;
   }
 }
 
@@ -87,6 +89,9 @@ const FAULT_PHRASES = {
 function describeFaults(faults: readonly Fault[]): string {
   const { fault, from } = faults[0]!;
   const names = new Set(faults.map(({ message }) => formatMessageName(message)));
+  // Heartbeats are not worth a mention next to another message.
+  if (names.size > 1) names.delete(MESSAGE_NAMES.heartbeat);
+  if (names.size > 1) names.delete(MESSAGE_NAMES.heartbeatReply);
   const name = names.size === 1 ? [...names].join() : "the messages";
   return `${FAULT_PHRASES[fault]} ${name} from node ${from} to ${formatNodeSet(faults.map(({ to }) => to))}.`;
 }

@@ -11,11 +11,16 @@ import type { Replay } from "../steps.ts";
 
 /** The longest text of an entry that a sentence quotes, in characters. */
 const MAX_QUOTED_LENGTH = 20;
+/** The longest list of texts that follows a range of entries, in characters. */
+const MAX_TEXT_LIST_LENGTH = MAX_QUOTED_LENGTH + 2;
 
 /** What a sentence may know besides its own events. */
 export interface Context {
   /** The cluster after the events of the step. */
-  readonly cluster: Pick<SceneTracker, "nodes" | "viewOf" | "majorityIndexOfDeleted">;
+  readonly cluster: Pick<
+    SceneTracker,
+    "nodes" | "viewOf" | "majorityIndexOfDeleted" | "commitIndexBefore"
+  >;
   readonly labelOf: Replay["labelOf"];
 }
 
@@ -35,9 +40,11 @@ export function formatSubject(ids: readonly NodeId[]): string {
   return capitalize(formatNodeSet(ids));
 }
 
-/** Formats nodes in ascending order without repetitions: "node 2" or "nodes 2 and 3". */
+/** Formats nodes in ascending order without repetitions: "nodes 2 and 3" or "nodes 2 to 7". */
 export function formatNodeSet(ids: readonly NodeId[]): string {
-  return formatNodes([...new Set(ids)].sort((a, b) => a - b));
+  const sorted = [...new Set(ids)].sort((a, b) => a - b);
+  const isRange = sorted.length > 3 && sorted.at(-1)! - sorted[0]! === sorted.length - 1;
+  return isRange ? `nodes ${sorted[0]} to ${sorted.at(-1)}` : formatNodes(sorted);
 }
 
 /** Makes the first letter of a phrase uppercase. */
@@ -56,7 +63,10 @@ export function formatEntries(firstIndex: LogIndex, lastIndex: LogIndex): string
   return `entries ${firstIndex} ${lastIndex === firstIndex + 1 ? "and" : "to"} ${lastIndex}`;
 }
 
-/** Formats a range of entries in `log`, with the text of a single client entry: `entry 3 ("x")`. */
+/**
+ * Formats a range of entries in `log`. Adds their texts if the range has a client entry and the
+ * texts are short: `entries 3 and 4 ("ant", no-op)`.
+ */
 export function formatLabeledEntries(
   { labelOf }: Context,
   log: Pick<NodeState, "termRuns" | "lastIndex">,
@@ -64,9 +74,14 @@ export function formatLabeledEntries(
   lastIndex: LogIndex,
 ): string {
   const entries = formatEntries(firstIndex, lastIndex);
-  const label =
-    firstIndex >= lastIndex ? labelOf(lastIndex, termAt(log, lastIndex) ?? 0) : undefined;
-  return label?.kind === "entry" ? `${entries} (${quote(label.text)})` : entries;
+  let texts = "";
+  for (let index = firstIndex; index <= lastIndex; index++) {
+    const label = labelOf(index, termAt(log, index) ?? 0);
+    if (label?.kind !== "entry" && label?.kind !== "noop") return entries;
+    texts += `${texts === "" ? "" : ", "}${label.kind === "noop" ? "no-op" : quote(label.text)}`;
+    if (texts.length > MAX_TEXT_LIST_LENGTH) return entries;
+  }
+  return texts.includes('"') ? `${entries} (${texts})` : entries;
 }
 
 /** Returns the nodes to which the step sends a message of the given type. */
@@ -81,12 +96,12 @@ export function sendersOf({ shown }: NodeGroup): readonly NodeId[] {
   return [...new Set(shown.flatMap((event) => (event.type === "receive" ? [event.from] : [])))];
 }
 
-/** Returns the first message of the given type that the step sends, or undefined. */
+/** Returns the last message of the given type that the step sends, or undefined. */
 export function sentMessage<Type extends TracedMessage["type"]>(
   { shown }: NodeGroup,
   type: Type,
 ): Extract<TracedMessage, { type: Type }> | undefined {
-  const send = shown.find((event) => event.type === "send" && event.message.type === type);
+  const send = shown.findLast((event) => event.type === "send" && event.message.type === type);
   return send?.type === "send"
     ? (send.message as Extract<TracedMessage, { type: Type }>)
     : undefined;
