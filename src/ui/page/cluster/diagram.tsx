@@ -22,7 +22,7 @@ import {
 /** A node is drawn with this radius, and then scaled to the radius of the layout. */
 const NODE_RADIUS = 60;
 const RING_RADIUS = 56.5;
-const BADGE = { y: 54, height: 21, fontSize: 13.5 };
+const BADGE = { y: 56, height: 21, fontSize: 13.5 };
 /** The number of characters of a host name that fit below a node. */
 const MAX_HOST_LENGTH = 14;
 
@@ -85,10 +85,11 @@ export function ClusterDiagram(props: ClusterDiagramProps): VNode {
 /** Draws a dotted line for every cut. In a small cluster, faint lines connect the other nodes. */
 function Links({ scene, layout }: { scene: Scene; layout: NodeLayout }): VNode {
   const running = scene.nodes.filter((node) => node.down === null).map((node) => node.id);
-  const isCut = (a: NodeId, b: NodeId) =>
-    scene.cuts.some((pair) => pair.includes(a) && pair.includes(b));
+  const drawn = [...scene.cuts, ...scene.arrows.map(({ from, to }) => [from, to])];
+  const isDrawn = (a: NodeId, b: NodeId) =>
+    drawn.some((pair) => pair.includes(a) && pair.includes(b));
   const links = running.flatMap((a) =>
-    running.filter((b) => a < b && !isCut(a, b)).map((b) => [a, b] as const),
+    running.filter((b) => a < b && !isDrawn(a, b)).map((b) => [a, b] as const),
   );
   const pathOfAll = (pairs: Scene["cuts"]) =>
     pairs
@@ -139,7 +140,7 @@ function Node(props: {
       <FittedText class="node-role" y={9} size={18} width={98} text={role} />
       <FittedText class="node-term" y={29} size={16} width={84} text={term} />
       {badge === null && host !== null && (
-        <g class="node-host" transform={`translate(0 ${BADGE.y})`}>
+        <g class="node-host" transform={`translate(0 ${badgeOffset(y)})`}>
           <Pill
             text={formatEntryText(host, MAX_HOST_LENGTH)}
             height={BADGE.height}
@@ -223,8 +224,13 @@ function badgeBoxes(scene: Scene, layout: NodeLayout): Box[] {
     if (badge === null) return [];
     const { x, y } = layout.centers.get(node.id)!;
     const width = scale * labelWidth(badge, BADGE.fontSize);
-    return [{ x, y: y + scale * BADGE.y, width, height: scale * BADGE.height }];
+    return [{ x, y: y + scale * badgeOffset(y), width, height: scale * BADGE.height }];
   });
+}
+
+/** Returns where a node's badge is: on the side away from the center, where no arrow ends. */
+function badgeOffset(nodeY: number): number {
+  return nodeY < -1 ? -BADGE.y : BADGE.y;
 }
 
 function pathOf({ start, control, end }: Curve): string {

@@ -24,6 +24,8 @@ const NODE_RADII = [110, 80, 76, 68, 62, 59, 56, 53, 50];
 const LABEL_POSITIONS = { sent: 0.5, dropped: 0.5, received: 0.7 };
 /** How far a label may move away from its own arrow in order not to cover another arrow. */
 const CROSSING_COST = 20;
+/** How far a label may move in order to leave most of its own arrow visible. */
+const HIDING_COST = 40;
 /** A label that is farther from its arrow than this would seem to belong to another one. */
 const MAX_LABEL_OFFSET = 90;
 
@@ -121,12 +123,15 @@ export function placeArrows(
   const isSparse = layout.centers.size <= MAX_SPARSE_NODES;
   return sorted.map(({ arrow, curve }) => {
     if (!isSparse && longest.get(messageOf(arrow)) !== arrow) return { arrow, curve, label: null };
-    const otherArrows = curves
-      .filter((other) => other.arrow !== arrow)
-      .flatMap((other) => fractions(16).map((position) => pointOn(other.curve, position)));
+    const ownPoints = pointsOn(curve);
+    const otherPoints = curves.flatMap((other) =>
+      other.arrow === arrow ? [] : pointsOn(other.curve),
+    );
     const label = placeLabel(arrow, curve, (box) => {
       if (!isFree(box, layout, taken)) return Infinity;
-      return otherArrows.some((point) => distanceTo(box, point) < 4) ? CROSSING_COST : 0;
+      const isCovered = (point: Point) => distanceTo(box, point) < 4;
+      const hidesOwnArrow = ownPoints.filter(isCovered).length > ownPoints.length / 2;
+      return (hidesOwnArrow ? HIDING_COST : 0) + (otherPoints.some(isCovered) ? CROSSING_COST : 0);
     });
     if (label !== null) taken.push(label);
     return { arrow, curve, label };
@@ -181,6 +186,10 @@ function distanceTo(box: Box, point: Point): number {
 /** Returns the numbers that divide the range from 0 to 1 into equal parts. */
 function fractions(parts: number): number[] {
   return Array.from({ length: parts - 1 }, (_, at) => (at + 1) / parts);
+}
+
+function pointsOn(curve: Curve): Point[] {
+  return fractions(16).map((position) => pointOn(curve, position));
 }
 
 /** Returns the point of a curve at `position`, from 0 at its start to 1 at its end. */

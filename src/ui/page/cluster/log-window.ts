@@ -30,9 +30,9 @@ export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] 
     Math.max(state?.lastIndex ?? 0, overwritten?.lastIndex ?? 0),
   );
   const highest = Math.max(0, ...ends);
-  const wideCount = Math.max(2, Math.floor(widthRem / WIDE_COLUMN_REM));
+  const wideCount = Math.max(3, Math.floor(widthRem / WIDE_COLUMN_REM));
   const total = Math.max(highest, options.highestIndex);
-  if (total <= widthRem / NARROW_COLUMN_REM) return range(1, Math.max(total, wideCount - 1));
+  if (total <= widthRem / NARROW_COLUMN_REM) return range(1, Math.max(total, wideCount - 2, 3));
 
   // An old leader can have many more entries than the leader, but they must not hide the action.
   const half = Math.floor(wideCount / 2);

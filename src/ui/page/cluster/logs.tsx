@@ -4,11 +4,12 @@ import type { RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
+import type { EntryLabel } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
 import { formatNumber, formatRole, termColor } from "./describe.ts";
-import { chooseColumns, overwrittenTermAt, statusAt } from "./log-window.ts";
+import { chooseColumns, type EntryStatus, overwrittenTermAt, statusAt } from "./log-window.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
@@ -116,31 +117,34 @@ function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {
   const state = node.state!;
   const term = termAt(state, index);
   const oldTerm = overwrittenTermAt(node, index);
-  const textOf = (entryTerm: Term) => formatEntry(labelOf(index, entryTerm));
-  if (term !== undefined) {
+  const entry = (entryTerm: Term, status: EntryProps["status"]) => (
+    <Entry label={labelOf(index, entryTerm)} term={entryTerm} status={status} />
+  );
+  if (term === undefined && oldTerm === undefined) {
+    if (index > state.lastIndex) return <div class="no-entry" />;
     return (
-      <>
-        <Entry text={textOf(term)} term={term} status={statusAt(state, index)} />
-        {oldTerm !== undefined && oldTerm !== term && (
-          <s class="replaced" title={`Overwritten: ${textOf(oldTerm)}, term ${oldTerm}`}>
-            <span class="visually-hidden">overwritten: </span>
-            <span class="replaced-text">{textOf(oldTerm)}</span> <span>term {oldTerm}</span>
-          </s>
-        )}
-      </>
+      <div class="no-entry" title="This entry is trimmed, or too old to be listed.">
+        older
+      </div>
     );
   }
-  if (oldTerm !== undefined)
-    return <Entry text={textOf(oldTerm)} term={oldTerm} status="deleted" />;
-  if (index > state.lastIndex) return <div class="no-entry" />;
   return (
-    <div class="no-entry" title="This entry is trimmed, or too old to be listed.">
-      older
-    </div>
+    <>
+      {oldTerm !== undefined && oldTerm !== term && entry(oldTerm, "overwritten")}
+      {term !== undefined && entry(term, statusAt(state, index))}
+    </>
   );
 }
 
-function Entry({ text, term, status }: { text: string; term: Term; status: string }): VNode {
+interface EntryProps {
+  /** Undefined if the recording does not have the entry's label. */
+  readonly label: EntryLabel | undefined;
+  readonly term: Term;
+  readonly status: EntryStatus | "overwritten";
+}
+
+function Entry({ label, term, status }: EntryProps): VNode {
+  const text = label === undefined ? "" : formatLabel(label);
   return (
     <div
       class="entry"
@@ -148,7 +152,9 @@ function Entry({ text, term, status }: { text: string; term: Term; status: strin
       data-term-color={termColor(term)}
       title={[text, `term ${term}`, status].filter(Boolean).join(", ")}
     >
-      <span class="entry-text">{text}</span>{" "}
+      <span class="entry-text" data-is-internal={label?.kind !== "entry"}>
+        {text}
+      </span>{" "}
       <span class="entry-term">
         <span>term</span> <b>{term}</b>
       </span>{" "}
@@ -178,9 +184,7 @@ function Legend(): VNode {
   );
 }
 
-/** Returns the text of a cell, which is empty if the entry's label is not known. */
-function formatEntry(label: ReturnType<Replay["labelOf"]>): string {
-  if (label === undefined) return "";
+function formatLabel(label: EntryLabel): string {
   if (label.kind === "entry") return formatEntryText(label.text, Infinity);
   return label.kind === "noop" ? "no-op" : label.kind;
 }

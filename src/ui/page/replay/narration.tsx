@@ -11,7 +11,7 @@ const MAX_DETAILS = 2;
 /** The factors by which text shrinks, one after the other, until it fits into its box. */
 const TEXT_SCALES = [1, 0.93, 0.86, 0.8, 0.74, 0.68];
 /** Splits a sentence before a reference at its end, such as "(§5.2)" or "(thesis §9.6)". */
-const BEFORE_REFERENCE = /(?=\([^()]*§[^()]*\)\.?$)/;
+const BEFORE_REFERENCE = / (?=\([^()]*§[^()]*\)\.?$)/;
 
 /** Shows the sentence of a step and its messages. Screen readers announce it while paused. */
 export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean }): VNode {
@@ -23,7 +23,7 @@ export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean 
       <p class="sentence" ref={box} aria-live={isPlaying ? "off" : "polite"} aria-atomic="true">
         <span>
           {sentence}
-          <span class="reference">{reference}</span>
+          {reference && <span class="reference">&nbsp;{reference}</span>}
         </span>
       </p>
       <div class="details" title={step.details.join("\n")}>
@@ -40,14 +40,17 @@ export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean 
 
 /** Shows the scenario's note on the current phase, or else the steps that led to this one. */
 export function Context({ steps, position }: { steps: readonly Step[]; position: number }): VNode {
-  const { note } = steps[position]!;
-  const box = useFittedText<HTMLDivElement>(note?.text ?? "");
+  const { note, sentence } = steps[position]!;
+  // The step that begins a phase has the note as its sentence, so only the title is left to show.
+  const kind = note === null ? "steps" : note.text === sentence ? "title" : "note";
+  const box = useFittedText<HTMLDivElement>(kind === "note" ? note!.text : "");
   const previous = steps.slice(Math.max(0, position - PREVIOUS_STEPS), position);
   return (
-    <section class="panel context" data-is-note={note !== null} aria-label="Context">
-      <h2>{note?.title ?? "Previous steps"}</h2>
-      <div class="context-text" ref={box} aria-live={note === null ? "off" : "polite"}>
-        {note === null ? (
+    <section class="panel context" data-kind={kind} aria-label="Context">
+      <h2 aria-live="polite">{note?.title ?? "Previous steps"}</h2>
+      <div class="context-text" ref={box}>
+        {kind === "note" && <p>{note!.text}</p>}
+        {kind === "steps" && (
           <ol>
             {previous.map((step) => (
               <li key={step.id} title={step.sentence}>
@@ -55,8 +58,6 @@ export function Context({ steps, position }: { steps: readonly Step[]; position:
               </li>
             ))}
           </ol>
-        ) : (
-          <p>{note.text}</p>
         )}
       </div>
     </section>

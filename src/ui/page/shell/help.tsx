@@ -9,12 +9,19 @@ type Definitions = readonly (readonly [name: string, meaning: string])[];
 const LEGEND: Definitions = [
   ["Filled node", "The leader. Only the leader accepts new entries."],
   ["Old leader", "A leader that has not yet learned that a later term has a leader."],
-  ["Ring", "The election timer. It runs down until a message from the leader resets it."],
+  [
+    "Ring",
+    "The election timer. If it runs out before the leader resets it, the node starts an election.",
+  ],
   ["Dashed node", "A node that is down. Its last known log stays visible."],
   ["Arrow", "A message. It is crossed out if the network has dropped it."],
   ["Dotted line", "Two nodes that cannot communicate."],
-  ["Cell", "A log entry. Entries of one term have the same color."],
-  ["Timeline", "The steps, divided into terms. Stripes mean that there is no leader."],
+  ["Cell", "A log entry, colored by its term. The cluster's own entries are in italics."],
+  [
+    "Filled cell",
+    "This node knows that the entry is committed. Followers learn that after the leader, and again after a restart.",
+  ],
+  ["Timeline", "The steps, divided into terms. ● marks an election, ▼ a fault and ■ a note."],
 ];
 
 const GLOSSARY: Definitions = [
@@ -22,9 +29,10 @@ const GLOSSARY: Definitions = [
   ["Majority", "More than half of the voters. Any two majorities have a node in common."],
   [
     "Committed",
-    "Never to be overwritten. A leader commits an entry of its own term once a majority has it on disk, and all earlier entries with it. Followers learn this later.",
+    "Never to be overwritten. A leader commits an entry of its own term once a majority has it on disk, and all earlier entries with it.",
   ],
   ["No-op", "An empty entry that a new leader appends in order to commit the earlier ones."],
+  ["Format", "An entry that records the version of the log's format."],
   ["Pre-vote", "A trial election that changes no term. Only its winner starts a real one."],
   ["Learner", "A node that copies the log but does not vote."],
   [

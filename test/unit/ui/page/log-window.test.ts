@@ -13,7 +13,7 @@ function windowOf(scene: Scene, options: Partial<WindowOptions> = {}): unknown[]
 
 describe("chooseColumns", () => {
   it("shows empty columns if all logs are empty", () => {
-    expect(windowOf(sceneOf({}, {}))).toEqual([1, 6]);
+    expect(windowOf(sceneOf({}, {}))).toEqual([1, 5]);
   });
 
   it("shows the whole logs if they fit into narrow columns", () => {
