@@ -47,7 +47,7 @@ export function StateMachinesPanel({ stateMachines }: Pick<LiveUpdate, "stateMac
       {stateMachines === null ? (
         <p class="muted">No node has reported them.</p>
       ) : stateMachines.length === 0 ? (
-        <Empty text="No state machines. Try:" command="raft kv put color blue" />
+        <Empty text="None. To write one, see:" command="raft help state-machines" />
       ) : (
         <NameList rows={stateMachines.map((row) => [row.name, describeSnapshot(row)])} />
       )}
