@@ -41,9 +41,14 @@ export class CollectorFixture {
     this.collector.failed.catch((error: unknown) => scenario.violations.push(String(error)));
   }
 
-  /** Connects a collector to the cluster. The collector starts with the first `poll`. */
-  static async connect(scenario: ScenarioFixture): Promise<CollectorFixture> {
-    const machine = scenario.cluster.addClient({ timeoutMs: 2_000 });
+  /**
+   * Connects a collector to the cluster. The collector starts with the first `poll`.
+   *
+   * @param host - The collector's machine. The default is a new one, from which an unauthenticated
+   *   cluster accepts no administrative request.
+   */
+  static async connect(scenario: ScenarioFixture, host?: string): Promise<CollectorFixture> {
+    const machine = scenario.cluster.addClient({ timeoutMs: 2_000 }, host);
     const client = await scenario.waitFor("a client", machine.connect());
     return new CollectorFixture(scenario, machine, client);
   }

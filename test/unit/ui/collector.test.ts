@@ -1,14 +1,15 @@
 /** Tests the collector and the actions of `raft ui` against a simulated cluster. */
 
 import { describe, expect, it, vi } from "vitest";
+import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { parseAction } from "../../../src/ui/actions.ts";
-import type { RunPlan } from "../../support/simulator/plan.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { CollectorFixture } from "../../support/ui/collector-fixture.ts";
 
-async function watchCluster(plan: Partial<RunPlan> = {}) {
-  const scenario = await ScenarioFixture.bootstrapped(plan);
-  const page = await CollectorFixture.connect(scenario);
+async function watchCluster({ isOnOwnMachine = false } = {}) {
+  const scenario = await ScenarioFixture.bootstrapped();
+  const host = isOnOwnMachine ? undefined : scenario.leader()!.host;
+  const page = await CollectorFixture.connect(scenario, host);
   await page.runFor(500);
   const leader = scenario.leader()!;
   const { term } = scenario.replica(leader.id).core;
@@ -64,7 +65,8 @@ describe("Collector", () => {
   });
 
   it("reports a graceful shutdown as stopped", async () => {
-    const { page, follower } = await watchCluster();
+    const { scenario, page, follower } = await watchCluster();
+    scenario.keptDown.add(follower);
     follower.stop();
     await page.untilNode(follower.id, ({ down }) => down !== null);
     expect(page.lifeOf(follower.id)).toEqual(["start", "stopped"]);
@@ -79,7 +81,7 @@ describe("Collector", () => {
   });
 
   it("ignores a short silence, but reports a long one and its end", async () => {
-    const { scenario, page, follower } = await watchCluster();
+    const { scenario, page, follower } = await watchCluster({ isOnOwnMachine: true });
     const isolateFor = async (durationMs: number): Promise<void> => {
       page.disconnect(follower.id);
       scenario.cluster.partition([follower], scenario.cluster.others(follower));
@@ -93,27 +95,27 @@ describe("Collector", () => {
     expect(page.lifeOf(follower.id)).toEqual(["start", "unreachable", "up"]);
   });
 
-  it("shows a node that only its peers can reach, and then its overflow", async () => {
-    const { scenario, page, follower } = await watchCluster();
+  it("shows a node that only its peers can reach, without its events", async () => {
+    const { scenario, page, follower } = await watchCluster({ isOnOwnMachine: true });
     page.disconnect(follower.id);
     const node = await page.untilNode(follower.id, ({ noEventsReason }) => noEventsReason !== null);
     expect(node).toMatchObject({ role: "follower", down: null });
     expect(node.noEventsReason).toMatch(/events do not reach this machine/);
-
-    const trace = page.client.trace.bind(page.client);
-    vi.spyOn(page.client, "trace").mockImplementation((id, options) =>
-      // Skipping events has the same effect as an overflow, which would take thousands of entries.
-      trace(id, {
-        ...options,
-        fromSequence: options!.fromSequence! + (id === follower.id ? 2 : 0),
-      }),
-    );
-    await scenario.sendAll(["a", "b"]);
     scenario.cluster.network.healAll();
     await page.untilNode(follower.id, ({ noEventsReason }) => noEventsReason === null);
-    const overflow = page.events.find(({ type }) => type === "overflow");
-    expect(overflow).toMatchObject({ node: follower.id, count: 2 });
     expect(page.lifeOf(follower.id)).toEqual(["start"]);
+  });
+
+  it("reports the events that a node's buffer has lost", async () => {
+    const page = await CollectorFixture.connect(await ScenarioFixture.bootstrapped());
+    const trace = page.client.trace.bind(page.client);
+    // Skipping events has the effect of an overflow, which would take thousands of entries.
+    vi.spyOn(page.client, "trace").mockImplementation((id, options) =>
+      trace(id, { ...options, fromSequence: Math.max(options!.fromSequence!, 2) }),
+    );
+    await page.runFor(1_000);
+    expect(page.eventsOf(1)[0]).toMatchObject({ type: "overflow", count: 2 });
+    expect(page.events.filter(({ type }) => type === "overflow")).toHaveLength(3);
   });
 
   it("recovers after all nodes were down", async () => {
@@ -170,7 +172,7 @@ describe("Collector", () => {
   });
 
   it("shows the newest of many large entries without reading them all", async () => {
-    const scenario = await ScenarioFixture.bootstrapped({ nodes: 1, limits: undefined });
+    const scenario = await ScenarioFixture.bootstrapped({ nodes: 1, limits: LOG_LIMITS });
     const page = await CollectorFixture.connect(scenario);
     const large = (at: number) => `${at} `.padEnd(300_000, "x");
     await scenario.sendAll(Array.from({ length: 12 }, (_, at) => large(at)));
