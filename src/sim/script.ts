@@ -75,7 +75,7 @@ export class Script {
   readonly #lastStates = new Map<NodeId, NodeState>();
   #favored: readonly NodeId[] = [];
   #faults: { readonly matches: MessageFilter; readonly delayMs: number }[] = [];
-  /** The index of each entry that a client has stopped waiting for. Null if it got no response. */
+  /** The acknowledged index of each entry by its text, or null if its client has given up. */
   readonly #outcomes = new Map<string, LogIndex | null>();
 
   /**

@@ -29,7 +29,7 @@ const HISTORY: readonly (readonly [leader: NodeId, ...entries: string[]])[] = [
 export const figure7: Scenario = {
   title: "Figure 7: log repair",
   description:
-    "Seven terms with partitions and lost messages have left seven different logs. The leader of term 8 makes them all equal to its own (§5.3).",
+    "Seven terms with partitions and lost messages have left seven different logs, and all nodes have just restarted. The leader of term 8 makes them all equal to its own (§5.3).",
   nodes: 7,
   async run(script) {
     await runTerms1To7(script);
@@ -49,7 +49,7 @@ export const figure7: Scenario = {
 
     script.note(
       "The leader repairs the logs",
-      "Node 1 sends its no-op with the index and term of the entry before it. A follower without that entry rejects it, and node 1 tries further back. From the first conflict on, a follower deletes its entries.",
+      "Node 1 sends its no-op with the index and term of the entry before it. If a follower lacks that entry, node 1 tries further back. A follower deletes its own entries from the first conflict on.",
     );
     await script.untilCommitted(1);
     script.checkLogs(...LOGS.map(() => `${LOGS[0]} 8`));

@@ -2,12 +2,13 @@
  * The scenario `figure-8`: an entry that a majority has stored is still overwritten (§5.4.2,
  * Figure 8). Nodes 1 to 5 are S1 to S5.
  *
- * The logs differ from the figure in two ways, because a leader here starts its term with a no-op:
+ * The logs differ from the figure in three ways, because a leader here starts its term with a no-op:
  *
  * - The no-op of term 2 has index 2, so the contested entry, "ant", has index 3.
  * - In (c), "ant" must reach node 3 without the no-op of term 4. "ant" therefore fills a message by
  *   itself. A second entry, "bee", separates it from the no-op, because node 3 has buffered the
  *   no-op and would append it as soon as it had all earlier entries.
+ * - In (c), node 2 also gets the no-op of term 4. Only its reply tells node 1 that it has "ant".
  */
 
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
@@ -30,11 +31,11 @@ export const figure8: Scenario = {
 
     script.note(
       "Figure 8 (d)",
-      'Node 1 crashes, and node 5 returns. Its last entry has term 3, which beats the term 2 of "ant", so nodes 3 and 4 elect it. Node 5 then overwrites "ant" with its own entry 3.',
+      'Node 1 crashes, and node 5 returns. Its last entry has term 3, which beats the term 2 of "ant", so nodes 3 and 4 elect it. Only node 2 has a newer log. Node 5 then overwrites "ant".',
     );
     script.crash(1);
     script.deliverAll();
-    // Node 2 would react to this request by campaigning itself.
+    // As in (b), keep node 2 from campaigning.
     script.drop(({ type }, from, to) => type === "preVote" && from === 5 && to === 2);
     script.restart(5);
     await script.untilLeader(5, 5);
@@ -77,6 +78,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
     'Node 1 crashes. Nodes 3 and 4 never saw "ant", so they elect node 5 for term 3. Node 5 writes a different entry at index 3, its no-op, which reaches no other node.',
   );
   script.crash(1);
+  // Node 2 has a newer log, so it would react to this request by campaigning itself.
   script.drop(({ type }, from, to) => type === "preVote" && from === 5 && to === 2);
   script.drop(({ type }, from) => type === "append" && from === 5);
   await script.untilLeader(5, 3);

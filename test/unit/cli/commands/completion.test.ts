@@ -31,6 +31,7 @@ const COMPLETIONS = [
   ["tra", "transfer-leader"],
   ["up --loc", "up --local"],
   ["key cl", "key client"],
+  ["simulate --scenario spl", "simulate --scenario split-vote"],
   ["help ht", "help http"],
 ] as const;
 

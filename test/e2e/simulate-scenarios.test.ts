@@ -1,0 +1,145 @@
+/** Tests the scenarios of `raft simulate`, and the replays that `--html` and `--ui` provide. */
+
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { describe, expect, it } from "vitest";
+import { SCENARIO_NAMES } from "../../src/sim/scenarios/names.ts";
+import type { Recording, TraceEvent } from "../../src/trace/events.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+
+const argsOf = (commandLine: string) => ["simulate", ...commandLine.split(" ")];
+const simulate = (commandLine: string) => createFixture().mustRun(argsOf(commandLine));
+
+/** Extracts the recording from the HTML of a page. */
+function recordingIn(html: string): Recording {
+  const [, json = ""] = /<script type="application\/json" id="recording">(.*?)<\/script>/.exec(html) ?? [];
+  return JSON.parse(json) as Recording;
+}
+
+describe("raft simulate --scenario", () => {
+  it("prints each note of Figure 8, the logs side by side, and the safety summary", async () => {
+    const output = await simulate("--scenario figure-8");
+    expect(output.match(/(?<=^== Figure 8 )\(.\)/gm)).toEqual(["(a)", "(b)", "(c)", "(c)", "(d)"]);
+    expect(output).toContain(
+      [
+        "          node 1       node 2       node 3       node 4       node 5",
+        "          leader       follower     follower     follower     crashed",
+        "  index   term 4       term 4       term 4       term 4       term 3",
+        "      1   1 format    [1 format]   [1 format]   [1 format]   [1 format]",
+        "      2   2 no-op     [2 no-op]    [2 no-op]    [2 no-op]    [2 no-op]",
+        "      3   2 ant        2 ant        2 ant                     3 no-op",
+        "      4   2 bee        2 bee",
+        "      5   4 no-op      4 no-op",
+      ].join("\n"),
+    );
+    expect(output).not.toContain("AppendEntries");
+    expect(output).toContain("No safety property was violated.");
+  });
+
+  it("reports a violation in Figure 8 if a leader commits an older entry by counting copies", () => {
+    const path = (relative: string) => fileURLToPath(new URL(relative, import.meta.url));
+    const program = ["--preload", path("../mutation/preload.ts"), path("../../src/cli/main.ts")];
+    const { status, stdout } = spawnSync(
+      process.execPath,
+      [...program, ...argsOf("--scenario figure-8")],
+      { encoding: "utf8", env: { ...process.env, RAFT_BUG: "commit-older-term" } },
+    );
+    expect(stdout).toContain(
+      "VIOLATION: Leader Completeness: leader 5 lacks the committed entry at index 3\n",
+    );
+    expect(stdout).toContain('FAILED: the scenario expected that node 1 does not commit "ant"\n');
+    expect(status).toBe(1);
+  });
+
+  it("fits the seven logs of Figure 7 in 100 columns", async () => {
+    const output = await simulate("--scenario figure-7");
+    expect(output).toMatch(/^ +11 +6 ram +7 no-op +3 fox$/m);
+    const [phases = ""] = output.split("To repeat this run:");
+    expect(phases.split("\n").filter((line) => line.length > 100)).toEqual([]);
+  });
+
+  it("prints the messages of each phase with --trace", async () => {
+    const output = await simulate("--scenario partitioned-leader --trace");
+    const [, cutOff, majority, end] = output.split(/^== .* ==$/m);
+    expect(cutOff).toContain("node 1 (the leader) is partitioned from the other nodes");
+    expect(cutOff).toContain("1 -> 2  DROPPED (partition): AppendEntries  term=1");
+    expect(majority).toContain("2 -> 3  RequestVote  term=2");
+    expect(majority).toMatch(/^ +old leader +leader +follower$/m);
+    expect(end).toContain("node 1 truncates its log, deleting uncommitted entry 3");
+  });
+
+  it("prints one JSON object with --json", async () => {
+    const summary: unknown = JSON.parse(await simulate("--scenario election --json"));
+    expect(summary).toMatchObject({ scenario: "election", failures: [], safe: true, lastIndex: 3 });
+  });
+
+  it("lists the scenarios in --help", async () => {
+    const help = await simulate("--help");
+    for (const name of SCENARIO_NAMES) expect(help).toMatch(new RegExp(`^  ${name}  +[A-Z]`, "m"));
+  });
+});
+
+describe("raft simulate --html", () => {
+  it("writes the events of --trace --json, with a command that repeats the run", async () => {
+    const fixture = createFixture();
+    const path = join(fixture.directory, "run.html");
+    const { stdout, stderr } = await fixture.run([
+      ...argsOf("--crash 1 --partition 1 --loss 5% --seed 7 --html"),
+      path,
+    ]);
+    expect(stdout).toContain("No safety property was violated.");
+    expect(stderr).toContain(`Wrote the replay to ${path}`);
+    const { events, command } = recordingIn(readFileSync(path, "utf8"));
+    expect(events.map(({ type }) => type)).toEqual(
+      expect.arrayContaining(["start", "send", "down", "partition", "fault", "request", "response"]),
+    );
+    const repeated = JSON.parse(
+      await simulate(`${command?.replace("raft simulate ", "")} --trace --json`),
+    ) as { traceEvents: TraceEvent[]; trace: string[]; safe: boolean };
+    expect(repeated.traceEvents).toEqual(events);
+    expect(repeated.trace).toContain("0.000  node 1 starts");
+    expect(repeated.safe).toBe(true);
+  });
+
+  it("rejects a path that cannot be written before it runs anything", async () => {
+    const fixture = createFixture();
+    const cases = [
+      [join(fixture.directory, "missing", "run.html"), "missing does not exist"],
+      [fixture.directory, "the path names a directory"],
+      ["", "option --html requires a file"],
+    ] as const;
+    for (const [path, message] of cases) {
+      const result = await fixture.run(["simulate", "--html", path]);
+      expect(result).toMatchObject({ code: 2, stdout: "" });
+      expect(result.stderr).toContain(message);
+    }
+  });
+});
+
+describe("raft simulate --ui", () => {
+  it("serves the replay until Ctrl-C, and opens no browser with --no-open", async () => {
+    const running = createFixture().start(argsOf("--scenario election --ui --no-open --port 0"));
+    const [url] = await running.waitForLine(/^http:\/\/127\.0\.0\.1:\S+$/);
+    const html = await (await fetch(url)).text();
+    expect(recordingIn(html).command).toBe("raft simulate --scenario election");
+    expect(await running.stop("SIGINT")).toBe(130);
+    expect(running.stderrLines.join("\n")).not.toContain("No browser was opened");
+  });
+});
+
+describe("the usage errors of raft simulate", () => {
+  it.each([
+    ["--scenario figure8", "Did you mean 'figure-8'?"],
+    ["figure-8", "Did you mean '--scenario figure-8'?"],
+    ["--scenario election --nodes 5 --crash 1", "cannot use --scenario together with --nodes or --crash"],
+    ["--ui --json", "cannot use --ui together with --json"],
+    ["--port 8080", "option --port requires --ui"],
+    ["--no-open", "option --no-open requires --ui"],
+  ])("explains the mistake in: %s", async (commandLine, message) => {
+    const result = await createFixture().run(argsOf(commandLine));
+    expect(result.code).toBe(2);
+    expect(result.stdout + result.stderr).toContain(message);
+  });
+});

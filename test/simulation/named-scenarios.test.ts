@@ -1,0 +1,178 @@
+/** Tests the scenarios of `raft simulate --scenario`, by what their recordings show. */
+
+import { describe, expect, it } from "vitest";
+import type { NodeId } from "../../src/base/types.ts";
+import { SCENARIO_NAMES, type ScenarioName } from "../../src/sim/scenarios/names.ts";
+import { runScenario } from "../../src/sim/scenarios/run.ts";
+import { type ScenarioRun, Script } from "../../src/sim/script.ts";
+import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/trace/events.ts";
+import { termAt } from "../../src/trace/node-state.ts";
+
+const runs = new Map<ScenarioName, Promise<ScenarioRun>>();
+
+/** Runs a scenario once, as `raft simulate` does. */
+function runOnce(name: ScenarioName): Promise<ScenarioRun> {
+  if (!runs.has(name)) runs.set(name, runScenario(name));
+  return runs.get(name)!;
+}
+
+const eventsOf = async (name: ScenarioName) => (await runOnce(name)).recording.events;
+
+const nodeEvents = (events: readonly TraceEvent[]): NodeTraceEvent[] =>
+  events.filter((event) => "state" in event);
+
+/** Returns the events before the note with the given title. */
+function before(events: readonly TraceEvent[], title: string): readonly TraceEvent[] {
+  const position = events.findIndex((event) => event.type === "note" && event.title === title);
+  expect(position, `the note "${title}"`).toBeGreaterThan(0);
+  return events.slice(0, position);
+}
+
+/** Returns the last state of each node, by ascending ID. */
+function lastStates(events: readonly TraceEvent[]): NodeState[] {
+  const states = new Map(nodeEvents(events).map(({ node, state }) => [node, state]));
+  return [...states].toSorted(([a], [b]) => a - b).map(([, state]) => state);
+}
+
+/** Returns the terms of the entries that each node has on disk. */
+const disks = (events: readonly TraceEvent[]): string[] =>
+  lastStates(events).map((state) =>
+    Array.from({ length: state.durableIndex }, (_, at) => termAt(state, at + 1)).join(" "),
+  );
+
+/** Returns the node and term of each election that was won. */
+const winners = (events: readonly TraceEvent[]): [NodeId, number][] =>
+  nodeEvents(events).flatMap(({ node, changes }) =>
+    changes.flatMap((change): [NodeId, number][] =>
+      change.type === "role" && change.role === "leader" ? [[node, change.term]] : [],
+    ),
+  );
+
+const responses = (events: readonly TraceEvent[]) =>
+  events.flatMap((event) => (event.type === "response" ? [[event.text, event.index]] : []));
+
+describe.each(SCENARIO_NAMES)("the scenario %s", (name) => {
+  const seeds = Number(process.env["RAFT_SEEDS"] ?? 3);
+
+  it("reaches its situations, stays safe and converges with every seed", async () => {
+    for (let seed = 1; seed <= seeds; seed++) {
+      const { failures, result } = await (seed === 1 ? runOnce(name) : runScenario(name, seed));
+      expect({ seed, failures, violations: result.violations }).toEqual({
+        seed,
+        failures: [],
+        violations: [],
+      });
+      expect(result.lastIndex).not.toBeNull();
+    }
+  });
+
+  it("begins with the state of every node and a note, and keeps its notes short", async () => {
+    const events = await eventsOf(name);
+    const { voters } = lastStates(events)[0]!;
+    expect(events.slice(0, voters.length + 1)).toMatchObject([
+      ...voters.map((node) => ({ node, state: {} })),
+      { type: "note" },
+    ]);
+    expect(events.filter((event) => event.type === "note" && event.text.length > 200)).toEqual([]);
+  });
+
+  it("has a label for every entry, and a time that never decreases", async () => {
+    const { events, labels } = (await runOnce(name)).recording;
+    const known = [...labels, ...nodeEvents(events).flatMap(({ entries }) => entries)];
+    const keys = new Set(known.map(({ index, term }) => `${index} ${term}`));
+    for (const { state } of nodeEvents(events))
+      for (let index = 1; index <= state.lastIndex; index++)
+        expect(keys).toContain(`${index} ${termAt(state, index)}`);
+    const times = events.map(({ timeMs }) => timeMs);
+    expect(times).toEqual(times.toSorted((a, b) => a - b));
+  });
+});
+
+describe("the recordings of the scenarios", () => {
+  it("split-vote: has two candidates with two votes each in term 2, and a leader only in term 3", async () => {
+    const events = await eventsOf("split-vote");
+    const [, second, , , fifth] = lastStates(before(events, "Random timeouts break the tie"));
+    expect(second).toMatchObject({ role: "candidate", term: 2, votes: { length: 2 } });
+    expect(fifth).toMatchObject({ role: "candidate", term: 2, votes: { length: 2 } });
+    expect(winners(events)).toEqual([[3, 3]]);
+  });
+
+  it("partitioned-leader: has two leaders at once, and acknowledges only the majority's entry", async () => {
+    const events = await eventsOf("partitioned-leader");
+    const roles = lastStates(before(events, "The partition ends")).map(({ role }) => role);
+    expect(roles).toEqual(["leader", "leader", "follower"]);
+    expect(responses(events)).toEqual([
+      ["bee", null],
+      ["cat", 4],
+    ]);
+  });
+
+  it("figure-7: starts with the logs of the paper, and ends with the leader's log everywhere", async () => {
+    const events = await eventsOf("figure-7");
+    expect(disks(before(events, "The leader repairs the logs"))).toEqual([
+      "1 1 1 4 4 5 5 6 6 6",
+      "1 1 1 4 4 5 5 6 6",
+      "1 1 1 4",
+      "1 1 1 4 4 5 5 6 6 6 6",
+      "1 1 1 4 4 5 5 6 6 6 7 7",
+      "1 1 1 4 4 4 4",
+      "1 1 1 2 2 2 3 3 3 3 3",
+    ]);
+    expect(winners(events)).toEqual([[1, 8]]);
+    expect(disks(events)).toEqual(Array(7).fill("1 1 1 4 4 5 5 6 6 6 8"));
+  });
+
+  it("figure-8: overwrites a client entry that the leader knew to be on a majority", async () => {
+    const events = await eventsOf("figure-8");
+    const ant = nodeEvents(events)
+      .flatMap(({ entries }) => entries)
+      .filter(({ text }) => text === "ant");
+    expect(new Set(ant.map(({ index, term }) => `${index} ${term}`))).toEqual(new Set(["3 2"]));
+
+    const untilC = before(events, "Figure 8 (d)");
+    expect(disks(untilC)).toEqual(["1 2 2 2 4", "1 2 2 2 4", "1 2 2", "1 2", "1 2 3"]);
+    const leader = lastStates(untilC)[0]!;
+    expect(leader).toMatchObject({ role: "leader", term: 4 });
+    const holders = leader.matchIndexes.filter(({ matchIndex }) => matchIndex >= 3);
+    expect(holders.map(({ id }) => id)).toEqual([2, 3]);
+    expect(Math.max(...nodeEvents(untilC).map(({ state }) => state.commitIndex))).toBe(2);
+
+    expect(winners(events)).toEqual([
+      [5, 3],
+      [1, 4],
+      [5, 5],
+    ]);
+    expect(disks(events)).toEqual(Array(5).fill("1 2 3 5"));
+    expect(responses(events)).toEqual([
+      ["ant", null],
+      ["bee", null],
+    ]);
+  });
+
+  it("figure-8e: commits the entry, after which nodes 2 and 3 reject node 5 for its log", async () => {
+    const events = await eventsOf("figure-8e");
+    const untilCommit = before(events, "Node 5 cannot win");
+    expect(lastStates(untilCommit)[0]).toMatchObject({ term: 4, commitIndex: 5 });
+    const rejecters = nodeEvents(events.slice(untilCommit.length)).filter(({ changes }) =>
+      changes.some(
+        (change) =>
+          change.type === "vote" && change.candidate === 5 && change.reason === "log outdated",
+      ),
+    );
+    expect(rejecters.map(({ node }) => node)).toEqual([2, 3]);
+    expect(disks(events)).toEqual(Array(5).fill("1 2 2 2 4 5"));
+  });
+});
+
+describe("Script", () => {
+  it("continues after a failed check, and stops at a condition that never holds", async () => {
+    const run = async (script: Script): Promise<void> => {
+      await script.untilLeader(1, 2);
+      script.crash(1);
+      await script.untilLeader(1, 3);
+      script.check("the script has continued", false);
+    };
+    const { failures } = await Script.run({ title: "", description: "", nodes: 1, run }, "");
+    expect(failures).toEqual(["node 1 leads term 2", "node 1 is elected"]);
+  });
+});
