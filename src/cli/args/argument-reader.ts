@@ -47,7 +47,7 @@ export class ArgumentReader {
   /** Reports whether a boolean option is on the command line. */
   isEnabled(name: keyof typeof FLAGS): boolean {
     // citty reads --no-wait as the negation of --wait.
-    if (name === "no-wait") return this.#arguments["wait"] === false;
+    if (name.startsWith("no-")) return this.#arguments[name.slice("no-".length)] === false;
     return this.#arguments[name] === true;
   }
 
