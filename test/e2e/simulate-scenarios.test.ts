@@ -14,7 +14,8 @@ const simulate = (commandLine: string) => createFixture().mustRun(argsOf(command
 
 /** Extracts the recording from the HTML of a page. */
 function recordingIn(html: string): Recording {
-  const [, json = ""] = /<script type="application\/json" id="recording">(.*?)<\/script>/.exec(html) ?? [];
+  const [, json = ""] =
+    /<script type="application\/json" id="recording">(.*?)<\/script>/.exec(html) ?? [];
   return JSON.parse(json) as Recording;
 }
 
@@ -93,7 +94,15 @@ describe("raft simulate --html", () => {
     expect(stderr).toContain(`Wrote the replay to ${path}`);
     const { events, command } = recordingIn(readFileSync(path, "utf8"));
     expect(events.map(({ type }) => type)).toEqual(
-      expect.arrayContaining(["start", "send", "down", "partition", "fault", "request", "response"]),
+      expect.arrayContaining([
+        "start",
+        "send",
+        "down",
+        "partition",
+        "fault",
+        "request",
+        "response",
+      ]),
     );
     const repeated = JSON.parse(
       await simulate(`${command?.replace("raft simulate ", "")} --trace --json`),
@@ -133,7 +142,10 @@ describe("the usage errors of raft simulate", () => {
   it.each([
     ["--scenario figure8", "Did you mean 'figure-8'?"],
     ["figure-8", "Did you mean '--scenario figure-8'?"],
-    ["--scenario election --nodes 5 --crash 1", "cannot use --scenario together with --nodes or --crash"],
+    [
+      "--scenario election --nodes 5 --crash 1",
+      "cannot use --scenario together with --nodes or --crash",
+    ],
     ["--ui --json", "cannot use --ui together with --json"],
     ["--port 8080", "option --port requires --ui"],
     ["--no-open", "option --no-open requires --ui"],

@@ -20,7 +20,10 @@ Bun.plugin({
         loader: "ts",
         contents: edits
           .filter((edit) => edit.file === file)
-          .reduce((text, edit) => text.replace(edit.find, () => edit.replace), readFileSync(path, "utf8")),
+          .reduce(
+            (text, edit) => text.replace(edit.find, () => edit.replace),
+            readFileSync(path, "utf8"),
+          ),
       }));
     }
   },

@@ -18,7 +18,7 @@ export const election: Scenario = {
 
     script.note(
       "Normal operation",
-      'Node 1 leads term 1. It appends "ant" and copies it to the followers. The entry is committed as soon as two of the three nodes have it on disk.',
+      `Node 1 leads term 1. It appends "ant" and copies it to the followers. The entry is committed as soon as two of the three nodes have it on disk.`,
     );
     await script.send(1, "ant");
     await script.untilCommitted(1);
@@ -39,7 +39,7 @@ export const election: Scenario = {
 
     script.note(
       "The old leader returns",
-      'Node 1 restarts as a follower. It learns of term 2 from the new leader, and receives the entry that it missed. "ant" is still in every log.',
+      `Node 1 restarts as a follower. It learns of term 2 from the new leader, and receives the entry that it missed. "ant" is still in every log.`,
     );
     script.restart(1);
     await script.untilCommitted(2);

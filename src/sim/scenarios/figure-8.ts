@@ -2,7 +2,7 @@
  * The scenario `figure-8`: an entry that a majority has stored is still overwritten (§5.4.2,
  * Figure 8). Nodes 1 to 5 are S1 to S5.
  *
- * The logs differ from the figure in three ways, because a leader here starts its term with a no-op:
+ * The logs differ from the figure in three ways, because a leader starts its term with a no-op:
  *
  * - The no-op of term 2 has index 2, so the contested entry, "ant", has index 3.
  * - In (c), "ant" must reach node 3 without the no-op of term 4. "ant" therefore fills a message by
@@ -20,8 +20,7 @@ const FULL_MESSAGE_BYTES = 1_000;
 /** Phases (a) to (d) of Figure 8. */
 export const figure8: Scenario = {
   title: "Figure 8: stored on a majority, but not committed",
-  description:
-    'The entry "ant" reaches three of five disks and is still overwritten. This is why a leader never commits an entry of an earlier term by counting its copies (§5.4.2).',
+  description: `The entry "ant" reaches three of five disks and is still overwritten. This is why a leader never commits an entry of an earlier term by counting its copies (§5.4.2).`,
   nodes: 5,
   // A restarted node waits a second for missing members, and then needs two timeouts to win. The
   // wide range keeps the other nodes from campaigning first.
@@ -31,7 +30,7 @@ export const figure8: Scenario = {
 
     script.note(
       "Figure 8 (d)",
-      'Node 1 crashes, and node 5 returns. Its last entry has term 3, which beats the term 2 of "ant", so nodes 3 and 4 elect it. Only node 2 has a newer log. Node 5 then overwrites "ant".',
+      `Node 1 crashes, and node 5 returns. Its last entry has term 3, which beats the term 2 of "ant", so nodes 3 and 4 elect it. Only node 2 has a newer log. Node 5 then overwrites "ant".`,
     );
     script.crash(1);
     script.deliverAll();
@@ -46,7 +45,7 @@ export const figure8: Scenario = {
 
     script.note(
       "Why the rule is needed",
-      '"ant" was on a majority, and now it is gone. Had node 1 committed it in (c), a committed entry would be lost. No client was told that it succeeded. The scenario figure-8e shows the other ending.',
+      `"ant" was on a majority, and now it is gone. Had node 1 committed it in (c), a committed entry would be lost. No client was told that it succeeded. The scenario figure-8e shows the other ending.`,
     );
   },
 };
@@ -65,7 +64,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
 
   script.note(
     "Figure 8 (a)",
-    'Node 1 leads term 2. It appends "ant" and "bee", but they reach only node 2. Watch "ant": it is the paper\'s entry 2, and has index 3 here because each term starts with an empty entry, a no-op.',
+    `Node 1 leads term 2. It appends "ant" and "bee", but they reach only node 2. Watch "ant": it is the paper's entry 2, and has index 3 here because each term starts with an empty entry, a no-op.`,
   );
   script.drop(({ type }, _from, to) => type === "append" && to !== 2);
   await script.send(1, "ant", FULL_MESSAGE_BYTES);
@@ -75,7 +74,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
 
   script.note(
     "Figure 8 (b)",
-    'Node 1 crashes. Nodes 3 and 4 never saw "ant", so they elect node 5 for term 3. Node 5 writes a different entry at index 3, its no-op, which reaches no other node.',
+    `Node 1 crashes. Nodes 3 and 4 never saw "ant", so they elect node 5 for term 3. Node 5 writes a different entry at index 3, its no-op, which reaches no other node.`,
   );
   script.crash(1);
   // Node 2 has a newer log, so it would react to this request by campaigning itself.
@@ -89,7 +88,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
 
   script.note(
     "Figure 8 (c)",
-    'Node 5 crashes. Node 1 returns, wins term 4 and goes on copying its log. Node 3 receives "ant", which fills a whole message, but the next message, with the no-op of term 4, is lost.',
+    `Node 5 crashes. Node 1 returns, wins term 4 and goes on copying its log. Node 3 receives "ant", which fills a whole message, but the next message, with the no-op of term 4, is lost.`,
   );
   script.crash(5);
   script.deliverAll();
@@ -108,6 +107,6 @@ export async function runPhasesAToC(script: Script): Promise<void> {
 
   script.note(
     "Figure 8 (c): on a majority, but not committed",
-    'Node 1 knows that "ant" is on three of five disks, yet does not commit it. A leader counts copies only for entries of its own term, 4, and "ant" has term 2. Node 5 could still win and replace it.',
+    `Node 1 knows that "ant" is on three of five disks, yet does not commit it. A leader counts copies only for entries of its own term, 4, and "ant" has term 2. Node 5 could still win and replace it.`,
   );
 }

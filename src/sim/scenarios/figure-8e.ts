@@ -7,14 +7,13 @@ import { figure8, runPhasesAToC } from "./figure-8.ts";
 export const figure8e: Scenario = {
   ...figure8,
   title: "Figure 8 (e): committed with an entry of the current term",
-  description:
-    'The leader copies an entry of its own term to a majority. That also commits the older entry "ant", and a node without it can no longer win (§5.4.2).',
+  description: `The leader copies an entry of its own term to a majority. That also commits the older entry "ant", and a node without it can no longer win (§5.4.2).`,
   async run(script) {
     await runPhasesAToC(script);
 
     script.note(
       "Figure 8 (e)",
-      'This time node 1 stays up until node 3 has the no-op of term 4. An entry of the leader\'s own term is now on a majority, so node 1 commits it, and with it all earlier entries, including "ant".',
+      `This time node 1 stays up until node 3 has the no-op of term 4. An entry of the leader's own term is now on a majority, so node 1 commits it, and with it all earlier entries, including "ant".`,
     );
     script.deliverAll();
     script.drop(({ type }, _from, to) => type === "append" && to === 4);
@@ -33,7 +32,7 @@ export const figure8e: Scenario = {
 
     script.note(
       '"ant" survives',
-      'Every majority includes a node with the entry of term 4, so only a node that has "ant" can win. Node 2 does, and it overwrites the uncommitted entry of node 5.',
+      `Every majority includes a node with the entry of term 4, so only a node that has "ant" can win. Node 2 does, and it overwrites the uncommitted entry of node 5.`,
     );
     await script.untilLeader(2, 5);
     await script.untilCommitted(2);

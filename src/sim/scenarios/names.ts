@@ -1,4 +1,4 @@
-/** Lists the scenarios by name, so that the CLI can show and check them without loading the code. */
+/** Lists the scenarios by name, so that the CLI can show them without loading their code. */
 
 /** The names of the scenarios, in the order of the paper, each with a summary for `--help`. */
 export const SCENARIO_SUMMARIES = {

@@ -19,7 +19,7 @@ export const partitionedLeader: Scenario = {
 
     script.note(
       "The leader is cut off",
-      'Node 1 does not know of the partition, and appends "bee". No follower receives the entry, so it is not committed, and its client gets no answer.',
+      `Node 1 does not know of the partition, and appends "bee". No follower receives the entry, so it is not committed, and its client gets no answer.`,
     );
     script.isolate(1);
     await script.send(1, "bee");
@@ -27,7 +27,7 @@ export const partitionedLeader: Scenario = {
 
     script.note(
       "The majority goes on",
-      'Nodes 2 and 3 elect node 2 for term 2, and commit "cat". Node 1 still acts as the leader of term 1. That does no harm, because it cannot commit anything alone.',
+      `Nodes 2 and 3 elect node 2 for term 2, and commit "cat". Node 1 still acts as the leader of term 1. That does no harm, because it cannot commit anything alone.`,
     );
     await script.untilLeader(2, 2);
     await script.until("node 2 commits its no-op", () => script.node(2).commitIndex === 3);
@@ -38,7 +38,7 @@ export const partitionedLeader: Scenario = {
 
     script.note(
       "The partition ends",
-      'Node 1 sees the higher term and becomes a follower. Its entry 3 conflicts with the log of the new leader, so it deletes "bee". No client was told that "bee" had been committed.',
+      `Node 1 sees the higher term and becomes a follower. Its entry 3 conflicts with the log of the new leader, so it deletes "bee". No client was told that "bee" had been committed.`,
     );
     script.reconnect(1);
     await script.untilCommitted(2);
