@@ -196,6 +196,10 @@ function showsLog({ remote }: NodeConnection, response: Response): boolean {
       const { id, leader, commitIndex } = response.report;
       return id === remote.identity.id && (leader !== null || commitIndex > 0);
     }
+    case "trace": {
+      const { state } = response.report;
+      return state !== null && (state.leader !== null || state.commitIndex > 0);
+    }
     case "rejected":
       return response.leader !== null || response.code === "trimmed";
     default:
