@@ -10,6 +10,7 @@ import {
   waitForResult,
   startRaftBench,
 } from "../raft-bench.ts";
+import { startPolledUi } from "../polled-ui.ts";
 import { measurement, type Scenario } from "../scenario.ts";
 
 /**
@@ -59,6 +60,10 @@ export const throughputScenarios: readonly Scenario[] = [
   ),
   alternatingScenario("alternating", []),
   alternatingScenario("alternating-1200", ["--mtu", "1200"]),
+  {
+    ...alternatingScenario("alternating-ui", [], true),
+    description: "alternating, while a page of raft ui polls this build's cluster",
+  },
 ];
 
 function closedLoopScenario(
@@ -101,8 +106,11 @@ function loadScenario(
  * Creates a scenario that compares two builds by running both clusters and alternating between
  * their loads. Consecutive runs are less precise, because the speed of a shared machine varies
  * within seconds by more than the builds differ.
+ *
+ * @param hasUi - True to run `raft ui` on this build's cluster. It is paused together with that
+ *   cluster's load, so that its CPU use does not slow down the other cluster too.
  */
-function alternatingScenario(name: string, args: readonly string[]): Scenario {
+function alternatingScenario(name: string, args: readonly string[], hasUi = false): Scenario {
   const description = "throughput relative to --before, alternating between the two builds";
   const run: Scenario["run"] = async (context, round) => {
     const current = await context.startCluster({ args });
@@ -110,14 +118,16 @@ function alternatingScenario(name: string, args: readonly string[]): Scenario {
     if (round % 2 === 1) pair.reverse();
     let verified = 0;
     for (const cluster of pair) verified += (await runRaftBench(cluster, WARM_UP_LOAD)).verified;
+    const ui = hasUi ? await startPolledUi(current, context) : null;
     const measurements = [];
     for (const outstanding of [64, 1, 1_000]) {
       const load = { outstanding, size: 100, seconds: Math.ceil(2 * context.seconds) };
       const running = pair.map((cluster) => startRaftBench(cluster, load));
       const [results] = await Promise.all([
         Promise.all(running.map(waitForResult)),
-        alternate(running),
+        alternate(running, (i) => ui?.signal(pair[i] === current ? "SIGCONT" : "SIGSTOP")),
       ]);
+      ui?.signal("SIGCONT");
       if (pair[0] !== current) results.reverse();
       const [currentRate = NaN, beforeRate = NaN] = results.map(
         (item) => item.measurements[0]?.value,
@@ -125,6 +135,7 @@ function alternatingScenario(name: string, args: readonly string[]): Scenario {
       measurements.push(measurement(`${outstanding} in flight`, currentRate / beforeRate, "times"));
       for (const result of results) verified += result.verified;
     }
+    if (ui?.isRunning === false) throw new Error(`raft ui exited:\n${ui.lines.join("\n")}`);
     return { measurements, verified };
   };
   return {
@@ -136,13 +147,21 @@ function alternatingScenario(name: string, args: readonly string[]): Scenario {
   };
 }
 
-/** Pauses and resumes the processes so that only one runs at a time, until all have exited. */
-async function alternate(processes: readonly RunningProcess[]): Promise<void> {
+/**
+ * Pauses and resumes the processes so that only one runs at a time, until all have exited.
+ *
+ * @param onSlice - Receives the position of the process whose time slice begins.
+ */
+async function alternate(
+  processes: readonly RunningProcess[],
+  onSlice: (position: number) => void,
+): Promise<void> {
   const startMs = performance.now();
   for (let slice = 0; processes.some(({ isRunning }) => isRunning); slice++) {
     processes.forEach((item, i) =>
       item.signal(i === slice % processes.length ? "SIGCONT" : "SIGSTOP"),
     );
+    onSlice(slice % processes.length);
     await sleep(startMs + (slice + 1) * TIME_SLICE_MS - performance.now());
   }
 }
