@@ -109,6 +109,7 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.0.0", () =
     await bootstrap(current, current, old);
     const client = await current.client();
     await makeLeader(current, client, 1);
+    expect(await client.trace(3)).toBeNull();
     await old.mustRun(["send", "mixed"]);
     expect(await old.runUntil(["log", "--raw", "--stale", "--node", "3"], /mixed/)).toBe("mixed\n");
     expect(await internalKinds(current)).toEqual([]);

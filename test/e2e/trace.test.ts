@@ -66,7 +66,9 @@ describe("raft up --verbose", () => {
     const node = fixture.node(follower);
     await node.waitForLine(new RegExp(`${leader} -> ${follower} {2}RequestVote {2}term=`));
     await node.waitForLine(
-      new RegExp(`grants the vote for node ${leader} in term \\d+: the candidate's log is up to date`),
+      new RegExp(
+        `grants the vote for node ${leader} in term \\d+: the candidate's log is up to date`,
+      ),
     );
   });
 });

@@ -18,6 +18,7 @@ import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { helloOf, hex16, peerInfoOf } from "../transport/sample-hellos.ts";
 import type { FuzzRandom } from "./bytes.ts";
+import { TRACE_REPORT } from "./sample-trace.ts";
 
 /** The content of every byte string field in the samples. */
 export const bytes = Uint8Array.of(0xb1, 0xb2, 0xb3);
@@ -248,10 +249,12 @@ export const requests: readonly Request[] = [
   { type: "resume", successors: [hex16(0xdd)] },
   ...stateMachineRequests,
   { type: "readAllKinds", from: index, maxBytes: 65_536, consistency: "stale", waitMs: 100 },
+  { type: "trace", bootId: null, fromSequence: 0 },
+  { type: "trace", bootId: hex16(0xbb), fromSequence: index },
 ];
 
 /**
- * At least one sample of every response type except `status`. The first sample acknowledges an
+ * At least one sample of every response type except `status` and `trace`. The first sample acknowledges an
  * append.
  */
 export const responses: readonly Response[] = [
@@ -412,8 +415,12 @@ export const REPORT: NodeReport = {
   ],
 };
 
-/** Every sample response, including a status report. */
-export const allResponses: readonly Response[] = [...responses, { type: "status", report: REPORT }];
+/** Every sample response, including a status report and a trace report. */
+export const allResponses: readonly Response[] = [
+  ...responses,
+  { type: "status", report: REPORT },
+  { type: "trace", report: TRACE_REPORT },
+];
 
 /**
  * One frame for each sample request and response. Unlike those in `frames`, these frames have valid

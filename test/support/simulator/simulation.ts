@@ -5,6 +5,7 @@
 
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { CONTRADICTION_REASON } from "../../../src/storage/log/state-replay.ts";
+import type { NodeTraceEvent } from "../../../src/trace/events.ts";
 import { runDisasterRecovery } from "./disaster-recovery.ts";
 import { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
@@ -50,6 +51,7 @@ export interface RunOutcome {
 /** Optional callbacks that receive the node events and fault descriptions of a run. */
 export interface RunObserver {
   readonly onEvent?: (machine: FaultyMachine, event: NodeEvent, nowMs: number) => void;
+  readonly onTraceEvent?: (machine: FaultyMachine, event: NodeTraceEvent) => void;
   readonly onLog?: (message: string, nowMs: number) => void;
 }
 
@@ -59,6 +61,9 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
   const hasViolation = (): boolean => violations.length > 0;
   const cluster: FaultyCluster = new FaultyCluster(plan, {
     onEvent: (machine, event) => observer.onEvent?.(machine, event, cluster.nowMs),
+    ...(observer.onTraceEvent && {
+      onTraceEvent: (event) => observer.onTraceEvent?.(cluster.machines.get(event.node)!, event),
+    }),
     onExit: (machine, exit) => {
       const text = "text" in exit ? exit.text : "";
       if (exit.type === "bug" || text.includes(CONTRADICTION_REASON))

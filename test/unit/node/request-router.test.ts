@@ -18,10 +18,12 @@ import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import type { Endpoint } from "../../../src/transport/endpoint.ts";
 import type { Connection } from "../../../src/transport/types.ts";
+import { TRACE_REPORT } from "../../support/fuzz/sample-trace.ts";
 import { stub, type Stub } from "../../support/stub.ts";
 
 const incarnationOf = (id: number): string => String(id).repeat(32);
 const leader = { id: 3, term: 7, address: { host: "127.0.0.1", port: 7403 } };
+const BOOT_ID = "b".repeat(32);
 const TRANSFER = { type: "transfer", term: 7, to: null } as const;
 
 interface RouterOptions {
@@ -52,7 +54,7 @@ function responseTo(request: Request, options: RouterOptions): Response | string
     clock: { monotonicMs: () => 0 },
     outgoing: options.outgoing ?? {},
     directory: { identity: { bootstrapRecord: options.bootstrapRecord ?? null } },
-    self: { id: 2, incarnation: incarnationOf(2) },
+    self: { id: 2, incarnation: incarnationOf(2), bootId: BOOT_ID },
     userHost: "ana@lab-a",
   });
   const from = {
@@ -65,6 +67,24 @@ function responseTo(request: Request, options: RouterOptions): Response | string
 }
 
 describe("RequestRouter", () => {
+  it.each([
+    [BOOT_ID, 7],
+    [incarnationOf(9), 0],
+    [null, 0],
+  ])("serves a trace without administrative permission (boot ID %s: from %i)", (bootId, first) => {
+    const report = (firstSequence: number) => ({
+      ...TRACE_REPORT,
+      node: 2,
+      events: [],
+      firstSequence,
+    });
+    const options = { replica: { recorder: { report } }, peers: { isAdmin: () => false } };
+    expect(responseTo({ type: "trace", bootId, fromSequence: 7 }, options)).toMatchObject({
+      type: "trace",
+      report: { firstSequence: first },
+    });
+  });
+
   it("announces a new leader to every connected client, but not to other nodes", () => {
     const sent: { readonly to: Connection; readonly frame: OutgoingFrame }[] = [];
     const clients = [1, 2].map((connection) => ({

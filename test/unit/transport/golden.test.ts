@@ -84,11 +84,12 @@ import {
   stateMachineResponse,
   stateMachineRows,
 } from "../../support/fuzz/sample-frames.ts";
+import { TRACE_REPORT } from "../../support/fuzz/sample-trace.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { hex16 } from "../../support/transport/sample-hellos.ts";
 
 const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
-/** The offset at which the JSON text starts in an encoded status response. */
+/** The offset at which the JSON text starts in a status or trace response. */
 const REPORT_OFFSET = 5;
 
 const identity: Identity = {
@@ -343,6 +344,13 @@ const samples: readonly Sample[] = [
   responseSample(stateMachineResponse),
   ...stateMachineRecords.map(recordSample),
   segmentHeaderSample(headerWithStateMachines),
+  {
+    name: "trace report",
+    value: { type: "trace", report: TRACE_REPORT },
+    written: encodeResponse({ type: "trace", report: TRACE_REPORT }).subarray(REPORT_OFFSET),
+    read: (text) => decodeResponse(pack([12, text])),
+    isText: true,
+  },
 ];
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {
