@@ -156,7 +156,7 @@ function completes(
   next: NodeTraceEvent,
 ): boolean {
   if (next.type === "sync") {
-    if (nextTopic !== "sync") return false;
+    if (next.what !== "log" || (nextTopic !== null && nextTopic !== "sync")) return false;
     const hasEntries = main.type === "receive" && main.message.type !== "timeoutNow";
     return topic === "append" || (topic === "receipt" && hasEntries);
   }

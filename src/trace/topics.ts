@@ -58,8 +58,8 @@ export function topicOf(linked: LinkedNodeEvent): Topic | null {
   }
   if (event.type === "receive") return topicOfReceipt(linked, event);
   if (event.type !== "sync" || event.what !== "log") return null;
-  const isCommitted = state.role === "leader" && state.durableIndex <= state.commitIndex;
-  return isCommitted || state.durableIndex === before?.durableIndex ? null : "sync";
+  // The leader's own sync matters only if it completes a majority.
+  return state.role === "leader" || state.durableIndex === before?.durableIndex ? null : "sync";
 }
 
 /** Returns the last change of the given type that an event caused, or undefined. */

@@ -7,7 +7,7 @@
 
 import type { NodeId } from "../../base/types.ts";
 import type { TraceEvent } from "../events.ts";
-import { linkCauses } from "./causes.ts";
+import { hasCertainCause, linkCauses } from "./causes.ts";
 import { type Lanes, type LinkedEvent, laneOf, splitIntoLanes } from "./lanes.ts";
 import { alignClocks, timeOutages } from "./times.ts";
 
@@ -75,9 +75,9 @@ class LaneMerge {
     const cycle = path.slice(path.indexOf(head));
     const duplicates = cycle.filter((linked) => this.#awaitedBy(linked) !== linked.cause);
     const waitMs = (linked: LinkedEvent): number => this.#awaitedBy(linked)!.timeMs - linked.timeMs;
-    return (duplicates.length > 0 ? duplicates : cycle).reduce((a, b) =>
-      waitMs(b) > waitMs(a) ? b : a,
-    );
+    const doubtful = cycle.filter((linked) => !hasCertainCause(linked));
+    const suspects = [duplicates, doubtful, cycle].find((list) => list.length > 0)!;
+    return suspects.reduce((a, b) => (waitMs(b) > waitMs(a) ? b : a));
   }
 }
 

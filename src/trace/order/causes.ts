@@ -15,7 +15,10 @@ interface Transmissions {
 export function linkCauses(lanes: Lanes): void {
   const messages = indexSends(lanes);
   const histories = new Map<NodeId, readonly Milestone[]>();
-  for (const [node, lane] of lanes) if (node !== null) histories.set(node, listMilestones(lane));
+  const historyOf = (node: NodeId): readonly Milestone[] => {
+    if (!histories.has(node)) histories.set(node, listMilestones(lanes.get(node) ?? []));
+    return histories.get(node)!;
+  };
   for (const lane of lanes.values()) {
     for (const linked of lane) {
       const { event } = linked;
@@ -24,7 +27,7 @@ export function linkCauses(lanes: Lanes): void {
       } else if (event.type === "receive") {
         const copies = messages.get(keyOf(event.from, event.node, event.message));
         if (copies === undefined) {
-          linked.cause = findImpliedCause(histories.get(event.from) ?? [], event.message);
+          linked.cause = findImpliedCause(historyOf(event.from), event.message);
           continue;
         }
         linked.cause = copies.sends[0]!;
@@ -32,6 +35,16 @@ export function linkCauses(lanes: Lanes): void {
       }
     }
   }
+}
+
+/**
+ * Checks whether a receipt is of a message that is sent only once, so that its `cause` cannot be a
+ * retransmission. A leader uses a new round for each attempt.
+ */
+export function hasCertainCause({ event }: LinkedEvent): boolean {
+  return (
+    "message" in event && (isFromLeader(event.message) || event.message.type === "heartbeatReply")
+  );
 }
 
 function indexSends(lanes: Lanes): ReadonlyMap<string, Transmissions> {

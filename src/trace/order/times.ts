@@ -3,7 +3,9 @@
  * but a wrong time would show a node's timeout seconds before or after the silence that explains it.
  */
 
+import { partitionPoint } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
+import { hasCertainCause } from "./causes.ts";
 import { isNodeEvent, type Lanes, type LinkedEvent, laneOf } from "./lanes.ts";
 
 /** The longest time after the last contact with a node in which its messages still arrive. */
@@ -14,16 +16,9 @@ const LAST_MESSAGES_WINDOW_MS = 1_000;
  * already agree stay as they are.
  */
 export function alignClocks(lanes: Lanes): void {
-  const delays = findShortestDelays(lanes);
-  const shifts = new Map<NodeId | null, number>();
-  for (const node of lanes.keys()) if (node !== null) shifts.set(node, 0);
-  // This is the Bellman-Ford algorithm. It needs one pass for each node of a chain of messages.
-  for (let pass = 0; pass < shifts.size; pass++) {
-    for (const [to, delaysBySender] of delays) {
-      for (const [from, delayMs] of delaysBySender)
-        shifts.set(to, Math.max(shifts.get(to)!, shifts.get(from)! - delayMs));
-    }
-  }
+  const fromAll = findShifts(lanes, () => true);
+  // Links contradict each other if a receipt is linked to a retransmission, or if a clock drifts.
+  const { shifts } = fromAll.isConsistent ? fromAll : findShifts(lanes, hasCertainCause);
   // The observer's clock is assumed to agree with the median node.
   const medianMs = [...shifts.values()].sort((a, b) => a - b)[shifts.size >> 1] ?? 0;
   for (const [node, shiftMs] of shifts) {
@@ -32,18 +27,43 @@ export function alignClocks(lanes: Lanes): void {
   }
 }
 
-/** Returns the shortest time from a cause to its receipt, by receiver and then by sender. */
-function findShortestDelays(lanes: Lanes): Map<NodeId, Map<NodeId | null, number>> {
-  const delays = new Map<NodeId, Map<NodeId | null, number>>();
-  for (const [node, lane] of lanes) {
-    if (node === null) continue;
-    const bySender = new Map<NodeId | null, number>();
-    for (const { cause, timeMs } of lane) {
-      if (cause === null) continue;
-      const sender = laneOf(cause);
-      bySender.set(sender, Math.min(bySender.get(sender) ?? Infinity, timeMs - cause.timeMs));
+/** Computes the shift of each node's clock from the chosen receipts (Bellman-Ford algorithm). */
+function findShifts(
+  lanes: Lanes,
+  isChosen: (receipt: LinkedEvent) => boolean,
+): { readonly shifts: ReadonlyMap<NodeId, number>; readonly isConsistent: boolean } {
+  const shifts = new Map<NodeId, number>();
+  const links: { from: NodeId; to: NodeId; delayMs: number }[] = [];
+  for (const [to, lane] of lanes) {
+    if (to === null) continue;
+    shifts.set(to, 0);
+    for (const [from, delayMs] of findShortestDelays(lane, isChosen))
+      links.push({ from, to, delayMs });
+  }
+  for (let pass = 0; pass < shifts.size; pass++) {
+    let isConsistent = true;
+    for (const { from, to, delayMs } of links) {
+      const neededMs = shifts.get(from)! - delayMs;
+      if (neededMs <= shifts.get(to)!) continue;
+      shifts.set(to, neededMs);
+      isConsistent = false;
     }
-    delays.set(node, bySender);
+    if (isConsistent) return { shifts, isConsistent };
+  }
+  return { shifts, isConsistent: false };
+}
+
+/** Returns the shortest time from a cause to its receipt in `lane`, by sender. */
+function findShortestDelays(
+  lane: readonly LinkedEvent[],
+  isChosen: (receipt: LinkedEvent) => boolean,
+): ReadonlyMap<NodeId, number> {
+  const delays = new Map<NodeId, number>();
+  for (const linked of lane) {
+    const { cause, timeMs } = linked;
+    if (cause === null || !isChosen(linked)) continue;
+    const sender = laneOf(cause)!;
+    delays.set(sender, Math.min(delays.get(sender) ?? Infinity, timeMs - cause.timeMs));
   }
   return delays;
 }
@@ -78,9 +98,10 @@ function estimateOutageMs(
   let lastMessageMs = -Infinity;
   let timeoutMs = Infinity;
   for (const lane of lanes.values()) {
-    for (const linked of lane) {
+    const start = partitionPoint(lane, ({ timeMs }) => timeMs < lastEventMs);
+    for (let index = start; index < lane.length; index++) {
+      const linked = lane[index]!;
       const { event, timeMs } = linked;
-      if (timeMs < lastEventMs) continue;
       if (timeMs >= endMs) break;
       if (event.type === "receive" && event.from === node && timeMs < windowEndMs)
         lastMessageMs = Math.max(lastMessageMs, timeMs);

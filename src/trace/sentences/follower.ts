@@ -144,12 +144,10 @@ export function describeHeartbeat({ main }: NodeGroup, context: Context): Senten
 /** Describes a sync of the log that did not directly follow the arrival of the entries. */
 export function describeSync(group: NodeGroup): Sentence {
   const { event, before } = group.main;
-  const { node, state } = event;
+  const { state } = event;
   const firstIndex = (before?.durableIndex ?? state.durableIndex) + 1;
   const entries = formatEntries(firstIndex, state.durableIndex);
   const pronoun = firstIndex < state.durableIndex ? "them" : "it";
-  if (state.role === "leader")
-    return `Leader ${node} has synced ${entries} to its own disk, which counts as one copy (thesis §10.2.1).`;
   const isAcknowledged = (sentMessage(group, "appendReply")?.matchIndex ?? 0) >= state.durableIndex;
   if (!isAcknowledged)
     return { one: `has synced ${entries} to disk.`, many: `have synced ${entries} to disk.` };

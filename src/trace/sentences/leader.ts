@@ -4,6 +4,8 @@ import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { NodeState, TracedMessage } from "../events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { majorityIndexOf, quorumOf, syncedIndexOf, termAt } from "../node-state.ts";
+import type { LinkedNodeEvent } from "../order/lanes.ts";
+import { changeOf } from "../topics.ts";
 import {
   capitalize,
   type Context,
@@ -20,7 +22,7 @@ import {
 
 /** Describes the entries that the leader appends, and sends if it does so in the same step. */
 export function describeAppend(group: NodeGroup, context: Context): string {
-  const { event, before } = group.main;
+  const { event } = group.main;
   const { node, state } = event;
   const { firstIndex, lastIndex } = event as Extract<typeof event, { type: "append" }>;
   const peers = recipientsOf(group, "append");
@@ -35,7 +37,7 @@ export function describeAppend(group: NodeGroup, context: Context): string {
   }
   if (label === undefined) return `Leader ${node} appends ${entries}${sending} (§5.3).`;
   if (label.kind === "configuration") {
-    const change = formatMembershipChange(before, state);
+    const change = formatMembershipChange(group.main);
     return `Leader ${node} ${change}: it appends the new configuration as ${entries}${sending} (thesis §4.1).`;
   }
   const content =
@@ -43,17 +45,23 @@ export function describeAppend(group: NodeGroup, context: Context): string {
   return `Leader ${node} appends ${content} as ${entries}${sending} (§5.3).`;
 }
 
-function formatMembershipChange(before: NodeState | null, after: NodeState): string {
-  const members = (state: NodeState) => [...state.voters, ...state.learners];
-  for (const id of before === null ? [] : [...members(before), ...members(after)]) {
-    const roleIn = (state: NodeState) =>
-      state.voters.includes(id) ? "voter" : state.learners.includes(id) ? "learner" : null;
-    const [oldRole, newRole] = [roleIn(before!), roleIn(after)];
+function formatMembershipChange({ event, before }: LinkedNodeEvent): string {
+  const { node, state } = event;
+  if (before === null) return "changes the members";
+  const { members = [] } = changeOf(event, "configuration")?.configuration ?? {};
+  const joining = members.find(({ role }) => role === "joining");
+  for (const id of [...before.voters, ...before.learners, ...state.voters, ...state.learners]) {
+    const [oldRole, newRole] = [memberRoleOf(before, id), memberRoleOf(state, id)];
     if (oldRole === newRole) continue;
-    if (newRole === null) return `removes node ${id}`;
+    if (newRole === null) return `removes ${id === node ? "itself" : `node ${id}`}`;
     return oldRole === null ? `adds node ${id} as a ${newRole}` : `makes node ${id} a ${newRole}`;
   }
-  return "changes the members";
+  return joining === undefined ? "changes the members" : `prepares node ${joining.id} to vote`;
+}
+
+function memberRoleOf({ voters, learners }: NodeState, id: NodeId): "voter" | "learner" | null {
+  if (voters.includes(id)) return "voter";
+  return learners.includes(id) ? "learner" : null;
 }
 
 /** Describes an AppendEntries message that does not directly follow the append of its entries. */

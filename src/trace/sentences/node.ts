@@ -105,7 +105,8 @@ function describeTransferTimeout({ main: { event } }: NodeGroup): string {
 
 function describeRequest(group: NodeGroup, context: Context): string {
   const { node, message } = group.main.event as Extract<NodeTraceEvent, { type: "send" }>;
-  const peers = formatNodeSet(recipientsOf(group, message.type));
+  const recipients = recipientsOf(group, message.type);
+  const peers = formatNodeSet(recipients);
   switch (message.type) {
     case "preVote":
     case "vote":
@@ -113,10 +114,10 @@ function describeRequest(group: NodeGroup, context: Context): string {
     case "append":
       return describeSend(group, message, context);
     case "installSnapshot":
-      return `Leader ${node} has trimmed entries that ${peers} needs, so it sends a snapshot up to entry ${message.lastIncludedIndex} (§7).`;
+      return `Leader ${node} has trimmed entries that ${peers} ${recipients.length > 1 ? "need" : "needs"}, so it sends a snapshot up to entry ${message.lastIncludedIndex} (§7).`;
     case "timeoutNow":
       return `Node ${node} transfers its leadership: ${peers} has the whole log, and is told to start an election (thesis §3.10).`;
     default:
-      return `Leader ${node} tells ${peers} that it has lost acknowledged entries and must stop voting.`;
+      return `Leader ${node} tells ${peers} to stop voting, because acknowledged entries are missing from the disk.`;
   }
 }

@@ -38,6 +38,8 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
     case "overflow":
       return `The event buffer of node ${event.node} overflowed, so ${formatNumber(event.count)} of its events ${event.count === 1 ? "is" : "are"} missing here.`;
     case "partition":
+      if (event.change?.isIsolated === true && event.cuts.length === 0)
+        return `Node ${event.change.node} is partitioned, which changes nothing, because it is the only node.`;
       if (event.change?.isIsolated === false && event.cuts.length > 0)
         return `The partition of node ${event.change.node} ends, but other nodes are still cut off.`;
       return describePartition(event.cuts, context);

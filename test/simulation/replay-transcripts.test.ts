@@ -1,0 +1,38 @@
+/**
+ * Compares the sentences of replays with the files in `replay-transcripts`. After a deliberate
+ * change, run this file with `-u`, and read the difference as a student would.
+ */
+
+import { describe, expect, it } from "vitest";
+import { runScenario } from "../../src/sim/scenarios/run.ts";
+import { formatTranscript, recordAdministration } from "../support/trace/simulated-recordings.ts";
+
+describe("the replay of a simulation", () => {
+  it.each([
+    ["election", "and its election timer runs out (§5.2)."],
+    ["split-vote", "it has already voted for itself"],
+    ["figure-7", "with a shorter log than node 7, because its last entry has a higher term"],
+    ["figure-8", 'entry 3 ("ant"), which was on a majority but never committed (§5.4.2).'],
+  ] as const)("explains the scenario %s", async (name, keyPhrase) => {
+    const transcript = formatTranscript((await runScenario(name)).recording);
+    expect(transcript).toContain(keyPhrase);
+    await expect(transcript).toMatchFileSnapshot(`replay-transcripts/${name}.txt`);
+  });
+
+  it("explains a transfer, a trim and membership changes", async () => {
+    const recording = await recordAdministration(async ({ simulation, client, finish }) => {
+      const { id: first } = await finish(client.leader());
+      const second = (first % 3) + 1;
+      await finish(client.transferLeadership(second));
+      const { index } = await finish(client.send("ant"));
+      await finish(client.trim(index));
+      simulation.start(simulation.cluster.addMachine(4));
+      await finish(client.addMember(4, { learner: true }));
+      await finish(client.promoteMember(4));
+      await finish(client.removeMember(second));
+    });
+    await expect(formatTranscript(recording)).toMatchFileSnapshot(
+      "replay-transcripts/administration.txt",
+    );
+  });
+});
