@@ -71,15 +71,14 @@ export function describeSend(
   context: Context,
 ): string {
   const { node, state } = group.main.event;
-  const recipients = recipientsOf(group, "append");
-  const peers = formatNodeSet(recipients);
+  const peers = formatNodeSet(recipientsOf(group, "append"));
   if (!isOneRange(group))
     return `Leader ${node} sends entries to ${peers}, continuing where it expects each log to match its own (§5.3).`;
   if (lastIndex === prevLogIndex)
     return `Leader ${node} asks ${peers} whether the logs match up to entry ${prevLogIndex} (§5.3).`;
   const entries = formatLabeledEntries(context, state, prevLogIndex + 1, lastIndex);
   const pronoun = lastIndex > prevLogIndex + 1 ? "them" : "it";
-  return `Leader ${node} sends ${entries} to ${peers}, which ${recipients.length > 1 ? "have" : "has"} not acknowledged ${pronoun} yet (§5.3).`;
+  return `Leader ${node} sends ${entries} to ${peers}, because it has no acknowledgment of ${pronoun} yet (§5.3).`;
 }
 
 /** Checks whether all AppendEntries messages of a step carry the same entries. */
