@@ -430,13 +430,13 @@ export class RaftClient extends AdminClient {
   /**
    * Returns the current state of node `id` and one page of its recent Raft events, for `raft ui`.
    *
-   * The node responds immediately and from memory. It does so without a leader, before the bootstrap
-   * (`state` is then null) and during its shutdown. The request is never forwarded, so the client
-   * must be able to reach the node itself. A client key is sufficient.
+   * The node responds immediately and from memory. It does so without a leader, before the
+   * bootstrap (`state` is then null) and during its shutdown. The request is never forwarded, so
+   * the client must be able to reach the node itself. A client key is sufficient.
    *
-   * To continue, pass the `bootId` of the report and `firstSequence + events.length`, without a pause
-   * if `hasMore` is true. A page has about 100 events. If the node has restarted, the report has
-   * another `bootId` and starts with the oldest event of the new process.
+   * To continue, pass the `bootId` of the report and `firstSequence + events.length`, without a
+   * pause if `hasMore` is true. A page has about 100 events. If the node has restarted, the report
+   * has another `bootId` and starts with the oldest event of the new process.
    *
    * @returns The report, or null if the node's release does not support the request. Such a node
    *   rejects the request within one round trip and logs nothing, so it is safe to keep polling it.

@@ -170,8 +170,8 @@ export const requests = variants({
    */
   readAllKinds: [20, readFields],
   /**
-   * Requests the receiving node's recent Raft events, starting at `fromSequence`. If `bootId` is not
-   * the boot ID of the node's process, the events start at sequence number 0 instead.
+   * Requests the receiving node's recent Raft events, starting at `fromSequence`. If `bootId` is
+   * not the boot ID of the node's process, the events start at sequence number 0 instead.
    */
   trace: [21, { bootId: nullable(id16), fromSequence: uint }],
 });

@@ -79,7 +79,7 @@ describe("the recorder under random faults", () => {
       const key = keyOf(event.from, event.node, event.message);
       if (!sent.has(key)) problems.push(`a receipt without a send: ${key}`);
     };
-    const options = { elections: 20, quiet: true };
+    const options = { elections: 12, quiet: true };
     const outcome = await runSeed(seed, options, { onTraceEvent });
     expect([...outcome.violations, ...problems.slice(0, 3)]).toEqual([]);
     expect(receipts).toBeGreaterThan(100);

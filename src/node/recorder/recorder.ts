@@ -23,7 +23,7 @@ import { EventBuffer } from "./event-buffer.ts";
 import { labelsFrom } from "./labels.ts";
 import { captureState } from "./node-state.ts";
 import { RepeatFilter } from "./repeat-filter.ts";
-import { Sampler } from "./sampler.ts";
+import { EventSampler } from "./sampler.ts";
 
 /** The number of labels per event while the node is busy. Labels take most of an event's memory. */
 const MAX_SAMPLED_LABELS = 4;
@@ -63,7 +63,7 @@ export interface RecorderDependencies {
 export class Recorder {
   readonly #deps: RecorderDependencies;
   readonly #buffer = new EventBuffer();
-  readonly #sampler: Sampler;
+  readonly #sampler: EventSampler;
   readonly #sent = new RepeatFilter();
   readonly #received = new RepeatFilter();
   #state: NodeState | null = null;
@@ -78,7 +78,7 @@ export class Recorder {
   /** Creates the recorder of a core that has just started, and records the start. */
   constructor(deps: RecorderDependencies) {
     this.#deps = deps;
-    this.#sampler = new Sampler(deps.core.nowMs);
+    this.#sampler = new EventSampler(deps.core.nowMs);
     this.#record({ type: "start" }, NONE, true);
   }
 

@@ -33,7 +33,7 @@ const WINDOW_MS = 1_000;
 const MIN_WINDOWS_PER_BURST = 2;
 
 /** Limits the rate at which replication events are recorded. It allocates no memory per event. */
-export class Sampler {
+export class EventSampler {
   #isSampling = false;
   #tokens = MAX_TOKENS;
   #freeEvents = 0;

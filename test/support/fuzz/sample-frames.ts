@@ -254,8 +254,8 @@ export const requests: readonly Request[] = [
 ];
 
 /**
- * At least one sample of every response type except `status` and `trace`. The first sample acknowledges an
- * append.
+ * At least one sample of every response type except `status` and `trace`. The first sample
+ * acknowledges an append.
  */
 export const responses: readonly Response[] = [
   {

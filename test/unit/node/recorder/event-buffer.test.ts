@@ -8,7 +8,7 @@ import {
 } from "../../../../src/node/recorder/event-buffer.ts";
 import { TRACE_REPORT } from "../../../support/fuzz/sample-trace.ts";
 
-/** Returns a buffer to which `count` events were added, each with its sequence number as its time. */
+/** Returns a buffer after `count` events, each of which has its sequence number as its time. */
 function bufferWith(count: number): EventBuffer {
   const buffer = new EventBuffer();
   for (let timeMs = 0; timeMs < count; timeMs++)

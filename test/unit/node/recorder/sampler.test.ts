@@ -6,12 +6,17 @@ import {
   BURST_ROUNDS,
   EVENTS_AFTER_ELECTION,
   MAX_TOKENS,
-  Sampler,
+  EventSampler,
   TOKENS_PER_SECOND,
 } from "../../../../src/node/recorder/sampler.ts";
 
 /** Offers `eventsPerRound` events for each round, and returns the round of each admitted event. */
-function offer(sampler: Sampler, roundsPerSecond: number, seconds: number, eventsPerRound = 2) {
+function offer(
+  sampler: EventSampler,
+  roundsPerSecond: number,
+  seconds: number,
+  eventsPerRound = 2,
+) {
   const admitted: number[] = [];
   for (let round = 0; round < roundsPerSecond * seconds; round++)
     for (let i = 0; i < eventsPerRound; i++)
@@ -19,15 +24,17 @@ function offer(sampler: Sampler, roundsPerSecond: number, seconds: number, event
   return admitted;
 }
 
-describe("Sampler", () => {
+describe("EventSampler", () => {
   it("admits every event indefinitely at a low rate", () => {
-    expect(offer(new Sampler(0), TOKENS_PER_SECOND, 600, 1)).toHaveLength(TOKENS_PER_SECOND * 600);
+    expect(offer(new EventSampler(0), TOKENS_PER_SECOND, 600, 1)).toHaveLength(
+      TOKENS_PER_SECOND * 600,
+    );
   });
 
   it.each([30, 1_000, 20_000])(
     "admits far fewer events in a minute than the buffer holds (%i rounds per second)",
     (rate) => {
-      const { length } = offer(new Sampler(0), rate, 60, 6);
+      const { length } = offer(new EventSampler(0), rate, 60, 6);
       expect(length).toBeGreaterThan(MAX_TOKENS);
       expect(length).toBeLessThan(MAX_BUFFERED_EVENTS * 0.7);
     },
@@ -35,7 +42,7 @@ describe("Sampler", () => {
 
   it("admits whole bursts of rounds, and the same ones on a leader and a follower", () => {
     const [leader, follower] = [4, 1].map((eventsPerRound) => {
-      const rounds = offer(new Sampler(0), 5_000, 30, eventsPerRound);
+      const rounds = offer(new EventSampler(0), 5_000, 30, eventsPerRound);
       return [...new Set(rounds.filter((round) => round > 20_000))];
     });
     expect(leader).toEqual(follower);
@@ -45,7 +52,7 @@ describe("Sampler", () => {
   });
 
   it("admits the first events after a change of leader under any load", () => {
-    const sampler = new Sampler(0);
+    const sampler = new EventSampler(0);
     offer(sampler, 10_000, 0.5);
     sampler.handleLeaderChange();
     const decisions = Array.from({ length: 1_000 }, (_, round) => sampler.admit(round, 500));
@@ -56,7 +63,7 @@ describe("Sampler", () => {
     ["a silent second", [12_000]],
     ["a second with few events", [10_500, 11_000, 11_600]],
   ])("stops sampling after %s", (_, timesMs) => {
-    const sampler = new Sampler(0);
+    const sampler = new EventSampler(0);
     offer(sampler, 5_000, 10);
     expect(sampler.isSampling).toBe(true);
     expect(timesMs.map((nowMs) => sampler.admit(50_001, nowMs)).at(-1)).toBe(true);
