@@ -88,7 +88,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
 
   script.note(
     "Figure 8 (c)",
-    `Node 5 crashes. Node 1 returns, wins term 4 and goes on copying its log. Node 3 receives "ant", which fills a whole message, but the next message, with the no-op of term 4, is lost.`,
+    `Node 5 crashes. Node 1 restarts, which clears its commit index, and wins term 4. It copies "ant" to node 3, but the next message, with "bee" and the no-op of term 4, is lost.`,
   );
   script.crash(5);
   script.deliverAll();
