@@ -8,7 +8,10 @@ import { exerciseTitles, runExercise } from "../support/package/lab-fixture.ts";
 
 // The exercises spend most of their time waiting for timeouts, so they run at the same time.
 describe.concurrent("the lab course", () => {
-  it.each(exerciseTitles({ needsPackage: false }))("shows the real output of %s", async (title) => {
-    await runExercise(title);
-  });
+  it.for(exerciseTitles({ needsPackage: false }))(
+    "shows the real output of %s",
+    async (title, context) => {
+      await runExercise(title, context);
+    },
+  );
 });

@@ -137,7 +137,10 @@ describe("the state machine tutorial", () => {
 });
 
 describe("the lab course", () => {
-  it.each(exerciseTitles({ needsPackage: true }))("shows the real output of %s", async (title) => {
-    await runExercise(title, project);
-  });
+  it.for(exerciseTitles({ needsPackage: true }))(
+    "shows the real output of %s",
+    async (title, context) => {
+      await runExercise(title, context, project);
+    },
+  );
 });

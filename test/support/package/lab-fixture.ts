@@ -8,7 +8,7 @@
 import { mkdirSync, symlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import { delimiter, join } from "node:path";
-import { expect } from "vitest";
+import { expect, type TestContext } from "vitest";
 import { ProcessFixture } from "../e2e/process-fixture.ts";
 import type { RunningProcess } from "../e2e/running-process.ts";
 import { until } from "../e2e/wait.ts";
@@ -16,7 +16,7 @@ import { partsOf, readDocument, sectionOf } from "../guides.ts";
 import { outputOf, type ProjectFixture } from "./project-fixture.ts";
 
 /** The text of the lab course. */
-export const LAB_GUIDE = readDocument("src/docs/lab.md");
+const LAB_GUIDE = readDocument("src/docs/lab.md");
 
 /** One line that the student types, with the output that the guide shows for it. */
 interface Input {
@@ -33,8 +33,11 @@ interface NodeMessage {
 
 type Step = Input | NodeMessage;
 
-/** How often an exercise is started if unplanned elections keep disturbing it. */
-const MAX_ATTEMPTS = 10;
+/** What each attempt at an exercise adds to a `raft up` command that sets no election timeout. */
+const NODE_FLAGS_BY_ATTEMPT = [
+  "",
+  ...["1s", "2s", "4s"].map((time) => ` --election-timeout ${time}`),
+];
 /** The sentence with which an exercise tells the student that chance decides its elections. */
 const ANY_WINNER = /Any\snode\scan\swin/;
 /** A command line that has no further effect if it is repeated. */
@@ -53,26 +56,35 @@ export function exerciseTitles(filter: { readonly needsPackage: boolean }): stri
 /**
  * Performs one exercise and the reset after it.
  *
- * Terms and indexes must be exactly as documented. An overloaded machine can cause an additional
- * election that changes them, so the exercise starts again if it fails after such an election. A
- * wrong guide fails in every attempt.
+ * Terms and indexes must be exactly as documented. A busy machine can cause an additional election
+ * that changes them. If the exercise fails after such a disturbance, it starts again with a longer
+ * election timeout, as the guide advises. A wrong guide fails in every attempt.
  *
+ * @param context - The context of the test, which ends the processes even if the test times out.
  * @param project - A project with the npm package, if the exercise needs it.
  * @throws If a command fails or its output differs from the guide.
  */
-export async function runExercise(title: string, project?: ProjectFixture): Promise<void> {
+export async function runExercise(
+  title: string,
+  { onTestFinished, signal }: TestContext,
+  project?: ProjectFixture,
+): Promise<void> {
   const exercise = sectionOf(LAB_GUIDE, title);
   const steps = parseSteps(exercise + sectionOf(LAB_GUIDE, "Reset"));
   project?.write(FOLDER, solvedPrograms(exercise));
-  for (let attempt = 1; ; attempt++) {
-    const lab = new LabFixture(ANY_WINNER.test(exercise), project);
+  for (const nodeFlags of NODE_FLAGS_BY_ATTEMPT) {
+    const lab = new LabFixture(ANY_WINNER.test(exercise), nodeFlags, project);
+    onTestFinished(() => lab.end());
     try {
-      for (const step of steps) await lab.perform(step);
+      for (const step of steps) {
+        signal.throwIfAborted();
+        await lab.perform(step);
+      }
       return await lab.expectNothingRunning();
     } catch (error) {
-      if (attempt === MAX_ATTEMPTS || !lab.hadUnplannedElection) throw error;
-      console.log(`slow: an unplanned election disturbed "${title}", so it starts again`);
-    } finally {
+      const isLastAttempt = signal.aborted || nodeFlags === NODE_FLAGS_BY_ATTEMPT.at(-1);
+      if (isLastAttempt || !(lab.hadUnplannedElection || lab.hadPause)) throw error;
+      console.log(`slow: the machine was too busy for "${title}", so it starts again`);
       await lab.end();
     }
   }
@@ -83,6 +95,7 @@ class LabFixture {
   // The guide shows the default data directory, which applies if XDG_STATE_HOME is not set.
   readonly #machine = new ProcessFixture({ env: { XDG_STATE_HOME: "" } });
   readonly #isAnyWinner: boolean;
+  readonly #nodeFlags: string;
   readonly #project: ProjectFixture | undefined;
   /** Every node process, including those that have exited. */
   readonly #nodes: RunningProcess[] = [];
@@ -93,8 +106,9 @@ class LabFixture {
   /** The highest term that the steps so far have mentioned. */
   #documentedTerm = 1;
 
-  constructor(isAnyWinner: boolean, project: ProjectFixture | undefined) {
+  constructor(isAnyWinner: boolean, nodeFlags: string, project: ProjectFixture | undefined) {
     this.#isAnyWinner = isAnyWinner;
+    this.#nodeFlags = nodeFlags;
     this.#project = project;
     const { directory, executable, env } = this.#machine;
     mkdirSync(join(directory, "bin"));
@@ -107,6 +121,11 @@ class LabFixture {
     return highestTerm(this.#nodes.flatMap((node) => node.lines)) > this.#documentedTerm;
   }
 
+  /** True if a node has logged that it got no CPU time for as long as an election timeout. */
+  get hadPause(): boolean {
+    return this.#nodes.some((node) => node.lines.some((line) => line.includes("[node.paused]")));
+  }
+
   /** Performs one step, and checks its output. */
   async perform(step: Step): Promise<void> {
     const documented = "message" in step ? [step.message] : step.documented;
@@ -116,7 +135,8 @@ class LabFixture {
     if (step.line.startsWith("node ")) return this.#startReplica(step.line);
     const line = step.line.replace(/(?<=--(id|node) )\d/, (id) => this.#killedIds.get(id) ?? id);
     if (step.prompt === "$") return this.#runCommand(line, documented);
-    this.#nodes.push(this.#machine.start(["-c", `exec ${line}`], { program: "sh" }));
+    const flags = line.includes("--election-timeout") ? "" : this.#nodeFlags;
+    this.#nodes.push(this.#machine.start(["-c", `exec ${line}${flags}`], { program: "sh" }));
   }
 
   /** Checks that the exercise and the reset have ended every process. */
