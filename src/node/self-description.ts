@@ -165,6 +165,7 @@ export class SelfDescription {
       },
       dataDir: advertisedDataDir(options),
       dataPath: options.dataDir,
+      isInLocalCluster: options.isInLocalCluster || undefined,
       awaitedSuccessor: awaitedSuccessorOf(directory.identity.successors)?.clusterId,
       warnings: this.#warnings(),
       // A node that is not a member yet has no term, log or configuration, so these fields use

@@ -40,6 +40,8 @@ export interface NodeOptions {
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */
   readonly loopbackOnly: boolean;
+  /** True if `raft up --local` runs this node, so that advice must restart it in that way. */
+  readonly isInLocalCluster?: boolean;
   /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */
   readonly mtuBytes: number | null;
   /** The heartbeat interval and the election timeouts. All members should use the same values. */

@@ -233,6 +233,8 @@ export const nodeReport = struct({
   dataDir: nullable(messageText),
   /** The absolute path of the data directory. Undefined if the node runs an older release. */
   dataPath: withDefault<string | undefined>(messageText, undefined),
+  /** True if `raft up --local` has started the node, and otherwise undefined. */
+  isInLocalCluster: withDefault<boolean | undefined>(bool, undefined),
   /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
   awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
   /** Messages for the user about problems that only this node can detect. */

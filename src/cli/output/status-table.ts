@@ -185,6 +185,7 @@ export function suggestionsFor(
       reports[0]?.initialVoters ?? [],
       rows,
       suggestions,
+      reports.some(({ isInLocalCluster }) => isInLocalCluster === true),
     );
     if (together !== null) return together;
   }
@@ -203,17 +204,20 @@ export function suggestionsFor(
  * Returns command suggestions that restart all nodes with one `raft up --local`, or null if the
  * cluster does not appear to have been started that way.
  *
- * Such a cluster is recognized by its default name and its node IDs 1 to N. For a local cluster
- * with another name, the suggestions start each node separately, which also works.
+ * Such a cluster has the node IDs 1 to N. A data directory does not record how its node was started,
+ * so if no node is running, a local cluster is recognized only by its default name.
+ *
+ * @param isReportedLocal - True if a running node reports that `raft up --local` has started it.
  */
 export function suggestionsForLocalCluster(
   cluster: string,
   initialVoters: readonly NodeId[],
   nodes: readonly Pick<NodeStatus, "dataDir">[],
   suggestions: CommandSuggestions,
+  isReportedLocal = false,
 ): CommandSuggestions | null {
   const together = initialVoters.length > 0 && initialVoters.every((id, index) => id === index + 1);
-  if (cluster !== LOCAL_CLUSTER || !together) return null;
+  if (!together || (cluster !== LOCAL_CLUSTER && !isReportedLocal)) return null;
   // The data directories of a local cluster differ only in the node ID at the end of the path.
   const [knownDirectory = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
   const directoryOf = (id: NodeId): string | null =>

@@ -3,7 +3,8 @@
 import { stripVTControlCharacters } from "node:util";
 import { RaftError } from "../../client/errors.ts";
 import { peerNameOfRow } from "../../client/status-rows.ts";
-import { advice, asParagraph, onHost } from "../../diagnostics/format.ts";
+import { asParagraph } from "../../diagnostics/format.ts";
+import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
 import type { ActionFormatter } from "../../ui/actions.ts";
 import type { Health } from "../../ui/api.ts";
@@ -40,10 +41,7 @@ export function createPageFormatter(
     formatError: (error) => asParagraph(messageOf(explain(error))),
     formatRestartAdvice(id, status) {
       const row = status.nodes.find((candidate) => candidate.id === id)!;
-      const peer = peerNameOfRow(row);
-      const nodeSuggestions = suggestionsFor(status, suggestions);
-      const where = nodeSuggestions.localSize === null ? onHost(peer, false) : "in a terminal";
-      return advice(`To start it again, run this ${where.trim()}:`, nodeSuggestions.up(peer));
+      return restartAdvice(peerNameOfRow(row), true, suggestionsFor(status, suggestions));
     },
   };
 }

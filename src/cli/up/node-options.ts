@@ -169,6 +169,7 @@ export function readUpSettings(
     dataDir: directoryOf(nodeId),
     dataDirArgument: isCustomDirectory ? shellQuote(directoryOf(nodeId), machine.platform) : null,
     loopbackOnly: isLocal || flags.loopbackOnly,
+    isInLocalCluster: isLocal,
     executable: context.executable,
     version: context.version,
   });

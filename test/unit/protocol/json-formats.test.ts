@@ -173,6 +173,7 @@ const REPORT: NodeReport = {
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
+  isInLocalCluster: undefined,
 };
 
 const REPORT_TEXT = [
