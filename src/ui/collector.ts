@@ -37,6 +37,8 @@ const ENTRIES_INTERVAL_MS = 250;
 /** The mean rate at which the collector reads large entries, in bytes per millisecond. */
 const MAX_ENTRY_BYTES_PER_MS = 500;
 const LOCKS_INTERVAL_MS = 2_000;
+/** The additional pause for each lease, because the list can have over 10,000 finished jobs. */
+const PAUSE_PER_LEASE_MS = 2;
 /** The number of locks, consumers and jobs that the page lists. */
 const MAX_LOCK_ROWS = 100;
 
@@ -267,7 +269,8 @@ export class Collector {
       // Held leases come first, because finished jobs can fill the list.
       const rows = leases?.map(toLockRow).sort((a, b) => Number(!a.holder) - Number(!b.holder));
       this.#locks = rows?.slice(0, MAX_LOCK_ROWS) ?? null;
-      await sleep(this.#clock, LOCKS_INTERVAL_MS, this.#closing.signal);
+      const pauseMs = LOCKS_INTERVAL_MS + (leases?.length ?? 0) * PAUSE_PER_LEASE_MS;
+      await sleep(this.#clock, pauseMs, this.#closing.signal);
     }
   }
 }

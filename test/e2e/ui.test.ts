@@ -1,0 +1,250 @@
+/** Tests `raft ui` and `raft up --ui` through their HTTP interface, without a browser. */
+
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { describe, expect, it } from "vitest";
+import type { Health } from "../../src/ui/api.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import {
+  createFixture,
+  type ProcessFixture,
+  startCluster,
+  until,
+} from "../support/e2e/cluster-fixture.ts";
+import { buildPreviousRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { UiFixture } from "../support/e2e/ui-fixture.ts";
+
+const isLinux = process.platform === "linux";
+if (!isLinux) console.warn("skipped: the tests of the browser opener need Linux");
+if (noPreviousReleaseReason !== null) console.warn(`skipped: the test with release 1.0.0 (${noPreviousReleaseReason})`);
+
+/** Installs an `xdg-open` that only records its argument. Returns its variables and that record. */
+function installOpener(fixture: ProcessFixture) {
+  const [bin, record] = [join(fixture.directory, "bin"), join(fixture.directory, "opened")];
+  mkdirSync(bin);
+  writeFileSync(join(bin, "xdg-open"), `#!/bin/sh\nprintf %s "$*" > ${record}\n`, { mode: 0o755 });
+  return { env: { PATH: bin, DISPLAY: ":0", TMPDIR: fixture.directory }, record };
+}
+
+/** Returns the arguments of all processes, which any user can read. */
+function allCommandLines(): string {
+  const read = (pid: string): string => {
+    try {
+      return readFileSync(`/proc/${pid}/cmdline`, "utf8");
+    } catch {
+      return "";
+    }
+  };
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .map(read)
+    .join("\n");
+}
+
+/** Returns the lines of a verdict, with every number replaced, because times change. */
+function linesOf({ summary, details, problems }: Health): readonly string[] {
+  return normalize([summary, ...details, ...problems.flat().map(({ text }) => text)].join("\n"));
+}
+
+function normalize(text: string): readonly string[] {
+  const lines = text.replace(/\d+(\.\d+)?( m?s\b)?/g, "N").split("\n");
+  return lines.map((line) => line.trim()).filter((line) => line !== "");
+}
+
+describe("raft ui", () => {
+  it("lets only a request with the token, from its own page, read or act", async () => {
+    const fixture = await startCluster(1);
+    await fixture.mustRun(["send", "a secret"]);
+    const ui = await UiFixture.start(fixture);
+    await ui.until("the entry", ({ entries }) => entries[0]?.text === "a secret");
+    const { http, authorization } = ui;
+    const append = JSON.stringify({ type: "append", text: "forged" });
+    const post = async (headers: Record<string, string>, body = append) =>
+      (await http.fetch("/api/action", { method: "POST", headers, body })).status;
+
+    const rejected: readonly (readonly [Record<string, string>, number])[] = [
+      [{}, 401],
+      [{ authorization: `Bearer ${"0".repeat(32)}` }, 401],
+      [{ cookie: `token=${ui.token}` }, 401],
+      [{ ...authorization, origin: "http://evil.example" }, 403],
+      [{ ...authorization, origin: "http://127.0.0.1:1" }, 403],
+      [{ ...authorization, origin: "null" }, 403],
+      [{ ...authorization, "sec-fetch-site": "same-site" }, 403],
+      [{ ...authorization, host: "evil.example", origin: "http://evil.example" }, 403],
+    ];
+    for (const [headers, status] of rejected) {
+      const statuses = [await http.status("/api/live", headers), await post(headers)];
+      expect(statuses, JSON.stringify(headers)).toEqual([status, status]);
+    }
+    expect(await post(authorization, '{"type":"stop"}')).toBe(400);
+    expect(await post(authorization, "{")).toBe(400);
+    expect(await post(authorization, append + " ".repeat(70_000))).toBe(413);
+    expect(await http.status("/api/live?cursor=-1", authorization)).toBe(400);
+    expect(await fixture.mustRun(["log"])).not.toContain("forged");
+
+    // SSH can forward the page to another port.
+    const forwarded = { host: "localhost:9000", origin: "http://localhost:9000" };
+    expect(await post({ ...authorization, ...forwarded })).toBe(200);
+
+    const page = await http.fetch("/");
+    expect(await page.text()).not.toMatch(new RegExp(`${ui.token}|${fixture.cluster}|a secret`));
+    expect(Object.fromEntries(page.headers)).toMatchObject({
+      "content-security-policy": expect.stringContaining("frame-ancestors 'none'"),
+      "x-content-type-options": "nosniff",
+      "referrer-policy": "no-referrer",
+      "cache-control": "no-store",
+    });
+    expect([...page.headers.keys()].join()).not.toMatch(/access-control|set-cookie/);
+    expect(await ui.process.stop("SIGINT")).toBe(130);
+  });
+
+  it("serves a simulation only to a request with the token", async () => {
+    const ui = await UiFixture.start(createFixture(), ["simulate", "--seed", "7", "--ui", "--port=0"]);
+    expect(await ui.http.status("/")).toBe(401);
+    expect(await ui.http.status(`/?token=${"0".repeat(32)}`)).toBe(401);
+    expect(await (await fetch(ui.url)).text()).toContain("--seed 7");
+    expect(await ui.process.stop("SIGINT")).toBe(130);
+  });
+
+  it.runIf(isLinux)("opens the browser through a private file, and deletes that", async () => {
+    const fixture = createFixture();
+    const { env, record } = installOpener(fixture);
+    const ui = await UiFixture.start(fixture, undefined, { env });
+    const file = await until("the opener", () => (existsSync(record) && readFileSync(record, "utf8")) || null);
+    expect(file + allCommandLines()).not.toContain(ui.token);
+    expect(readFileSync(file, "utf8")).toContain(`url=${ui.url}"`);
+    expect([file, dirname(file)].map((path) => statSync(path).mode & 0o077)).toEqual([0, 0]);
+    await ui.http.status("/api/none", ui.authorization);
+    await until("the file is deleted", () => !existsSync(dirname(file)));
+  });
+
+  it.runIf(isLinux)("says why it opens no browser, and prints the command for SSH", async () => {
+    const fixture = createFixture();
+    const { env, record } = installOpener(fixture);
+    const start = async (overrides: Record<string, string>) =>
+      UiFixture.start(fixture, undefined, { env: { ...env, ...overrides } });
+    await (await start({ DISPLAY: "" })).process.waitForLine(/no graphical display/);
+    await (await start({ PATH: "/none" })).process.waitForLine(/xdg-open could not be started/);
+    const { process: remote, http } = await start({ SSH_CONNECTION: "10.0.0.5 1 10.0.0.7 2222" });
+    const forward = `${http.port}:127.0.0.1:${http.port}`;
+    await remote.waitForLine(new RegExp(`^ +ssh -N -L ${forward} -p 2222 \\S+@10.0.0.7$`));
+    const quiet = await UiFixture.start(fixture, ["ui", "--port=0", "--no-open"], { env });
+    await Promise.all([remote.stop(), quiet.process.stop()]);
+    expect(existsSync(record)).toBe(false);
+  });
+
+  it("leaves a default port that is in use, but fails if the user has chosen that port", async () => {
+    const fixture = createFixture();
+    const first = await UiFixture.start(fixture, ["ui"]);
+    const second = await UiFixture.start(fixture, ["ui"]);
+    expect(second.http.port).not.toBe(first.http.port);
+    expect(second.token).not.toBe(first.token);
+    await expectFailure(fixture, ["ui", `--port=${first.http.port}`], 8, /already in use/);
+  });
+
+  it.runIf(isLinux)("makes the file private to which it prints the address", async () => {
+    const fixture = createFixture();
+    const commands = { ui: "ui --port 0 >", up: "up --local 1 --ui 2>" };
+    for (const [name, command] of Object.entries(commands)) {
+      const file = join(fixture.directory, `${name}.txt`);
+      const script = `umask 022; exec "$0" ${command} ${file}`;
+      const running = fixture.start(["-c", script, fixture.executable], { program: "sh" });
+      await until("the address", () => existsSync(file) && readFileSync(file).includes("#token"));
+      expect(statSync(file).mode & 0o777).toBe(0o600);
+      await running.stop();
+    }
+  });
+
+  it("explains a missing cluster like raft status, and finds a local one that starts later", async () => {
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const ui = await UiFixture.start(fixture);
+    const { health, nodes } = await ui.untilHealth("unreachable");
+    expect(health.summary).toMatch(/^cannot reach cluster "raft": no node responded/);
+    expect(health.problems.flat()).toContainEqual({
+      text: expect.stringContaining("--peers HOST"),
+      isCommand: true,
+    });
+    expect(nodes).toEqual([]);
+    fixture.start(["up", "--local", "1"]);
+    expect((await ui.untilHealth("healthy")).cluster).toBe("local");
+  });
+
+  it("lets a client key append but not stop, and explains a wrong key", async () => {
+    const fixture = createFixture();
+    await fixture.mustRun(["key", "new", "--key-file", "cluster.key"]);
+    await fixture.mustRun(["key", "client", "--key-file", "cluster.key"]);
+    await fixture.mustRun(["key", "new", "--key-file", "other.key"]);
+    await fixture.bootstrap(1, "--key-file", "cluster.key");
+    const start = (file: string) => UiFixture.start(fixture, ["ui", "--port=0", "--key-file", file]);
+    const [ui, stranger] = await Promise.all([start("client.key"), start("other.key")]);
+
+    const update = await ui.untilHealth("healthy");
+    expect(await ui.perform({ type: "append", text: "hi" })).toMatchObject({ outcome: "done" });
+    const { outcome, message } = await ui.stopLeader(update, true);
+    const { stderr } = await fixture.run(["stop", "leader", "--key-file", "client.key"]);
+    expect(outcome).toBe("failed");
+    expect(stderr).toContain(message.split("\n")[0]!.slice(1, -1));
+    expect((await ui.untilHealth("healthy")).nodes[0]?.down).toBeNull();
+
+    const { health } = await stranger.untilHealth("unreachable");
+    expect(linesOf(health).join("\n")).toMatch(/different key/);
+  });
+
+  it.runIf(noPreviousReleaseReason === null)("shows a node of release 1.0.0", async () => {
+    const fixture = createFixture();
+    fixture.start(["up", "--id", "1", "--size", "2"], { program: buildPreviousRelease() });
+    fixture.up(2, "--size", "2");
+    const ui = await UiFixture.start(fixture);
+    await ui.untilHealth("healthy");
+    await ui.perform({ type: "append", text: "hi" });
+    const { nodes, events } = await ui.until(
+      "the reason and the entry",
+      ({ nodes, entries }) => nodes[0]?.noEventsReason !== null && entries[0]?.text === "hi",
+    );
+    expect(nodes[0]).toMatchObject({ down: null, state: { voters: [1, 2] } });
+    expect(nodes[0]?.noEventsReason).toMatch(/older release of raft \(1\.0\.0\)/);
+    expect(events.filter((event) => "node" in event && event.node === 1)).toEqual([]);
+  });
+});
+
+describe("raft up --ui", () => {
+  it("stops and kills leaders of a local cluster, and gives advice that restarts them", async () => {
+    const fixture = createFixture();
+    const ui = await UiFixture.start(fixture, ["up", "--local", "3", "--ui"]);
+    await ui.process.waitForLine(new RegExp(`node\\.ready.*${ui.token}$`));
+    if (isLinux) expect(allCommandLines()).not.toContain(ui.token);
+
+    for (const kill of [true, false]) {
+      const { outcome, message } = await ui.stopLeader(await ui.untilHealth("healthy"), kill);
+      expect(outcome).toBe("done");
+      const cause = kill ? "killed" : "stopped";
+      const { health } = await ui.until(
+        `a new leader and a ${cause} node`,
+        ({ health, events }) =>
+          health.level === "degraded" &&
+          events.some((event) => event.type === "down" && event.cause === cause),
+      );
+      const [, ...paragraphs] = (await fixture.mustRun(["status"])).split("\n\n");
+      expect(linesOf(health)).toEqual(normalize(paragraphs.join("\n")));
+      // With `up --id`, the node would also listen on the network.
+      const [, ...restart] = message.split("\n").at(-1)!.trim().split(" ");
+      expect(restart).toEqual(["up", "--local", "3", "--cluster", fixture.cluster]);
+      fixture.start(restart);
+    }
+    await ui.untilHealth("healthy");
+    await ui.process.stop();
+    expect(await ui.http.status("/")).toBe(0);
+  });
+
+  it("responds to the request that stops its own node", async () => {
+    const fixture = createFixture();
+    const ui = await UiFixture.start(fixture, ["up", "--id", "1", "--size", "1", "--ui"]);
+    const result = await ui.stopLeader(await ui.untilHealth("healthy"), false);
+    expect(result).toMatchObject({ outcome: "done", message: expect.stringMatching(/up --id 1/) });
+    expect((await ui.process.exited).code).toBe(0);
+  });
+
+  it.each([["--print-systemd-unit"], ["--log-level=warn"]])("rejects %s", async (flag) => {
+    await expectFailure(createFixture(), ["up", "--id", "1", "--ui", flag], 2, /--ui/);
+  });
+});
