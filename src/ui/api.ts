@@ -66,7 +66,7 @@ export interface LiveNode {
 
 /** The verdict of `raft status`. */
 export interface Health {
-  /** "unavailable" means that nodes respond but have no leader. "unreachable" means that none do. */
+  /** "unavailable" means that nodes respond but have no leader, and "unreachable" that none do. */
   readonly level: "healthy" | "degraded" | "unavailable" | "unreachable";
   /** The verdict as one line of text. */
   readonly summary: string;

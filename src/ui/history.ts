@@ -31,7 +31,7 @@ export class History {
 
   /**
    * Returns the next events after `cursor`. If some have been evicted, the result starts with the
-   * state of each node after those, so that a quiet or stopped node does not vanish from the replay.
+   * state of each node after those, so that the replay still shows a quiet or stopped node.
    */
   read(cursor: number): Pick<LiveUpdate, "events" | "cursor" | "droppedEvents" | "hasMore"> {
     const droppedEvents = Math.max(0, this.#endCursor - this.#capacity - cursor);

@@ -16,7 +16,8 @@ import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const isLinux = process.platform === "linux";
 if (!isLinux) console.warn("skipped: the tests of the browser opener need Linux");
-if (noPreviousReleaseReason !== null) console.warn(`skipped: the test with release 1.0.0 (${noPreviousReleaseReason})`);
+if (noPreviousReleaseReason !== null)
+  console.warn(`skipped: the test with release 1.0.0 (${noPreviousReleaseReason})`);
 
 /** Installs an `xdg-open` that only records its argument. Returns its variables and that record. */
 function installOpener(fixture: ProcessFixture) {
@@ -99,7 +100,13 @@ describe("raft ui", () => {
   });
 
   it("serves a simulation only to a request with the token", async () => {
-    const ui = await UiFixture.start(createFixture(), ["simulate", "--seed", "7", "--ui", "--port=0"]);
+    const ui = await UiFixture.start(createFixture(), [
+      "simulate",
+      "--seed",
+      "7",
+      "--ui",
+      "--port=0",
+    ]);
     expect(await ui.http.status("/")).toBe(401);
     expect(await ui.http.status(`/?token=${"0".repeat(32)}`)).toBe(401);
     expect(await (await fetch(ui.url)).text()).toContain("--seed 7");
@@ -110,7 +117,10 @@ describe("raft ui", () => {
     const fixture = createFixture();
     const { env, record } = installOpener(fixture);
     const ui = await UiFixture.start(fixture, undefined, { env });
-    const file = await until("the opener", () => (existsSync(record) && readFileSync(record, "utf8")) || null);
+    const file = await until(
+      "the opener",
+      () => (existsSync(record) && readFileSync(record, "utf8")) || null,
+    );
     expect(file + allCommandLines()).not.toContain(ui.token);
     expect(readFileSync(file, "utf8")).toContain(`url=${ui.url}"`);
     expect([file, dirname(file)].map((path) => statSync(path).mode & 0o077)).toEqual([0, 0]);
@@ -175,8 +185,9 @@ describe("raft ui", () => {
     await fixture.mustRun(["key", "client", "--key-file", "cluster.key"]);
     await fixture.mustRun(["key", "new", "--key-file", "other.key"]);
     await fixture.bootstrap(1, "--key-file", "cluster.key");
-    const start = (file: string) => UiFixture.start(fixture, ["ui", "--port=0", "--key-file", file]);
-    const [ui, stranger] = await Promise.all([start("client.key"), start("other.key")]);
+    const start = (file: string) =>
+      UiFixture.start(fixture, ["ui", "--port=0", "--key-file", file]);
+    const [ui, outsider] = await Promise.all([start("client.key"), start("other.key")]);
 
     const update = await ui.untilHealth("healthy");
     expect(await ui.perform({ type: "append", text: "hi" })).toMatchObject({ outcome: "done" });
@@ -186,7 +197,7 @@ describe("raft ui", () => {
     expect(stderr).toContain(message.split("\n")[0]!.slice(1, -1));
     expect((await ui.untilHealth("healthy")).nodes[0]?.down).toBeNull();
 
-    const { health } = await stranger.untilHealth("unreachable");
+    const { health } = await outsider.untilHealth("unreachable");
     expect(linesOf(health).join("\n")).toMatch(/different key/);
   });
 

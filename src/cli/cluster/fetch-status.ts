@@ -1,4 +1,4 @@
-/** Fetches the status of a cluster, and explains a name conflict, for `raft status` and `raft ui`. */
+/** Fetches the status, and explains a name conflict, for `raft status` and `raft ui`. */
 
 import { isRaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";

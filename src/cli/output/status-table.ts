@@ -204,8 +204,8 @@ export function suggestionsFor(
  * Returns command suggestions that restart all nodes with one `raft up --local`, or null if the
  * cluster does not appear to have been started that way.
  *
- * Such a cluster has the node IDs 1 to N. A data directory does not record how its node was started,
- * so if no node is running, a local cluster is recognized only by its default name.
+ * Such a cluster has the node IDs 1 to N. A data directory does not record how its node was
+ * started, so if no node is running, a local cluster is recognized only by its default name.
  *
  * @param isReportedLocal - True if a running node reports that `raft up --local` has started it.
  */

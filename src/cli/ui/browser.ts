@@ -36,10 +36,11 @@ export function formatForwardingAdvice(
   const [, , serverHost = host, serverPort = DEFAULT_SSH_PORT] = connection.split(" ");
   const portFlag = serverPort === DEFAULT_SSH_PORT ? "" : ` -p ${shellQuote(serverPort)}`;
   const destination = shellQuote(user === "" ? serverHost : `${user}@${serverHost}`);
-  return `${advice(
+  const instruction = advice(
     "You are connected over SSH. Run this on your own machine, and then open the address there:",
     `ssh -N -L ${port}:127.0.0.1:${port}${portFlag} ${destination}`,
-  )}\nIf that port is in use on your machine, change the first ${port} in the command, and the port in the address.`;
+  );
+  return `${instruction}\nIf that port is in use on your machine, change the first ${port} in the command, and the port in the address.`;
 }
 
 /**

@@ -5,8 +5,8 @@ import { makeFilePrivate } from "../../os/file-system.ts";
 const DESCRIPTORS = { stdout: 1, stderr: 2 } as const;
 
 /**
- * Removes other users' permission to read the file to which a stream is redirected. Call this before
- * writing the address to that stream.
+ * Removes other users' permission to read the file to which a stream is redirected. Call this
+ * before writing the address to that stream.
  *
  * @returns A warning for the user, or null if the stream needed no protection.
  */

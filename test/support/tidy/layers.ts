@@ -30,7 +30,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   supervisor: ["client", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],
-  ui: ["client", "diagnostics", "transport", ...FOUNDATION],
+  ui: ["client", ...FOUNDATION],
   sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
@@ -81,6 +81,9 @@ export const LAYER_RULES: readonly Rule[] = [
       { "src/etcd/transport/a.ts": 'import { b } from "../store/b.ts";' },
       { "src/etcd/store/a.ts": 'import { b } from "../../os/b.ts";' },
       { "src/http/a.ts": 'import { b } from "../index.ts";' },
+      { "src/ui/a.ts": 'import { b } from "../cli/b.ts";' },
+      { "src/trace/a.ts": 'import { b } from "../os/b.ts";' },
+      { "src/trace/a.ts": 'import { h } from "preact";' },
     ],
     valid: [
       { "src/raft/a.ts": 'import { assert } from "../base/assert.ts";' },
@@ -125,8 +128,8 @@ export const LAYER_RULES: readonly Rule[] = [
     valid: [{ "src/ui/page/a.tsx": "<p>{text}</p>" }],
   },
   {
-    title: "src/raft, src/base and src/etcd/store do not use the runtime",
-    check: forEachFile(/^src\/(raft|base|etcd\/store)\/.*\.ts$/, (text) =>
+    title: "src/raft, src/base, src/trace and src/etcd/store do not use the runtime",
+    check: forEachFile(/^src\/(raft|base|trace|etcd\/store)\/.*\.ts$/, (text) =>
       findAll(stripCommentsAndStrings(text), RUNTIME_USE),
     ),
     invalid: [
@@ -136,6 +139,7 @@ export const LAYER_RULES: readonly Rule[] = [
       { "src/base/a.ts": 'import { crc32 } from "node:zlib";' },
       { "src/raft/a.ts": "const r = Math.random();" },
       { "src/etcd/store/a.ts": "const now = Date.now();" },
+      { "src/trace/a.ts": "const now = performance.now();" },
     ],
     valid: [
       { "src/raft/a.ts": "// A comment may mention Date.now().\nconst process1 = 1;" },
@@ -152,6 +156,14 @@ export const LAYER_RULES: readonly Rule[] = [
       { "src/cli/a.ts": 'import type { A } from "../etcd/run.ts";' },
       { "src/cli/a.ts": 'const { a } = await import("../etcd/run.ts");' },
     ],
+  },
+  {
+    title: "src/cli loads the web page only on demand",
+    check: forEachFile(/^src\/cli\/(?!ui\/).*\.ts$/, (text) =>
+      findAll(text, /^import (?!type )[^;]*\/ui\/(html|server|serve-page)\.ts";/gm),
+    ),
+    invalid: [{ "src/cli/commands/a.ts": 'import { a } from "../ui/serve-page.ts";' }],
+    valid: [{ "src/cli/commands/a.ts": 'const { a } = await import("../../ui/html.ts");' }],
   },
   {
     title: "code that the simulator runs uses no function that Node 20 lacks",
@@ -194,7 +206,8 @@ function checkPackageImport(from: string | undefined, specifier: string): string
   if (/^(node|bun):/.test(specifier)) return [];
   // msgpackr's decoder is pure, and only sees bytes that src/base has already validated.
   if (from === "base" && specifier === "msgpackr/unpack") return [];
-  return from === "raft" || from === "base" ? [`${from} must not import ${specifier}`] : [];
+  const isPure = from === "raft" || from === "base" || from === "trace";
+  return isPure ? [`${from} must not import ${specifier}`] : [];
 }
 
 function topFolderOf(path: string): string | undefined {
