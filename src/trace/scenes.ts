@@ -21,7 +21,7 @@ interface TrackedNode {
   overwrittenSteps: number;
 }
 
-/** Applies events to the cluster, and produces scenes that share everything that has not changed. */
+/** Applies events to the cluster, and produces scenes that share their unchanged parts. */
 export class SceneTracker {
   /** The nodes by ascending ID. */
   readonly #nodes: TrackedNode[] = [];

@@ -1,4 +1,4 @@
-/** Checks the replay of faulty simulated runs whose clocks are skewed or whose events are missing. */
+/** Checks the replay of faulty simulated runs with skewed clocks or missing events. */
 
 import fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
@@ -25,7 +25,7 @@ const anyGaps = fc.array(fc.tuple(fc.nat(2_000), fc.integer({ min: 1, max: 200 }
   maxLength: 30,
 });
 
-/** Shifts each node's clock, and lists the events node by node, so that their order says nothing. */
+/** Shifts each node's clock, and lists the events node by node, to hide their true order. */
 function skew(events: readonly TraceEvent[], skewsMs: readonly number[]): TraceEvent[] {
   const shifted = events.map((event) =>
     "state" in event ? { ...event, timeMs: event.timeMs + skewsMs[event.node]! } : event,

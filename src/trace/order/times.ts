@@ -1,6 +1,6 @@
 /**
  * Corrects the times of events. Time only decides between events that could come in either order,
- * but a wrong time would show a node's timeout seconds before or after the silence that explains it.
+ * but a wrong time would show a node's timeout seconds away from the silence that explains it.
  */
 
 import { partitionPoint } from "../../base/lists.ts";

@@ -1,4 +1,4 @@
-/** Writes the sentences about elections: timeouts, campaigns, votes, and the end of a leadership. */
+/** Writes the sentences about elections: timeouts, campaigns, votes and stepping down. */
 
 import type { NodeId } from "../../base/types.ts";
 import type { CoreEvent, LogComparison } from "../../raft/ready.ts";

@@ -65,7 +65,7 @@ function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Co
     return sentence(`rejects ${subject}: its ${conflict}`, `reject ${subject}: their ${conflict}`);
   }
   const { before } = group.main;
-  // What the message did is unclear if events are missing, or if the node has rejected it after all.
+  // The effect is unclear if events are missing, or if the node has rejected the message after all.
   if (before === null || lastIndex > state.lastIndex || reply?.result === "conflict")
     return sentence(`receives ${subject}`, `receive ${subject}`);
   const firstIndex = Math.max(prevLogIndex, before.lastIndex) + 1;

@@ -34,7 +34,7 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
       return isLeader ? `Leader ${event.node} ${one}.` : { one: `${one}.`, many: `${many}.` };
     }
     case "up":
-      return { one: "responds again.", many: "respond again." };
+      return { one: "responds to raft ui again.", many: "respond to raft ui again." };
     case "overflow":
       return `The event buffer of node ${event.node} overflowed, so ${formatNumber(event.count)} of its events ${event.count === 1 ? "is" : "are"} missing here.`;
     case "partition":

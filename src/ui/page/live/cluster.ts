@@ -1,6 +1,7 @@
 /** Derives what the live view shows and permits from the nodes of an update. */
 
 import type { NodeId, Term } from "../../../base/types.ts";
+import { isOldLeader, latestLeaderTerm } from "../../../trace/node-state.ts";
 import type { Scene } from "../../../trace/steps.ts";
 import type { LiveNode } from "../../api.ts";
 
@@ -17,7 +18,7 @@ export interface Leader {
 
 /** Returns the leader, or null if no running node is one. */
 export function findLeader(nodes: readonly LiveNode[]): Leader | null {
-  const latestTerm = latestLedTerm(nodes);
+  const latestTerm = latestLeaderTerm(nodes.map(({ state }) => state));
   const running = nodes.filter(({ down }) => down === null);
   for (const { id, host, state } of running) {
     if (state?.role !== "leader" || state.term !== latestTerm) continue;
@@ -29,24 +30,16 @@ export function findLeader(nodes: readonly LiveNode[]): Leader | null {
 
 /** Returns the picture of the nodes. It has no messages, because they are too fast to watch. */
 export function sceneOf(nodes: readonly LiveNode[]): Scene {
-  const latestTerm = latestLedTerm(nodes);
+  const latestTerm = latestLeaderTerm(nodes.map(({ state }) => state));
   return {
     nodes: nodes.map(({ id, state, down }) => ({
       id,
       state,
       down,
-      isOldLeader: state?.role === "leader" && state.term < latestTerm,
+      isOldLeader: isOldLeader(state, latestTerm),
       overwritten: null,
     })),
     arrows: [],
     cuts: [],
   };
-}
-
-/** Returns the latest term for which any node knows a leader, or 0. */
-function latestLedTerm(nodes: readonly LiveNode[]): Term {
-  return Math.max(
-    0,
-    ...nodes.map(({ state }) => (state === null || state.leader === null ? 0 : state.term)),
-  );
 }
