@@ -7,8 +7,8 @@ import { asParagraph } from "../../diagnostics/format.ts";
 import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
 import type { ActionFormatter } from "../../ui/actions.ts";
-import type { Health } from "../../ui/api.ts";
 import type { StatusFormatter } from "../../ui/collector.ts";
+import { toLines } from "../../ui/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
@@ -44,17 +44,4 @@ export function createPageFormatter(
       return restartAdvice(peerNameOfRow(row), true, suggestionsFor(status, suggestions));
     },
   };
-}
-
-/** Splits a message into lines. A command is indented by `advice`, and follows a colon. */
-function toLines(message: string): Health["problems"][number] {
-  let mayBeCommand = false;
-  return message
-    .split("\n")
-    .filter((line) => line !== "")
-    .map((line) => {
-      const isCommand = mayBeCommand && line.startsWith("    ");
-      mayBeCommand = isCommand || line.endsWith(":");
-      return { text: line.trim(), isCommand };
-    });
 }

@@ -1,9 +1,10 @@
 /** Offers the actions of the live view, and reports their results. */
 
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import type { Action, ActionResult, Health } from "../../api.ts";
+import { toLines } from "../../message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import type { Leader } from "./cluster.ts";
 import { StopDialog, TransferDialog } from "./dialogs.tsx";
@@ -68,7 +69,7 @@ export function adviceOf(result: Actions["result"]): Health["problems"] {
     ...(isUnknownAppend ? [UNKNOWN_APPEND_ADVICE] : []),
     ...rest,
   ];
-  return [lines.map((line) => ({ text: line.trim(), isCommand: line.startsWith("    ") }))];
+  return [toLines(lines.join("\n"))];
 }
 
 interface ActionBarProps {
@@ -79,6 +80,8 @@ interface ActionBarProps {
   readonly onAction: () => void;
   /** Opens the replay at the latest election. Null if the page has no events of an election. */
   readonly onReplay: (() => void) | null;
+  /** Notes on the replay, which go below its button. */
+  readonly children: ComponentChildren;
 }
 
 /** Shows the text field, the buttons and the result of the latest action. */
@@ -134,7 +137,10 @@ export function ActionBar(props: ActionBarProps): VNode {
       <KeyButton shortcut={transfer} isDisabled={!hasTarget} />
       <KeyButton shortcut={stop} isDisabled={!hasTarget} class="live-stop" />
       <KeyButton shortcut={replay} isDisabled={onReplay === null} class="primary live-replay" />
-      <Result actions={actions} />
+      <div class="live-messages">
+        <Result actions={actions} />
+        {props.children}
+      </div>
       {dialog?.type === "transfer" && (
         <TransferDialog leader={dialog.leader} onClose={handleClose} />
       )}
@@ -163,7 +169,10 @@ export function KeyButton(props: {
   );
 }
 
-function Result({ actions: { pending, result, dismiss } }: { readonly actions: Actions }): VNode {
+function Result({ actions }: { readonly actions: Actions }): VNode {
+  const { pending, result } = actions;
+  const dismiss = { keys: ["x"], label: "Dismiss", run: actions.dismiss };
+  useShortcuts([{ ...dismiss, label: "Dismiss the result of an action" }]);
   return (
     <div class="live-result" data-outcome={result?.outcome}>
       <p role="status">
@@ -175,11 +184,7 @@ function Result({ actions: { pending, result, dismiss } }: { readonly actions: A
           </>
         )}
       </p>
-      {result !== null && result.outcome !== "done" && (
-        <button type="button" onClick={dismiss}>
-          Dismiss
-        </button>
-      )}
+      {result !== null && result.outcome !== "done" && <KeyButton shortcut={dismiss} />}
     </div>
   );
 }

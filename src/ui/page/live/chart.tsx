@@ -12,6 +12,9 @@ const HEIGHT = 100;
 /** The height of the bar for zero, which distinguishes it from a second without a measurement. */
 const MIN_BAR_HEIGHT = 3;
 
+/** The age in seconds up to which a value counts as current. A sample can be a little late. */
+const MAX_CURRENT_AGE = 2;
+
 interface ChartProps {
   readonly title: string;
   /** The unit that follows a value, such as "ms". */
@@ -52,7 +55,7 @@ export function Chart({ title, unit, samples, field, nowMs }: ChartProps) {
         ) : (
           <>
             <strong>{formatMeasurement(latest.value)}</strong> {unit}
-            {latest.age > 0 && `, ${latest.age} s ago`}
+            {latest.age > MAX_CURRENT_AGE && `, ${latest.age} s ago`}
           </>
         )}
       </p>

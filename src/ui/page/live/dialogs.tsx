@@ -51,7 +51,9 @@ export function StopDialog({ leader, onClose }: LeaderDialogProps) {
       action: { type: "stop", id, term, kill: false },
       key: "g",
       title: "Stop gracefully",
-      text: keepsQuorum ? "The node transfers leadership first." : "The node shuts down in order.",
+      text: keepsQuorum
+        ? "The node transfers leadership first."
+        : "The node finishes its writes first.",
     },
     {
       action: { type: "stop", id, term, kill: true },
@@ -126,6 +128,9 @@ function ChoiceDialog({ title, choices, children, onClose }: ChoiceDialogProps) 
           </button>
         ))}
       </div>
+      <button type="button" class="live-cancel" onClick={() => onClose(null)}>
+        Cancel <kbd aria-hidden="true">Esc</kbd>
+      </button>
     </Dialog>
   );
 }

@@ -3,27 +3,25 @@
 import type { Replay } from "../../../trace/steps.ts";
 
 /**
- * Returns the position of the step with which the latest change of leader begins. That is the
- * failure of the previous leader if the replay has it, and otherwise the first attempt to replace
- * that leader. Returns the last position if the replay has neither.
+ * Returns the position of the step with which the latest change of leader begins: the failure of
+ * the previous leader, or the timeout or transfer that started to replace it. If the cluster has no
+ * leader, that change is still in progress. Returns the last position if there was no election.
  */
 export function latestElectionStart({ steps, periods }: Pick<Replay, "steps" | "periods">): number {
-  const led = periods.filter(({ leader }) => leader !== null);
-  const current = periods.at(-1)?.leader === null ? undefined : led.at(-1);
-  const previous = led.findLast(({ term }) => term !== current?.term);
-  const from = previous?.firstStep ?? -1;
-  const to = current === undefined ? steps.length : current.firstStep;
-  // Attempts that failed while the previous leader was still working are not part of the change.
-  const previousEnd = previous === undefined ? 0 : previous.firstStep + previous.stepCount;
-  const isLeaderDown = (at: number) =>
-    steps[at]!.scene.nodes.some(({ id, down }) => id === previous?.leader && down !== null);
-
-  let start = -1;
-  for (let at = Math.min(to, steps.length - 1); at > from; at--) {
-    const { landmark } = steps[at]!;
-    if (at > 0 && isLeaderDown(at) && !isLeaderDown(at - 1)) start = at;
-    else if (landmark === "election" && (at >= previousEnd || start === -1)) start = at;
-    if (start !== -1 && start <= previousEnd) break;
+  const previous = periods.slice(0, -1).findLast(({ leader }) => leader !== null);
+  if (previous === undefined) {
+    const first = steps.findIndex(({ landmark }) => landmark === "election");
+    return first === -1 ? steps.length - 1 : first;
   }
-  return start === -1 ? steps.length - 1 : start;
+  // At this step the previous leader has failed, stepped down or been replaced.
+  const end = previous.firstStep + previous.stepCount;
+  const hasElectionBegun = steps[end]!.scene.nodes.some(
+    ({ state, down }) =>
+      down === null &&
+      state !== null &&
+      (state.term > previous.term || state.role === "pre-candidate"),
+  );
+  if (!hasElectionBegun) return end;
+  const start = steps.findLastIndex(({ landmark }, at) => at <= end && landmark === "election");
+  return start < previous.firstStep ? end : start;
 }

@@ -31,7 +31,9 @@ export function VerdictBanner(props: {
       </svg>
       {/* Only the title is announced, because the detail can change with every update. */}
       <strong role="status">{verdict.title}</strong>
-      <p>{printable(verdict.detail)}</p>
+      <p>
+        {printable(verdict.detail)} <span>{printable(verdict.footnote)}</span>
+      </p>
       {props.children}
     </section>
   );
@@ -71,7 +73,12 @@ function Command({ text }: { readonly text: string }) {
   };
   return (
     <div class="live-command">
-      <code>{command}</code>
+      <code>
+        {/* A line must not break at the hyphens of an option. */}
+        {command
+          .split(" ")
+          .flatMap((word, at) => [at === 0 ? "" : " ", <span key={at}>{word}</span>])}
+      </code>
       <button type="button" aria-label={`${label}: ${command}`} onClick={() => void copy()}>
         {label}
       </button>

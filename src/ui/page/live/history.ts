@@ -74,10 +74,13 @@ export class GrowingRecording {
   readonly #labels = new Map<string, EntryLabel>();
   #events: readonly TraceEvent[] = [];
   #cursor = 0;
+  /** True if the history had already forgotten its oldest events when the replay opened. */
+  readonly isTruncated: boolean;
 
   /** Starts with all events that `history` has now. */
   constructor(history: PageHistory) {
     this.#history = history;
+    this.isTruncated = history.events.read(0).droppedEvents > 0;
     this.extend();
   }
 

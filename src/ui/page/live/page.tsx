@@ -40,6 +40,7 @@ export function LivePage(): VNode {
   const notices = [
     recording && verdict.tone === "bad" && `Now: ${verdict.title}.`,
     recording?.isFull && "The replay is full. Open it again for newer events.",
+    recording?.isTruncated && "The replay no longer has the oldest events.",
     isBusy && "The cluster is busy, so the replay shows a sample.",
     !isBusy && recording?.isSampled && "The cluster was busy, so the replay shows a sample.",
     history.hasGap && "A buffer overflowed, so the replay lacks some events.",
@@ -52,9 +53,14 @@ export function LivePage(): VNode {
     </p>
   );
   return (
-    <App title={title} views={{ current: view, onChange: showView }} status={status}>
+    <App title={title} views={{ current: view, onChange: showView }} status={recording && status}>
       {recording === undefined ? (
-        <LiveView state={state} actions={actions} onReplay={() => showView("replay")} />
+        <LiveView
+          state={state}
+          actions={actions}
+          notices={status}
+          onReplay={() => showView("replay")}
+        />
       ) : (
         <LiveReplay recording={recording} title={title} />
       )}

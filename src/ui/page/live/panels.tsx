@@ -6,11 +6,16 @@ import type { LiveUpdate, LockRow, StateMachineRow } from "../../api.ts";
 import { formatMeasurement } from "./numbers.ts";
 
 /** Lists the newest committed client entries, newest first. */
-export function EntriesPanel({ entries }: Pick<LiveUpdate, "entries">) {
+export function EntriesPanel(
+  props: Pick<LiveUpdate, "entries"> & { readonly isReachable: boolean },
+) {
+  const { entries } = props;
   return (
     <Panel title="Newest entries">
-      {entries.length === 0 ? (
-        <Empty text="No entries. Try:" command="raft send hello" />
+      {entries.length === 0 && !props.isReachable ? (
+        <p class="muted">Unknown until a node responds.</p>
+      ) : entries.length === 0 ? (
+        <Empty text="No recent entries. Try:" command="raft send hello" />
       ) : (
         <ul>
           {entries.map(({ index, text }) => (

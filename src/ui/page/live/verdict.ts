@@ -1,6 +1,6 @@
 /** Decides what the top of the live view says about the cluster and the connection to it. */
 
-import type { Health } from "../../api.ts";
+import type { Health, LiveUpdate } from "../../api.ts";
 import { formatTimeOfDay } from "./numbers.ts";
 import type { LiveState } from "./use-live-updates.ts";
 
@@ -11,6 +11,8 @@ export interface Verdict {
   /** One to three words. Screen readers announce them when they change. */
   readonly title: string;
   readonly detail: string;
+  /** A second, less important line. It may be empty. */
+  readonly footnote: string;
   readonly problems: Health["problems"];
   /** True if the nodes and panels show the past instead of the present. */
   readonly isStale: boolean;
@@ -32,65 +34,70 @@ const OPEN_ADDRESS = [
   RAFT_UI,
 ];
 
+const TOKEN_EXPIRED = [
+  text(
+    "raft ui has a new token after every start. Paste the address that it printed last into this tab.",
+  ),
+  text("Until then, you can still replay the events so far."),
+];
+
+const SERVER_GONE = [
+  text(
+    "raft ui has stopped, or the SSH connection to it has ended. The page keeps trying, and you can still replay the events so far.",
+  ),
+  text("If it has stopped, start it again and open the new address:"),
+  RAFT_UI,
+];
+
 /** Returns the verdict for the state that is on the screen. */
 export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
   const { connection, update } = state;
-  const asOf = `This is the cluster as of ${formatTimeOfDay(state.receivedAtMs)}.`;
-  const stale = (
-    tone: Verdict["tone"],
-    title: string,
-    detail: string,
-    ...problems: Health["problems"]
-  ) => ({
-    tone,
+  const footnote =
+    update === null
+      ? ""
+      : `The page shows the cluster as of ${formatTimeOfDay(state.receivedAtMs)}.`;
+  const waiting = (title: string, detail: string): Verdict => ({
+    tone: "neutral",
     title,
     detail,
-    problems,
+    footnote,
+    problems: [],
     isStale: true,
   });
+  const failure = (title: string, detail: string, remedy: Health["problems"][number]): Verdict => ({
+    ...waiting(title, detail),
+    tone: "bad",
+    problems: [remedy],
+  });
 
-  if (isPaused) return stale("neutral", "Paused", `${asOf} The cluster itself keeps running.`);
+  if (isPaused) return waiting("Paused", "Only the picture is paused, not the cluster.");
   if (connection === "no token")
-    return stale("bad", "No token", "This page needs a token to read the cluster.", OPEN_ADDRESS);
-  if (connection === "rejected") {
-    if (update !== null)
-      return stale("bad", "Token expired", `raft ui no longer accepts this page's token. ${asOf}`, [
-        text(
-          "raft ui has a new token after every start. Paste the address that it printed last into this tab.",
-        ),
-        text("Until then, you can still replay the events so far."),
-      ]);
-    const detail = "raft ui does not accept this token. It has a new one after every start.";
-    return stale("bad", "Wrong token", detail, OPEN_ADDRESS);
-  }
+    return failure("No token", "This page needs a token to read the cluster.", OPEN_ADDRESS);
+  if (connection === "rejected" && update === null)
+    return failure("Wrong token", "raft ui has a new token after every start.", OPEN_ADDRESS);
+  if (connection === "rejected")
+    return failure("Token expired", "raft ui no longer accepts this page's token.", TOKEN_EXPIRED);
   if (connection === "disconnected")
-    return stale(
-      "bad",
-      "Disconnected",
-      `raft ui does not respond. ${update === null ? "" : asOf}`,
-      [
-        text(
-          "raft ui has stopped, or the SSH connection to it has ended. The page keeps trying, and you can still replay the events so far.",
-        ),
-        text("If it has stopped, start it again and open the new address:"),
-        RAFT_UI,
-      ],
-    );
-  if (update === null) return stale("neutral", "Connecting", "Waiting for raft ui to respond.");
+    return failure("Disconnected", "raft ui does not respond.", SERVER_GONE);
+  return update === null
+    ? waiting("Connecting", "Waiting for raft ui to respond.")
+    : verdictOnCluster(update);
+}
 
+function verdictOnCluster({ health, cluster, nodes }: LiveUpdate): Verdict {
+  const { level, summary, problems } = health;
   // The summary of `raft status` starts with a few stable words and a colon.
-  const { level, summary, details, problems } = update.health;
-  const [, title = level, detail = summary] = /^([a-z ]+): (.*)$/s.exec(summary) ?? [];
-  const noEvents = new Set(update.nodes.flatMap(({ noEventsReason }) => noEventsReason ?? []));
+  const [, title = level, rest = summary] = /^([a-z ]+): (.*)$/s.exec(summary) ?? [];
+  // The header has the name already, and a long name would not fit here.
+  const detail = rest.replace(`cluster "${cluster}"`, "the cluster").replace(/\.?$/, ".");
+  const [footnote = "", ...caveats] = health.details;
+  const noEvents = new Set(nodes.flatMap(({ noEventsReason }) => noEventsReason ?? []));
   return {
-    tone: TONES[level],
+    tone: title === "not bootstrapped" ? "warning" : TONES[level],
     title: capitalize(title),
-    detail: [`${capitalize(detail)}.`, ...details.slice(0, 1)].join(" "),
-    problems: [
-      ...details.slice(1).map((line) => [text(line)]),
-      ...problems,
-      ...[...noEvents].map((reason) => [text(reason)]),
-    ],
+    detail: capitalize(detail),
+    footnote,
+    problems: [...problems, ...[...caveats, ...noEvents].map((line) => [text(line)])],
     isStale: level === "unreachable",
   };
 }

@@ -19,10 +19,12 @@ interface LiveViewProps {
   readonly actions: Actions;
   /** Opens the replay at the latest election. */
   readonly onReplay: () => void;
+  /** The notes on what the replay lacks. */
+  readonly notices: VNode;
 }
 
 /** Shows the latest state of the cluster, or the state at which the user has paused the view. */
-export function LiveView({ state: latest, actions, onReplay }: LiveViewProps): VNode {
+export function LiveView({ state: latest, actions, onReplay, notices }: LiveViewProps): VNode {
   const [paused, setPaused] = useState<LiveState | null>(null);
   const state = paused ?? latest;
   const { update, history } = state;
@@ -61,7 +63,9 @@ export function LiveView({ state: latest, actions, onReplay }: LiveViewProps): V
         leader={isConnected ? findLeader(latest.update?.nodes ?? []) : null}
         onAction={() => setPaused(null)}
         onReplay={history.hasElection ? onReplay : null}
-      />
+      >
+        {notices}
+      </ActionBar>
       {problems.length > 0 && <Remedies problems={problems} />}
       <section class="panel live-logs" aria-label="Logs">
         {scene.nodes.length === 0 ? (
@@ -81,7 +85,7 @@ function Panels({ update }: { readonly update: LiveUpdate }): VNode {
     <div class="live-panels">
       <Chart title="Commit rate" unit="entries/s" field="commitRate" {...{ samples, nowMs }} />
       <Chart title="Commit latency" unit="ms" field="latencyMs" {...{ samples, nowMs }} />
-      <EntriesPanel entries={update.entries} />
+      <EntriesPanel entries={update.entries} isReachable={update.health.level !== "unreachable"} />
       <LocksPanel locks={update.locks} />
       <StateMachinesPanel stateMachines={update.stateMachines} />
     </div>
