@@ -21,6 +21,8 @@ const ACTION_TIMEOUT_MS = 60_000;
 export interface PageOptions extends BrowserContextOptions {
   /** Console errors that do not fail the test, such as those of a server that it has stopped. */
   readonly expectedErrors?: RegExp;
+  /** Another origin to which the page may send requests, because the test plays an attacker. */
+  readonly expectedOrigin?: string;
 }
 
 /** Returns true and prints the reason if the tests named `subject` cannot run on this machine. */
@@ -48,7 +50,10 @@ export class BrowserFixture {
    * The test fails if the page throws, logs an error, violates its Content-Security-Policy (which
    * Chromium logs as an error), opens an alert, or sends a request to another origin.
    */
-  async open(url: string, { expectedErrors, ...options }: PageOptions = {}): Promise<Page> {
+  async open(
+    url: string,
+    { expectedErrors, expectedOrigin, ...options }: PageOptions = {},
+  ): Promise<Page> {
     const context = await this.#browser!.newContext({
       viewport: VIEWPORTS.projector,
       reducedMotion: "reduce",
@@ -67,7 +72,8 @@ export class BrowserFixture {
       void dialog.dismiss();
     });
     page.on("request", (request) => {
-      if (siteOf(request.url()) !== siteOf(url)) problems.push(`request: ${request.url()}`);
+      if (![siteOf(url), expectedOrigin].includes(siteOf(request.url())))
+        problems.push(`request: ${request.url()}`);
     });
     onTestFinished(async () => {
       await context.close();

@@ -1,0 +1,381 @@
+/** Tests the live view of `raft ui` in a real browser, with the executable and real nodes. */
+
+import { spawnSync } from "node:child_process";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { Page } from "playwright-core";
+import { describe, expect, it, onTestFinished } from "vitest";
+import {
+  BrowserFixture,
+  findAccessibilityViolations,
+  lacksBrowser,
+  measureOverflow,
+  type PageOptions,
+  VIEWPORTS,
+} from "../support/browser/browser-fixture.ts";
+import {
+  pressKeyOf,
+  region,
+  servePage,
+  stepReplay,
+  typeEntry,
+  waitForRegion,
+  waitForRole,
+  waitForVerdict,
+} from "../support/browser/live-page.ts";
+import {
+  createFixture,
+  type ProcessFixture,
+  startCluster,
+} from "../support/e2e/cluster-fixture.ts";
+
+/** An election timeout so long that a busy machine alone does not cause an election. */
+const STABLE = ["--election-timeout", "1s"];
+
+/** What Chromium logs for a request that fails or is rejected. */
+const FAILED_REQUEST = /Failed to load resource/;
+
+const MARKUP = "<img src=x onerror=alert(1)>";
+
+const canSetHostName = spawnSync("unshare", ["--uts", "true"]).status === 0;
+if (!canSetHostName) console.warn("skipped: a hostile host name ('unshare --uts' needs root)");
+
+/** Checks that the page fits into its window and that axe finds no violation. */
+async function expectPresentable(page: Page): Promise<void> {
+  const { right, down } = await measureOverflow(page);
+  expect(right).toBe(0);
+  if (page.viewportSize()!.width === VIEWPORTS.projector.width) expect(down).toBe(0);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+}
+
+/** Checks the page on the narrowest phone and in the dark theme, and restores the window. */
+async function expectPresentableOnPhone(page: Page): Promise<void> {
+  await page.setViewportSize(VIEWPORTS.narrowPhone);
+  await page.emulateMedia({ colorScheme: "dark" });
+  await page.locator('html[data-theme="dark"]').waitFor();
+  await expectPresentable(page);
+  await page.setViewportSize(VIEWPORTS.projector);
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.locator('html[data-theme="light"]').waitFor();
+}
+
+describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
+  const browser = new BrowserFixture();
+
+  async function openPage(fixture: ProcessFixture, flags: string[] = [], options?: PageOptions) {
+    const served = await servePage(fixture, ...flags);
+    return { ...served, page: await browser.open(served.url, options) };
+  }
+
+  it("shows the nodes, logs and panels of a cluster, and appends an entry", async () => {
+    const fixture = await startCluster(3, ...STABLE);
+    const { page } = await openPage(fixture);
+    const [leader, ...followers] = await fixture.roles();
+    await waitForVerdict(page, "Healthy");
+    await waitForRegion(page, "Health", "3 of 3 voters available");
+    await waitForRole(page, leader, "leader");
+    for (const id of followers)
+      await waitForRegion(
+        page,
+        "Cluster",
+        new RegExp(`Node ${id}: follower, term \\d+, election timer at \\d+ of \\d+ ms, host `),
+      );
+    await waitForRegion(page, "Newest entries", "raft send hello");
+    await waitForRegion(page, "Locks", "raft lock");
+    await waitForRegion(page, "State machines", "raft help state-machines");
+    await waitForRegion(page, "Commit rate", /\d entries\/s/);
+    await waitForRegion(page, "Commit latency", "not measured");
+    await expectPresentable(page);
+
+    fixture.start(["lock", "printer", "--", "sleep", "600"]);
+    const client = await fixture.client();
+    const counter = { initial: () => ({ value: 0 }), apply: () => null };
+    await (await client.replicate("counter", counter)).propose(null);
+    await typeEntry(page, "hello");
+    await waitForRegion(page, "Actions", /Done: Entry \d+ was committed/);
+    expect(await page.getByRole("textbox").inputValue()).toBe("");
+    expect(await fixture.mustRun(["log"])).toContain("hello");
+    for (const id of fixture.ids)
+      await page
+        .locator(`[data-log="${id}"] [data-status="committed"]`, { hasText: "hello" })
+        .waitFor();
+    await waitForRegion(page, "Newest entries", /\d hello/);
+    await waitForRegion(page, "Locks", /printer lock, token \d+, ana@/);
+    await waitForRegion(page, "State machines", "counter");
+    await waitForRegion(page, "Commit latency", /\d ms/);
+    await region(page, "Commit rate")
+      .getByRole("img", { name: /Highest value: (?!0 )/ })
+      .waitFor();
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
+
+    // A paused view keeps its picture, although the page has received the next entry.
+    await pressKeyOf(page, "Pause");
+    await waitForVerdict(page, "Paused");
+    await client.send("unseen");
+    await page.waitForResponse(async (response) => (await response.text()).includes("unseen"));
+    await expectPresentable(page);
+    expect(await page.locator("main").innerText()).not.toContain("unseen");
+    await pressKeyOf(page, "Resume");
+    await waitForRegion(page, "Newest entries", "unseen");
+  });
+
+  it("transfers leadership, kills the leader and replays the election both ways", async () => {
+    const fixture = await startCluster(3, ...STABLE);
+    const permissions = ["clipboard-read", "clipboard-write"];
+    const { page } = await openPage(fixture, [], { permissions });
+    const [first, chosen = 0] = await fixture.roles();
+    await waitForRole(page, first, "leader");
+    await waitForVerdict(page, "Healthy");
+    await pressKeyOf(page, "Transfer leadership");
+    await page.getByRole("dialog").waitFor();
+    await expectPresentable(page);
+    await pressKeyOf(page, `Node ${chosen}`);
+    await waitForRegion(page, "Actions", `Done: Node ${chosen} is now the leader`);
+    await waitForRole(page, chosen, "leader");
+    const { term } = await fixture.leader(1);
+
+    const stopButton = page.getByRole("button", { name: "Stop the leader" });
+    const placeBefore = await stopButton.boundingBox();
+    const dialog = page.getByRole("dialog", { name: `Stop node ${chosen} on ` });
+    await stopButton.click();
+    await dialog.getByText("This page cannot start it again").waitFor();
+    expect(await dialog.innerText()).not.toContain("quorum");
+    // The focus starts on a button that does no harm.
+    await page.keyboard.press("Enter");
+    await dialog.waitFor({ state: "detached" });
+    await pressKeyOf(page, "Stop the leader");
+    await pressKeyOf(page, "Kill, like a power failure");
+    await fixture.node(chosen).exited;
+    const next = await fixture.leader(term);
+    await waitForRole(page, chosen, "killed");
+    await waitForRole(page, next.id, "leader");
+    await waitForVerdict(page, "Degraded");
+    await page.getByRole("button", { name: new RegExp(`^Copy: .* up --id ${chosen}`) }).click();
+    await page.getByRole("button", { name: /^Copied/ }).waitFor();
+    expect(await page.evaluate("navigator.clipboard.readText()")).toContain(`up --id ${chosen}`);
+    expect(await stopButton.boundingBox()).toEqual(placeBefore);
+    await expectPresentable(page);
+
+    await pressKeyOf(page, "Replay the election");
+    const sentences = [await page.locator(".sentence").innerText()];
+    expect(sentences[0]).toMatch(new RegExp(`${chosen} is killed`));
+    while (!sentences.at(-1)!.includes(`Node ${next.id} becomes the leader`))
+      sentences.push(await stepReplay(page, "ArrowRight"));
+    expect(sentences.join("\n")).toMatch(/election timer.*pre-vote.*votes for node/s);
+    await waitForRole(page, next.id, "leader");
+    await expectPresentable(page);
+    for (const sentence of sentences.toReversed().slice(1))
+      expect(await stepReplay(page, "ArrowLeft")).toBe(sentence);
+    await waitForRole(page, next.id, "follower");
+
+    // The replay grows while it is open, and stays at its step.
+    const position = await page.locator(".position b").innerText();
+    await fixture.mustRun(["send", "later"]);
+    await page.locator(".position b").filter({ hasNotText: position }).waitFor();
+    expect(await page.locator(".sentence").innerText()).toBe(sentences[0]);
+  });
+
+  it("follows a cluster that bootstraps, loses its quorum, disappears and returns", async () => {
+    const fixture = createFixture();
+    const flags = ["--size", "2", ...STABLE];
+    fixture.up(1, ...flags);
+    const { page } = await openPage(fixture, ["--timeout", "1s"]);
+    await waitForVerdict(page, "Not bootstrapped");
+    await waitForRegion(page, "Problems and remedies", "up --id 2");
+    await expectPresentable(page);
+    fixture.up(2, ...flags);
+    await waitForVerdict(page, "Healthy");
+    const [leader, follower = 0] = await fixture.roles();
+    await waitForRole(page, leader, "leader");
+
+    await pressKeyOf(page, "Stop the leader");
+    await page.getByRole("dialog").getByText("The cluster will lose its quorum").waitFor();
+    await expectPresentableOnPhone(page);
+    await pressKeyOf(page, "Stop gracefully");
+    await waitForRole(page, leader, "stopped");
+    await waitForVerdict(page, "No leader");
+    await page.getByRole("button", { name: "Stop the leader", disabled: true }).waitFor();
+    await typeEntry(page, "patient");
+    await waitForRegion(page, "Actions", "Failed:");
+    await waitForRegion(page, "Problems and remedies", "safe to retry");
+    expect(await page.getByRole("textbox").inputValue()).toBe("patient");
+    await expectPresentable(page);
+    await pressKeyOf(page, "Dismiss");
+
+    await fixture.node(follower).kill();
+    await waitForVerdict(page, "Unreachable");
+    await waitForRegion(page, "Cluster", "Not current");
+    await expectPresentable(page);
+    await pressKeyOf(page, "Replay the election");
+    await stepReplay(page, "ArrowLeft");
+    await page.getByText("Now: Unreachable").waitFor();
+    await page.keyboard.press("v");
+
+    for (const id of fixture.ids) fixture.restart(id);
+    await waitForVerdict(page, "Healthy");
+    expect(await region(page, "Cluster").innerText()).not.toContain("Not current");
+    expect(await page.getByRole("textbox").inputValue()).toBe("patient");
+  });
+
+  it("needs the token, hides it, and survives a restart of raft ui", async () => {
+    const fixture = await startCluster(1);
+    await fixture.mustRun(["send", "secret"]);
+    const { server, url } = await servePage(fixture);
+    const { origin, port } = new URL(url);
+    const page = await browser.open(origin, { expectedErrors: FAILED_REQUEST });
+    await waitForVerdict(page, "No token");
+    await expectPresentable(page);
+    await page.goto(`${origin}/#token=0123`);
+    await waitForVerdict(page, "Wrong token");
+    expect(await page.content()).not.toContain("secret");
+
+    await page.goto(url);
+    await waitForRegion(page, "Newest entries", "secret");
+    expect(page.url()).toBe(`${origin}/`);
+    await page.reload();
+    await waitForRole(page, 1, "leader");
+    await pressKeyOf(page, "Transfer leadership");
+    await page.getByRole("dialog").getByText("No other voter is running").waitFor();
+    await page.keyboard.press("Escape");
+    await expectPresentable(page);
+
+    // The response to this append never arrives.
+    await server.pause();
+    await typeEntry(page, "maybe");
+    await waitForRegion(page, "Actions", "Appending the entry");
+    await server.kill();
+    await waitForVerdict(page, "Disconnected");
+    await waitForRegion(page, "Problems and remedies", /Outcome unknown.*may contain it twice/);
+    await waitForRegion(page, "Cluster", "Not current");
+    await expectPresentable(page);
+    await page.keyboard.press("v");
+    await stepReplay(page, "ArrowRight");
+    await page.keyboard.press("v");
+
+    const restarted = await servePage(fixture, "--port", port);
+    await waitForVerdict(page, "Token expired");
+    await page.goto(restarted.url);
+    await waitForVerdict(page, "Healthy");
+    expect(await page.getByRole("textbox").inputValue()).toBe("maybe");
+  });
+
+  it("lets a client key append, but not stop the leader", async () => {
+    const fixture = createFixture();
+    await fixture.mustRun(["key", "new", "--key-file", "raft.key"]);
+    await fixture.mustRun(["key", "client", "--key-file", "raft.key"]);
+    await fixture.bootstrap(1, "--key-file", "raft.key");
+    const { page } = await openPage(fixture, ["--key-file", "client.key"]);
+    await pressKeyOf(page, "Stop the leader");
+    await pressKeyOf(page, "Kill, like a power failure");
+    await waitForRegion(page, "Problems and remedies", /Failed:.*client key/);
+    await typeEntry(page, "allowed");
+    await waitForRegion(page, "Newest entries", "allowed");
+    expect(fixture.node(1).isRunning).toBe(true);
+  });
+
+  it("cannot be read, used or framed by a page from another origin, even with the token", async () => {
+    const fixture = await startCluster(1);
+    const { url } = await servePage(fixture);
+    const { origin, hash } = new URL(url);
+    const site = createServer((_, response) => response.end("<!doctype html>"));
+    onTestFinished(() => void site.close());
+    await new Promise<void>((resolve) => site.listen(0, "127.0.0.1", resolve));
+    const page = await browser.open(`http://127.0.0.1:${(site.address() as AddressInfo).port}`, {
+      expectedErrors: /CORS|Failed to load resource|frame-ancestors/,
+      expectedOrigin: origin,
+    });
+    const headers = { Authorization: `Bearer ${hash.replace("#token=", "")}` };
+    const append = (text: string) => ({
+      method: "POST",
+      headers,
+      body: JSON.stringify({ type: "append", text }),
+    });
+    const attempt = (path: string, init: object) =>
+      page.evaluate(
+        `fetch("${origin}${path}", ${JSON.stringify(init)}).then((response) => response.text(), () => "")`,
+      );
+    for (const mode of ["cors", "no-cors"]) {
+      expect(await attempt("/api/live?cursor=0", { headers, mode })).toBe("");
+      expect(await attempt("/api/action", { ...append("forged"), mode })).toBe("");
+    }
+    await page.setContent(`<iframe src="${url}"></iframe>`);
+    expect(await page.frameLocator("iframe").locator("#app").count()).toBe(0);
+
+    // The same request succeeds from the page's own origin.
+    await page.goto(url);
+    expect(await attempt("/api/action", append("genuine"))).toContain("done");
+    expect(await fixture.mustRun(["log"])).toMatch(/^\d+ +genuine\n$/);
+  });
+
+  it("shows markup and control characters in entries and lock names as text", async () => {
+    const fixture = await startCluster(1);
+    await (await fixture.client()).send([`\u202Eab\x1b[2J\n${"W".repeat(500)}`, MARKUP]);
+    fixture.start(["lock", `${MARKUP}${"W".repeat(30)}`, "--", "sleep", "600"]);
+    const { page } = await openPage(fixture);
+    await waitForRegion(page, "Newest entries", MARKUP);
+    await waitForRegion(page, "Newest entries", String.raw`\u202eab\x1b[2J\nWWW`);
+    await waitForRegion(page, "Logs", "<img");
+    await waitForRegion(page, "Locks", MARKUP);
+    expect(await page.locator("img").count()).toBe(0);
+    expect(await page.locator("#app").innerHTML()).not.toContain("\u202E");
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
+  });
+
+  it.skipIf(!canSetHostName)(
+    "shows a long host name with markup and control characters as text",
+    async () => {
+      const fixture = createFixture();
+      const setHostName = 'printf %s "$HOST" >/proc/sys/kernel/hostname && exec "$@"';
+      fixture.start(["up", "--id", "1", "--size", "1"], {
+        wrapper: ["unshare", "--uts", "sh", "-c", setHostName, "sh"],
+        env: { HOST: `${MARKUP}\u202E\x1b${"W".repeat(30)}` },
+      });
+      const { page } = await openPage(fixture);
+      await page.locator(".node-host", { hasText: "<img src=x" }).waitFor();
+      await pressKeyOf(page, "Stop the leader");
+      await page.getByRole("dialog", { name: String.raw`on ${MARKUP}\u202e\x1bWWW` }).waitFor();
+      expect(await page.locator("img").count()).toBe(0);
+      await expectPresentableOnPhone(page);
+    },
+  );
+
+  it("fits nine nodes on a projector, and lets the leader choose its successor", async () => {
+    const fixture = await startCluster(9, ...STABLE);
+    const { page } = await openPage(fixture);
+    await waitForRegion(page, "Health", "9 of 9 voters available");
+    await page.locator('.node[data-role="follower"]').nth(7).waitFor();
+    expect(await page.locator("[data-log]").count()).toBe(9);
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
+    const before = await fixture.leader();
+    await pressKeyOf(page, "Transfer leadership");
+    await pressKeyOf(page, "Automatic");
+    await waitForRole(page, (await fixture.leader(before.term)).id, "leader");
+  });
+
+  it("says that a node's buffer has overflowed, and that a busy cluster is sampled", async () => {
+    const fixture = await startCluster(2, ...STABLE);
+    const client = await fixture.client();
+    // A node never samples elections, so they fill its buffer fastest.
+    while ((await client.trace(1))!.firstSequence === 0)
+      for (let count = 0; count < 20; count++) await client.transferLeadership();
+    // With an empty buffer in node 2, the page has room for all the events of node 1.
+    await fixture.node(2).kill();
+    fixture.restart(2);
+    const { page } = await openPage(fixture);
+    await waitForRegion(page, "Actions", "A buffer overflowed");
+    await waitForVerdict(page, "Healthy");
+
+    const sampling = page.getByText("The cluster is busy, so the replay shows a sample");
+    const bench = fixture.start(["bench", "--yes", "--seconds", "600", "--rate", "1000"]);
+    await sampling.waitFor();
+    await expectPresentable(page);
+    await bench.kill();
+    await sampling.waitFor({ state: "detached" });
+    await pressKeyOf(page, "Replay the election");
+    await page.getByText("The cluster was busy, so the replay shows a sample").waitFor();
+    await expectPresentable(page);
+  });
+});
