@@ -28,6 +28,11 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/lab.md", { with: { type: "text" } }),
   },
   {
+    name: "ui",
+    description: "Watch a cluster in the browser, and step through an election",
+    load: () => import("../../docs/ui.md", { with: { type: "text" } }),
+  },
+  {
     name: "concepts",
     description: "How raft works, with a glossary of Raft terms",
     load: () => import("../../docs/concepts.md", { with: { type: "text" } }),
