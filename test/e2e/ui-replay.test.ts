@@ -28,7 +28,7 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const NO_OVERFLOW = { right: 0, down: 0 };
 
-/** The places of the main areas, and the text that does not fit into its box. */
+/** The places of the main areas, the text that is cut off, and whether two labels overlap. */
 const LAYOUT = `JSON.stringify({
   areas: [".sentence", ".diagram", ".logs", ".timeline"].map((area) =>
     document.querySelector(area).getBoundingClientRect()),
@@ -36,6 +36,10 @@ const LAYOUT = `JSON.stringify({
     .filter((box) => getComputedStyle(box).clipPath === "none")
     .filter((box) => box.scrollHeight > box.clientHeight + 2 || box.scrollWidth > box.clientWidth)
     .map((box) => box.textContent.slice(0, 80)),
+  covered: [...document.querySelectorAll(".arrow-label rect, .node-badge rect")]
+    .map((label) => label.getBoundingClientRect())
+    .some((a, _, all) => all.some((b) =>
+      a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom)),
 })`;
 
 describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () => {
@@ -95,8 +99,10 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
   ])("fits every step of $scenario on a projector, and moves nothing", async (expected) => {
     const page = await openSimulation(`--scenario ${expected.scenario}`);
     const layouts = new Set(await visitSteps<string>(page, "ArrowRight", LAYOUT));
-    expect(new Set([...layouts].flatMap((layout) => JSON.parse(layout).clipped))).toEqual(new Set());
-    expect(layouts.size).toBe(1);
+    expect(new Set([...layouts].flatMap((layout) => JSON.parse(layout).clipped))).toEqual(
+      new Set(),
+    );
+    expect([...layouts].map((layout) => JSON.parse(layout).covered)).toEqual([false]);
     expect(await columnOf(page, 1)).toHaveLength(expected.nodes);
     expect(await columnOf(page, expected.entries)).toHaveLength(expected.nodes);
   });

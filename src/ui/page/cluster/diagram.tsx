@@ -23,7 +23,7 @@ import {
 const NODE_RADIUS = 60;
 const RING_RADIUS = 56.5;
 const BADGE = { y: 56, height: 21, fontSize: 13.5 };
-/** The number of characters of a host name that fit below a node. */
+/** The number of characters of a host name that fit on a node. */
 const MAX_HOST_LENGTH = 14;
 
 interface ClusterDiagramProps {
@@ -32,7 +32,7 @@ interface ClusterDiagramProps {
   readonly actor?: NodeId | null;
   /** A value that changes whenever the messages should start to move again. */
   readonly stepId?: string;
-  /** The host names to show below the nodes. They may contain any character. */
+  /** The host names to show on the nodes. They may contain any character. */
   readonly hosts?: ReadonlyMap<NodeId, string | null>;
 }
 
@@ -149,7 +149,11 @@ function Node(props: {
         </g>
       )}
       {badge !== null && (
-        <g class="node-badge" data-cut={badge === "cut off"} transform={`translate(0 ${BADGE.y})`}>
+        <g
+          class="node-badge"
+          data-cut={badge === "cut off"}
+          transform={`translate(0 ${badgeOffset(y)})`}
+        >
           <Pill text={badge} height={BADGE.height} fontSize={BADGE.fontSize} />
         </g>
       )}

@@ -58,7 +58,7 @@ export interface Curve {
 export interface PlacedArrow {
   readonly arrow: Arrow;
   readonly curve: Curve;
-  /** Null if another arrow of the same broadcast has the label, or if there is no room. */
+  /** Null if another arrow shows the same label for both, or if there is no room. */
   readonly label: Box | null;
 }
 
@@ -98,36 +98,34 @@ export function connect(layout: NodeLayout, from: NodeId, to: NodeId, offset = 0
   return { start: edge(a), control, end: edge(b) };
 }
 
-/**
- * Places the arrows so that their labels cover no node, no obstacle and no other label. Several
- * messages in the same direction share one arrow, which shows the last of them.
- */
+/** Places the arrows so that their labels cover no node, no obstacle and no other label. */
 export function placeArrows(
   layout: NodeLayout,
-  arrows: readonly Arrow[],
+  allArrows: readonly Arrow[],
   obstacles: readonly Box[],
 ): PlacedArrow[] {
-  const byDirection = new Map(arrows.map((arrow) => [`${arrow.from}>${arrow.to}`, arrow]));
-  const curves = [...byDirection.values()].flatMap((arrow) => {
-    const offset = byDirection.has(`${arrow.to}>${arrow.from}`) ? LANE_OFFSET : 0;
+  const isSparse = layout.centers.size <= MAX_SPARSE_NODES;
+  const arrows = selectArrows(allArrows, isSparse);
+  const curves = arrows.flatMap((arrow) => {
+    const offset = hasOpposite(arrow, arrows) ? LANE_OFFSET : 0;
     const curve = connect(layout, arrow.from, arrow.to, offset);
     return curve === null ? [] : [{ arrow, curve }];
   });
   const arrowheads = curves.map(({ curve }) => ({ ...curve.end, width: 22, height: 22 }));
   const taken = [...obstacles, ...arrowheads];
-  const messageOf = ({ from, label, phase }: Arrow) => `${from} ${phase} ${label}`;
+  const messageOf = ({ label, phase }: Arrow) => `${phase} ${label}`;
   const length = ({ curve }: { curve: Curve }) => distance(curve.start, curve.end);
   // The shortest arrows have the fewest good places for a label, so they choose first.
   const sorted = curves.toSorted((a, b) => length(a) - length(b));
   const longest = new Map(sorted.map(({ arrow }) => [messageOf(arrow), arrow]));
-  const isSparse = layout.centers.size <= MAX_SPARSE_NODES;
   return sorted.map(({ arrow, curve }) => {
     if (!isSparse && longest.get(messageOf(arrow)) !== arrow) return { arrow, curve, label: null };
+    const preferred = isSparse ? LABEL_POSITIONS[arrow.phase] : quietEndOf(arrow, arrows);
     const ownPoints = pointsOn(curve);
     const otherPoints = curves.flatMap((other) =>
       other.arrow === arrow ? [] : pointsOn(other.curve),
     );
-    const label = placeLabel(arrow, curve, (box) => {
+    const label = placeLabel(arrow.label, curve, preferred, (box) => {
       if (!isFree(box, layout, taken)) return Infinity;
       const isCovered = (point: Point) => distanceTo(box, point) < 4;
       const hidesOwnArrow = ownPoints.filter(isCovered).length > ownPoints.length / 2;
@@ -136,6 +134,27 @@ export function placeArrows(
     if (label !== null) taken.push(label);
     return { arrow, curve, label };
   });
+}
+
+/**
+ * Returns the last message in each direction. If a large cluster has too many of them, it also omits
+ * those that have been answered.
+ */
+function selectArrows(arrows: readonly Arrow[], isSparse: boolean): Arrow[] {
+  const latest = [...new Map(arrows.map((arrow) => [`${arrow.from}>${arrow.to}`, arrow])).values()];
+  if (isSparse || latest.length <= MAX_SPARSE_NODES) return latest;
+  const replies = latest.filter(({ phase }) => phase === "sent");
+  return latest.filter((arrow) => arrow.phase !== "received" || !hasOpposite(arrow, replies));
+}
+
+function hasOpposite(arrow: Arrow, arrows: readonly Arrow[]): boolean {
+  return arrows.some(({ from, to }) => from === arrow.to && to === arrow.from);
+}
+
+/** Returns a position on an arrow that is toward the node with fewer arrows. */
+function quietEndOf(arrow: Arrow, arrows: readonly Arrow[]): number {
+  const count = (id: NodeId) => arrows.filter(({ from, to }) => from === id || to === id).length;
+  return 0.5 + 0.2 * Math.sign(count(arrow.from) - count(arrow.to));
 }
 
 /** Returns the width of a rounded label that holds `text` in bold type of the given size. */
@@ -147,9 +166,13 @@ export function labelWidth(text: string, fontSize: number): number {
  * Returns the box with the least sum of `costOf` and its distance from the preferred place, or null
  * if every box has an infinite cost.
  */
-function placeLabel(arrow: Arrow, curve: Curve, costOf: (box: Box) => number): Box | null {
-  const size = { width: labelWidth(arrow.label, LABEL.fontSize), height: LABEL.height };
-  const preferred = LABEL_POSITIONS[arrow.phase];
+function placeLabel(
+  text: string,
+  curve: Curve,
+  preferred: number,
+  costOf: (box: Box) => number,
+): Box | null {
+  const size = { width: labelWidth(text, LABEL.fontSize), height: LABEL.height };
   let best: { box: Box | null; cost: number } = { box: null, cost: Infinity };
   for (let offset = 0; offset < Math.min(best.cost, MAX_LABEL_OFFSET); offset += 8) {
     for (const position of fractions(20)) {

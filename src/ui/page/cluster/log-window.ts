@@ -46,6 +46,17 @@ export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] 
   return range(Math.max(1, last - wideCount + 1), wideCount);
 }
 
+/** Returns the end of the first log that has changed between two scenes, or null if none has. */
+export function focusOf(before: Scene, after: Scene): LogIndex | null {
+  for (const { id, state } of after.nodes) {
+    const old = before.nodes.find((node) => node.id === id)?.state;
+    if (!state || !old) continue;
+    const hasChanged = old.lastIndex !== state.lastIndex || old.durableIndex !== state.durableIndex;
+    if (hasChanged) return state.lastIndex;
+  }
+  return null;
+}
+
 /** Returns the term of the entry that the node has deleted at an index, if any. */
 export function overwrittenTermAt({ overwritten }: NodeView, index: LogIndex): Term | undefined {
   return overwritten === null || index < overwritten.firstIndex

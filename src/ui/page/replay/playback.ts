@@ -3,6 +3,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Step } from "../../../trace/steps.ts";
 import { useMediaQuery } from "../shell/settings.ts";
+import { createLocator } from "./locator.ts";
 
 /** The time that a message needs to arrive. `--travel` in diagram.css has the same value. */
 const TRAVEL_MS = 450;
@@ -41,8 +42,8 @@ export function usePlayback(steps: readonly Step[], initialPosition: () => numbe
   const [speed, setSpeed] = useState(1);
   const reducesMotion = useMediaQuery("(prefers-reduced-motion: reduce)");
 
-  const positions = useMemo(() => new Map(steps.map((step, at) => [step.id, at])), [steps]);
-  const position = positions.get(id) ?? positionAtTime(steps, timeMs);
+  const locate = useMemo(() => createLocator(steps), [steps]);
+  const position = locate({ id, timeMs });
   const isPlaying = wantsToPlay && position < last;
 
   const show = (target: number) => {
@@ -66,17 +67,6 @@ export function usePlayback(steps: readonly Step[], initialPosition: () => numbe
   };
   const isArriving = arrivingId === id;
   return { position, isArriving, isPlaying, speed, seek, togglePlaying, setSpeed };
-}
-
-/** Returns the position of the first step at or after a time, or else of the last step. */
-function positionAtTime(steps: readonly Step[], timeMs: number): number {
-  let [low, high] = [0, steps.length - 1];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (steps[middle]!.timeMs < timeMs) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /** Calls the latest `callback` once, `delayMs` after `key` has changed to a string. */

@@ -79,12 +79,15 @@ function Track({ replay }: { replay: Replay }): VNode {
           }}
         >
           {period.leader === null ? (
-            <span class="period-word">no leader</span>
+            <span class="period-word">
+              {period.term > 0 && <b class="period-detail">term {period.term}: </b>}
+              no leader
+            </span>
           ) : (
             <span class="period-term">
               <span class="period-word">term </span>
               {period.term}
-              <span class="period-leader">: node {period.leader} leads</span>
+              <span class="period-detail">: node {period.leader} leads</span>
             </span>
           )}
         </div>

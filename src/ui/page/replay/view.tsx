@@ -6,6 +6,7 @@ import type { LogIndex } from "../../../base/types.ts";
 import type { Recording } from "../../../trace/events.ts";
 import type { Replay, Step } from "../../../trace/steps.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
+import { focusOf } from "../cluster/log-window.ts";
 import { LogTable } from "../cluster/logs.tsx";
 import { Controls } from "./controls.tsx";
 import { Context, Narration } from "./narration.tsx";
@@ -53,18 +54,19 @@ function Player({ replay: original, simulation, startOf }: ReplayViewProps): VNo
   const { position, isArriving } = playback;
   const step = steps[position]!;
   // The nodes keep their previous state until the message has arrived on the screen.
-  const shown = isArriving ? Math.max(0, position - 1) : position;
-  const scene = { ...step.scene, nodes: steps[shown]!.scene.nodes };
+  const previous = (steps[position - 1] ?? step).scene;
+  const scene = isArriving ? { ...step.scene, nodes: previous.nodes } : step.scene;
+  const focus = focusOf(previous, step.scene);
   const { actor } = step;
   return (
-    <div class="replay" data-arriving={isArriving}>
+    <div class="replay">
       <Narration step={step} isPlaying={playback.isPlaying} />
       <section class="panel replay-diagram" aria-label="Cluster">
         <ClusterDiagram scene={scene} actor={actor} stepId={step.id} />
       </section>
       <Context steps={steps} position={position} />
       <section class="panel replay-logs" aria-label="Logs">
-        <LogTable {...{ scene, labelOf, actor, highestIndex }} focus={focusAt(steps, position)} />
+        <LogTable {...{ scene, labelOf, actor, highestIndex }} focus={focus} />
       </section>
       <Controls replay={replay} playback={playback} firstNumber={isSimulation ? 0 : 1} />
     </div>
@@ -96,18 +98,6 @@ function withIntroduction(
       : { ...period, firstStep: period.firstStep + 1 },
   );
   return { ...replay, steps: [introduction, ...replay.steps], periods };
-}
-
-/** Returns the end of the acting node's log if the step has changed it, and otherwise null. */
-function focusAt(steps: readonly Step[], position: number): LogIndex | null {
-  const { actor } = steps[position]!;
-  const [before, after] = [position - 1, position].map(
-    (at) => steps[at]?.scene.nodes.find((node) => node.id === actor)?.state,
-  );
-  if (!before || !after) return null;
-  const hasChanged =
-    before.lastIndex !== after.lastIndex || before.durableIndex !== after.durableIndex;
-  return hasChanged ? after.lastIndex : null;
 }
 
 function highestIndexOf(steps: readonly Step[]): LogIndex {

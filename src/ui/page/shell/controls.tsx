@@ -77,12 +77,16 @@ export function Dialog(props: DialogProps): VNode {
     element.showModal();
     return () => element.close();
   }, []);
+  // The browser also reports the closing above, but later, when another dialog may be open.
+  const handleClose = () => {
+    if (dialog.current !== null) props.onClose();
+  };
   return (
     <dialog
       ref={dialog}
       class={props.class}
       aria-labelledby={titleId}
-      onClose={props.onClose}
+      onClose={handleClose}
       onKeyDown={props.onKeyDown}
     >
       <div class="dialog-title">

@@ -84,6 +84,18 @@ describe("placeArrows", () => {
     expect(placed.filter(({ label }) => label !== null)).toHaveLength(labels);
   });
 
+  it("shows only the replies if many nodes of a large cluster answer at once", () => {
+    const requests = broadcast(1, 7).map((arrow): Arrow => ({ ...arrow, phase: "received" }));
+    const replies = requests.map(({ to }): Arrow => ({
+      from: to,
+      to: 1,
+      label: "no",
+      phase: "sent",
+    }));
+    const placed = placeArrows(placeNodes(nodeIds(7)), [...requests, ...replies], []);
+    expect(new Set(placed.map(({ arrow }) => arrow))).toEqual(new Set(replies));
+  });
+
   it("omits an arrow to a node that is not in the diagram", () => {
     expect(placeArrows(placeNodes([1]), broadcast(1, 2), [])).toEqual([]);
   });

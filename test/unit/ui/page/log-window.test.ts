@@ -2,7 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import type { Scene } from "../../../../src/trace/steps.ts";
-import { chooseColumns, type WindowOptions } from "../../../../src/ui/page/cluster/log-window.ts";
+import {
+  chooseColumns,
+  focusOf,
+  type WindowOptions,
+} from "../../../../src/ui/page/cluster/log-window.ts";
 import { sceneOf } from "../../../support/browser/scenes.ts";
 
 /** Returns the first and last index in a width that holds 7 wide or 13 narrow columns. */
@@ -38,5 +42,13 @@ describe("chooseColumns", () => {
     const scene = sceneOf({ role: "leader", lastIndex: 100 }, { lastIndex: 50 });
     expect(windowOf(scene, { focus: 94 })).toEqual([94, 100]);
     expect(windowOf(scene, { focus: 50 })).toEqual([47, 53]);
+  });
+});
+
+describe("focusOf", () => {
+  it("returns the end of the log that has changed, or null", () => {
+    const before = sceneOf({ lastIndex: 100 }, { lastIndex: 40 });
+    expect(focusOf(before, sceneOf({ lastIndex: 100 }, { lastIndex: 50 }))).toBe(50);
+    expect(focusOf(before, sceneOf({ lastIndex: 100, term: 2 }, { lastIndex: 40 }))).toBeNull();
   });
 });
