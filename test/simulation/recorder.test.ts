@@ -126,10 +126,10 @@ describe("the event buffer of a node", () => {
   });
 
   it.each([
-    ["the leader probes a follower that is cut off", 3, 1],
-    ["a lone node repeats its PreVote", 3, 2],
-    ["two of five nodes grant each other's pre-votes", 5, 3],
-  ])("gains few events in a minute in which %s", async (_, nodes, cutCount) => {
+    ["the leader probes a follower that is cut off", 3, 1, 65],
+    ["a lone node repeats its PreVote", 3, 2, 65],
+    ["two of five nodes grant each other's pre-votes", 5, 3, 250],
+  ])("gains few events in a minute in which %s", async (_, nodes, cutCount, maxEvents) => {
     const fixture = await ScenarioFixture.bootstrapped({ nodes });
     const leader = fixture.leader()!;
     const client = await fixture.connectClient(leader.host);
@@ -139,7 +139,7 @@ describe("the event buffer of a node", () => {
     client.send("hello").catch(() => {});
     await runForMs(fixture, MINUTE_MS);
     for (const id of fixture.cluster.machines.keys())
-      expect(bufferOf(fixture, id).length).toBeLessThan(250);
+      expect(bufferOf(fixture, id).length).toBeLessThan(maxEvents);
   });
 
   it("still has an election after a minute of load, and samples the same messages on both ends", async () => {
