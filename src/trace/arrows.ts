@@ -21,13 +21,13 @@ export function arrowsOf(events: readonly TraceEvent[]): readonly Arrow[] {
   return arrows;
 }
 
-/** Returns one line for each distinct message of `events`: "1 -> 2  TimeoutNow  term=3". */
+/** Returns one line for each message of `events`: "1 -> 2  TimeoutNow  term=3". */
 export function detailsOf(events: readonly TraceEvent[]): readonly string[] {
   const details: string[] = [];
   for (const event of events) {
     if (!("message" in event)) continue;
-    const line = `${endsOf(event).join(" -> ")}  ${formatMessage(event.message)}`;
-    if (!details.includes(line)) details.push(line);
+    const [from, to] = endsOf(event);
+    details.push(`${from} -> ${to}  ${formatMessage(event.message)}`);
   }
   return details;
 }

@@ -1,7 +1,7 @@
 /** Decides what a node's event is about, and whether it deserves a sentence. */
 
 import type { CoreEvent } from "../raft/ready.ts";
-import type { NodeTraceEvent, TracedMessage } from "./events.ts";
+import type { NodeState, NodeTraceEvent, TracedMessage } from "./events.ts";
 import { majorityIndexOf, syncedIndexOf, termAt } from "./node-state.ts";
 import type { LinkedNodeEvent } from "./order/lanes.ts";
 
@@ -52,9 +52,7 @@ export function topicOf(linked: LinkedNodeEvent): Topic | null {
   const { state } = event;
   if (state.role === "leader" && before !== null) {
     if (state.commitIndex > before.commitIndex) return "commit";
-    const index = majorityIndexOf(state);
-    const isNew = index > state.commitIndex && index > majorityIndexOf(before);
-    if (isNew && termAt(state, index) !== state.term) return "earlier term";
+    if (hasNewEarlierMajority(before, state)) return "earlier term";
   }
   if (event.type === "receive") return topicOfReceipt(linked, event);
   if (event.type !== "sync" || event.what !== "log") return null;
@@ -93,6 +91,14 @@ function topicOfChanges({ event, previous }: LinkedNodeEvent): Topic | null {
       if (changeOf(event, "transfer")?.outcome === "timed out") return "transfer timeout";
       return event.type === "timer" && changeOf(event, "leader") ? "leader lost" : null;
   }
+}
+
+/** Checks whether the leader has just found an entry of an earlier term on a majority. */
+function hasNewEarlierMajority(before: NodeState, state: NodeState): boolean {
+  if (termAt(state, state.commitIndex) === state.term) return false;
+  const index = majorityIndexOf(state);
+  const isNew = index > state.commitIndex && index > majorityIndexOf(before);
+  return isNew && termAt(state, index) !== state.term;
 }
 
 function isRequest({ type }: TracedMessage): boolean {

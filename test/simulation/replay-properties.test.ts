@@ -1,6 +1,6 @@
 /** Checks the replay of faulty simulated runs with skewed clocks or missing events. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 import { groupBy } from "../../src/base/lists.ts";
 import type { NodeTraceEvent, Recording, TraceEvent } from "../../src/trace/events.ts";
@@ -59,7 +59,7 @@ function messageOf(event: TraceEvent): string | null {
 }
 
 function sorted(message: object): unknown {
-  return Object.entries(message).sort();
+  return Object.entries(message).sort(([a], [b]) => a.localeCompare(b));
 }
 
 /** Checks that `order` has the same events as `events`, with each node's in the same order. */

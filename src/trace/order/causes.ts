@@ -7,9 +7,17 @@ import { isNodeEvent, type Lanes, type LinkedEvent, type LinkedNodeEvent } from 
 
 /** The recorded copies of one message. */
 interface Transmissions {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly message: TracedMessage;
   readonly sends: LinkedEvent[];
   receiptCount: number;
+  /** Another message that has the same hash. */
+  readonly other: Transmissions | undefined;
 }
+
+/** The messages that were sent, by `hashOf`. */
+type MessageIndex = Map<number, Transmissions>;
 
 /** Sets the `cause` of every receipt and network fault for which the recording has one. */
 export function linkCauses(lanes: Lanes): void {
@@ -23,9 +31,9 @@ export function linkCauses(lanes: Lanes): void {
     for (const linked of lane) {
       const { event } = linked;
       if (event.type === "fault") {
-        linked.cause = messages.get(keyOf(event.from, event.to, event.message))?.sends[0] ?? null;
+        linked.cause = findCopies(messages, event.from, event.to, event.message)?.sends[0] ?? null;
       } else if (event.type === "receive") {
-        const copies = messages.get(keyOf(event.from, event.node, event.message));
+        const copies = findCopies(messages, event.from, event.node, event.message);
         if (copies === undefined) {
           linked.cause = findImpliedCause(historyOf(event.from), event.message);
           continue;
@@ -47,8 +55,8 @@ export function hasCertainCause({ event }: LinkedEvent): boolean {
   );
 }
 
-function indexSends(lanes: Lanes): ReadonlyMap<string, Transmissions> {
-  const messages = new Map<string, Transmissions>();
+function indexSends(lanes: Lanes): MessageIndex {
+  const messages: MessageIndex = new Map();
   for (const lane of lanes.values()) {
     // Rounds restart with each process, so an equal message of an earlier process is another one.
     let startPosition = -1;
@@ -56,10 +64,12 @@ function indexSends(lanes: Lanes): ReadonlyMap<string, Transmissions> {
       const { event } = linked;
       if (event.type === "start") startPosition = linked.position;
       if (event.type !== "send") continue;
-      const key = keyOf(event.node, event.to, event.message);
-      const copies = messages.get(key);
+      const { node: from, to, message } = event;
+      const copies = findCopies(messages, from, to, message);
       if (copies === undefined) {
-        messages.set(key, { sends: [linked], receiptCount: 0 });
+        const hash = hashOf(from, to, message);
+        const other = messages.get(hash);
+        messages.set(hash, { from, to, message, sends: [linked], receiptCount: 0, other });
         continue;
       }
       linked.isResend = copies.sends.at(-1)!.position > startPosition;
@@ -69,12 +79,28 @@ function indexSends(lanes: Lanes): ReadonlyMap<string, Transmissions> {
   return messages;
 }
 
-/** Returns a text that is equal for a send and its receipts. */
-function keyOf(from: NodeId, to: NodeId, message: TracedMessage): string {
-  const key = `${from} ${to} ${message.type} ${message.term} ${message.round}`;
+function findCopies(
+  messages: MessageIndex,
+  from: NodeId,
+  to: NodeId,
+  message: TracedMessage,
+): Transmissions | undefined {
+  let copies = messages.get(hashOf(from, to, message));
+  while (copies && !(copies.from === from && copies.to === to && isSame(copies.message, message)))
+    copies = copies.other;
+  return copies;
+}
+
+/** Returns a number that is equal for a send and its receipts, and costs less than a text key. */
+function hashOf(from: NodeId, to: NodeId, { term, round }: TracedMessage): number {
+  return (((round * 251 + term) * 31 + from) * 31 + to) & 0x3fffffff;
+}
+
+function isSame(a: TracedMessage, b: TracedMessage): boolean {
+  if (a.type !== b.type || a.term !== b.term || a.round !== b.round) return false;
   // One round can have several replies, such as a deferral and then a vote.
-  if (message.type === "appendReply") return `${key} ${message.result} ${message.matchIndex}`;
-  return "result" in message ? `${key} ${message.result}` : key;
+  if ("result" in a && "result" in b && a.result !== b.result) return false;
+  return a.type !== "appendReply" || b.type !== "appendReply" || a.matchIndex === b.matchIndex;
 }
 
 /** An event, and how far its node had advanced by then. */

@@ -43,7 +43,7 @@ export function formatSubject(ids: readonly NodeId[]): string {
 /** Formats nodes in ascending order without repetitions: "nodes 2 and 3" or "nodes 2 to 7". */
 export function formatNodeSet(ids: readonly NodeId[]): string {
   const sorted = [...new Set(ids)].sort((a, b) => a - b);
-  const isRange = sorted.length > 3 && sorted.at(-1)! - sorted[0]! === sorted.length - 1;
+  const isRange = sorted.length > 3 && sorted.every((id, at) => id === sorted[0]! + at);
   return isRange ? `nodes ${sorted[0]} to ${sorted.at(-1)}` : formatNodes(sorted);
 }
 
