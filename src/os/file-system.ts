@@ -374,3 +374,28 @@ export function makeFilePrivate(descriptor: number): "unchanged" | "changed" | "
     ? "failed"
     : "changed";
 }
+
+/**
+ * Writes a file into a new directory below `parent`. Only the current user can read either.
+ *
+ * @param prefix - The beginning of the directory's name. The rest is random.
+ * @returns The path of the file, and a function that deletes the directory.
+ * @throws {DiskFailure} If the directory or the file cannot be created.
+ */
+export function writeTemporaryFile(
+  parent: string,
+  prefix: string,
+  name: string,
+  text: string,
+): { readonly path: string; readonly remove: () => void } {
+  const directory = withDiskErrors(parent, () => fs.mkdtempSync(resolve(parent, prefix)));
+  const remove = (): void => void orNull(() => fs.rmSync(directory, { recursive: true }));
+  const path = resolve(directory, name);
+  try {
+    withDiskErrors(path, () => fs.writeFileSync(path, text, { mode: FILE_MODE }));
+  } catch (error) {
+    remove();
+    throw error;
+  }
+  return { path, remove };
+}

@@ -31,7 +31,7 @@ export interface LiveUpdate {
   /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
   readonly locks: readonly LockRow[] | null;
   /** The state machines. Null if no node has reported them. */
-  readonly stateMachines: readonly StateMachineRow[] | null;
+  readonly stateMachines: readonly StateMachineSummary[] | null;
   /** The labels of the newest entries in every node's log. */
   readonly labels: readonly EntryLabel[];
   /** True if a node is currently too busy to record every replication event. */
@@ -96,7 +96,7 @@ export interface LockRow {
 }
 
 /** A replicated state machine. */
-export interface StateMachineRow {
+export interface StateMachineSummary {
   readonly name: string;
   /** The last index that the latest snapshot includes, or null if there is no snapshot. */
   readonly snapshotIndex: LogIndex | null;

@@ -33,7 +33,7 @@ interface NodeProcess {
   /** True if the process has rejected the trace request as unknown. */
   lacksTrace: boolean;
   /** How the process has agreed to exit at the request of the page, if it has. */
-  exit: "stopped" | "killed" | null;
+  exitCause: "stopped" | "killed" | null;
 }
 
 /** The collector's knowledge about one node. All times are on the collector's monotonic clock. */
@@ -82,7 +82,7 @@ export class NodeTracker {
     const before = this.#summary();
     const process = this.#handleContact(report.bootId, sentMs, nowMs);
     // An event after the "down" event of a killed process would show that process as running.
-    if (process === null || process.exit === "killed") return false;
+    if (process === null || process.exitCause === "killed") return false;
     const offsetMs = updateOffset(process, report.nowMs, sentMs, nowMs);
     const count = report.firstSequence - process.nextSequence;
     if (count > 0) {
@@ -125,7 +125,7 @@ export class NodeTracker {
       this.tail = [];
       return;
     }
-    const cause = this.#process?.exit ?? (row?.stopped === true ? "stopped" : "unreachable");
+    const cause = this.#process?.exitCause ?? (row?.stopped === true ? "stopped" : "unreachable");
     const isSilent =
       this.#lastContactMs < startedMs && nowMs - this.#lastContactMs >= DOWN_AFTER_MS;
     if (cause === "unreachable" && !isSilent) return;
@@ -139,7 +139,7 @@ export class NodeTracker {
   /** Notes that the process with this boot ID has accepted a request to stop. */
   handleStopAccepted(bootId: string, kill: boolean, sentMs: MonotonicMs): void {
     if (this.#process?.bootId !== bootId) return;
-    this.#process.exit = kill ? "killed" : "stopped";
+    this.#process.exitCause = kill ? "killed" : "stopped";
     // A node that stops gracefully still transfers its leadership.
     if (kill) this.#markDown("killed", sentMs);
   }
@@ -188,14 +188,14 @@ export class NodeTracker {
     let process = this.#process;
     if (process?.bootId !== bootId) {
       if (process !== null && process.firstContactMs > sentMs) return null;
-      if (process !== null) this.#markDown(process.exit ?? "unreachable", this.#lastContactMs);
+      if (process !== null) this.#markDown(process.exitCause ?? "unreachable", this.#lastContactMs);
       // The "start" event of the new process ends the downtime, unless the process has no events.
       if (process?.lacksTrace === true) this.#record({ type: "up", node: this.id, timeMs: nowMs });
-      const known = { nextSequence: 0, offsetMs: null, lacksTrace: false, exit: null };
+      const known = { nextSequence: 0, offsetMs: null, lacksTrace: false, exitCause: null };
       process = this.#process = { bootId, firstContactMs: nowMs, ...known };
       this.#down = null;
       this.#lastTraceMs = -Infinity;
-    } else if (this.#down !== null && process.exit === null) {
+    } else if (this.#down !== null && process.exitCause === null) {
       this.#down = null;
       // The events that the node recorded in the meantime follow, and must retain their times.
       this.#emit({ type: "up", node: this.id, timeMs: sentMs });

@@ -63,10 +63,11 @@ export interface PageServer {
  */
 export function openPageServer(port: number, content: PageContent, clock: Clock): PageServer {
   const token = randomId(systemEntropy);
-  const visited = Promise.withResolvers<void>();
+  let markVisited = (): void => undefined;
+  const visited = new Promise<void>((resolve) => (markVisited = resolve));
   const router = createRouter(content, (presented) => {
     const isValid = presented !== undefined && isSameSecret(presented, token);
-    if (isValid) visited.resolve();
+    if (isValid) markVisited();
     return isValid;
   });
   const server = Bun.serve({
@@ -91,7 +92,7 @@ export function openPageServer(port: number, content: PageContent, clock: Clock)
   return {
     port: server.port!,
     url: `http://${LOOPBACK_HOST}:${server.port}/${separator}token=${token}`,
-    visited: visited.promise,
+    visited,
     async close() {
       const drained = new AbortController();
       void server.stop().then(() => drained.abort());

@@ -6,13 +6,12 @@
  */
 
 import { spawn } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { splitUserHost } from "../../base/hosts.ts";
 import { messageOf } from "../../base/text.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
+import { isReadable, writeTemporaryFile } from "../../os/file-system.ts";
 
 const DEFAULT_SSH_PORT = "22";
 /** The browsers that Ubuntu installs as snaps. A snap has a private /tmp. */
@@ -58,15 +57,14 @@ export async function openBrowser(
 ): Promise<void> {
   const program = chooseOpener(machine);
   if (program === null) return onFailure("this session has no graphical display");
-  let directory: string | null = null;
+  let file = null;
   try {
     // A snap can read only the home directory, and no hidden directory in it.
-    const hasSnap = SNAP_BROWSERS.some((path) => existsSync(path));
-    directory = mkdtempSync(join(hasSnap ? machine.homeDirectory() : tmpdir(), "raft-ui-"));
-    const file = join(directory, "open.html");
-    writeFileSync(file, formatRedirectPage(url), { mode: 0o600 });
+    const hasSnap = SNAP_BROWSERS.some((path) => isReadable(path));
+    const parent = hasSnap ? machine.homeDirectory() : tmpdir();
+    file = writeTemporaryFile(parent, "raft-ui-", "open.html", formatRedirectPage(url));
     // The browser gets its own process group, so that Ctrl-C does not close it.
-    spawn(program, [file], { stdio: "ignore", detached: true, env: machine.environment })
+    spawn(program, [file.path], { stdio: "ignore", detached: true, env: machine.environment })
       .on("error", () => onFailure(`${program} could not be started`))
       .on("exit", (code) => {
         // Windows Explorer exits with code 1 even if it succeeds.
@@ -77,7 +75,7 @@ export async function openBrowser(
   } catch (error) {
     onFailure(messageOf(error));
   } finally {
-    if (directory !== null) rmSync(directory, { recursive: true, force: true });
+    file?.remove();
   }
 }
 

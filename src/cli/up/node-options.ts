@@ -127,12 +127,7 @@ export function readUpSettings(
   const etcdPort = reader.read("etcd", parseEtcdPort, null);
   if (etcdPort !== null && etcdPort === http?.port)
     reader.problems.push(`--http and --etcd cannot both use port ${etcdPort}`);
-  if (reader.isEnabled("ui") && (logging.level === "warn" || logging.level === "error"))
-    reader.problems.push("--ui needs the log level info, at which it logs the address of the page");
-  if (reader.isEnabled("ui") && reader.isEnabled("print-systemd-unit"))
-    reader.problems.push(
-      "--print-systemd-unit cannot be used with --ui, because other users may be able to read the page's secret address in the journal; run 'raft ui' when you need the page",
-    );
+  if (reader.isEnabled("ui")) checkUiConflicts(reader, logging.level);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
   const { cluster, key, keyPath, suggestions } = readTarget(
@@ -204,6 +199,16 @@ function checkNodeSelection(reader: ArgumentReader, isLocal: boolean, isParent: 
         `--${flag} cannot be used with --local, which starts nodes 1 to N on this machine`,
       );
   }
+}
+
+/** Adds a problem to `reader` for each option that conflicts with `--ui`. */
+function checkUiConflicts(reader: ArgumentReader, level: LogLevel): void {
+  if (level === "warn" || level === "error")
+    reader.problems.push("--ui needs the log level info, at which it logs the address of the page");
+  if (reader.isEnabled("print-systemd-unit"))
+    reader.problems.push(
+      "--print-systemd-unit cannot be used with --ui, because other users may be able to read the page's secret address in the journal; run 'raft ui' when you need the page",
+    );
 }
 
 /** Returns the servers to start. Also reads the token file, so that an invalid one prevents the

@@ -25,7 +25,12 @@ const SIDE_EFFECTS: readonly SideEffect[] = [
   {
     description: "serve HTTP or open a TCP socket",
     pattern: /from "(node:)?(https?|net|http2|tls)"|\bBun\.(serve|listen|connect)\b/g,
-    allowedIn: ["src/http/gateway.ts", "src/etcd/transport/", "src/cli/kv/connection.ts"],
+    allowedIn: [
+      "src/http/gateway.ts",
+      "src/ui/server.ts",
+      "src/etcd/transport/",
+      "src/cli/kv/connection.ts",
+    ],
     example: 'import { createServer } from "node:http";',
   },
   {

@@ -79,7 +79,9 @@ export class CollectorFixture {
   /** Polls until node `id` satisfies `isDone`, and returns that node. */
   async untilNode(id: NodeId, isDone: (node: LiveNode) => boolean): Promise<LiveNode> {
     const find = ({ nodes }: LiveUpdate) => nodes.find((node) => node.id === id && isDone(node));
-    return find(await this.until(`node ${id}: ${isDone}`, (update) => find(update) !== undefined))!;
+    return find(
+      await this.until(`node ${id}: ${String(isDone)}`, (update) => find(update) !== undefined),
+    )!;
   }
 
   /** Keeps polling for `durationMs`, and returns the last update. */

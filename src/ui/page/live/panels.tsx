@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { printable } from "../../../base/text.ts";
-import type { LiveUpdate, LockRow, StateMachineRow } from "../../api.ts";
+import type { LiveUpdate, LockRow, StateMachineSummary } from "../../api.ts";
 import { formatMeasurement } from "./numbers.ts";
 
 /** Lists the newest committed client entries, newest first. */
@@ -106,7 +106,7 @@ function describeLock({ kind, holder, token }: LockRow): string {
   return token === null ? `${kind} held by ${holder}` : `${kind}, token ${token}, ${holder}`;
 }
 
-function describeSnapshot({ snapshotIndex, snapshotBytes }: StateMachineRow): string {
+function describeSnapshot({ snapshotIndex, snapshotBytes }: StateMachineSummary): string {
   if (snapshotIndex === null) return "no snapshot yet";
   const size = snapshotBytes === null ? "" : `, ${formatMeasurement(snapshotBytes)} bytes`;
   return `snapshot at index ${snapshotIndex}${size}`;
