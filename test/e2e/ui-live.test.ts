@@ -341,7 +341,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     },
   );
 
-  it("fits nine nodes on a projector, and lets the leader choose its successor", async () => {
+  it("fits nine nodes on a projector, and says when they are too busy to record everything", async () => {
     const fixture = await startCluster(9, ...STABLE);
     const { page } = await openPage(fixture);
     await waitForRegion(page, "Health", "9 of 9 voters available");
@@ -353,9 +353,19 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await pressKeyOf(page, "Transfer leadership");
     await pressKeyOf(page, "Automatic");
     await waitForRole(page, (await fixture.leader(before.term)).id, "leader");
+
+    // The leader of nine nodes has the most events per append, so it starts to sample soonest.
+    const client = await fixture.client();
+    const sampling = page.getByText("The cluster is busy, so the replay shows a sample");
+    while (!(await sampling.isVisible()))
+      for (let count = 0; count < 20; count++) await client.send("load");
+    await sampling.waitFor({ state: "detached" });
+    await pressKeyOf(page, "Replay the election");
+    await page.getByText("The cluster was busy, so the replay shows a sample").waitFor();
+    await expectPresentable(page);
   });
 
-  it("says that a node's buffer has overflowed, and that a busy cluster is sampled", async () => {
+  it("says that a node's buffer has overflowed, and still replays the rest", async () => {
     const fixture = await startCluster(2, ...STABLE);
     const client = await fixture.client();
     // A node never samples elections, so they fill its buffer fastest.
@@ -366,16 +376,9 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     fixture.restart(2);
     const { page } = await openPage(fixture);
     await waitForRegion(page, "Actions", "A buffer overflowed");
-    await waitForVerdict(page, "Healthy");
-
-    const sampling = page.getByText("The cluster is busy, so the replay shows a sample");
-    const bench = fixture.start(["bench", "--yes", "--seconds", "600", "--rate", "1000"]);
-    await sampling.waitFor();
-    await expectPresentable(page);
-    await bench.kill();
-    await sampling.waitFor({ state: "detached" });
     await pressKeyOf(page, "Replay the election");
-    await page.getByText("The cluster was busy, so the replay shows a sample").waitFor();
+    await page.locator("header").getByText("A buffer overflowed").waitFor();
+    await stepReplay(page, "ArrowLeft");
     await expectPresentable(page);
   });
 });

@@ -145,6 +145,7 @@ function Node(props: {
             text={formatEntryText(host, MAX_HOST_LENGTH)}
             height={BADGE.height}
             fontSize={BADGE.fontSize}
+            isStretched={host.length >= MAX_HOST_LENGTH}
           />
         </g>
       )}
@@ -177,13 +178,24 @@ function FittedText(props: {
   );
 }
 
-function Pill(props: { text: string; height: number; fontSize: number }): VNode {
+function Pill(props: {
+  text: string;
+  height: number;
+  fontSize: number;
+  /** True to give the text exactly the estimated width, because its letters may be very wide. */
+  isStretched?: boolean;
+}): VNode {
   const { text, height, fontSize } = props;
   const width = labelWidth(text, fontSize);
   return (
     <>
       <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={height / 2} />
-      <text y={0.34 * fontSize} font-size={fontSize}>
+      <text
+        y={0.34 * fontSize}
+        font-size={fontSize}
+        textLength={props.isStretched ? width - fontSize : undefined}
+        lengthAdjust="spacingAndGlyphs"
+      >
         {text}
       </text>
     </>

@@ -37,14 +37,16 @@ export function LivePage(): VNode {
   const title = update === null ? "Cluster" : `Cluster “${update.cluster}”`;
   const verdict = verdictOf(state, false);
   const isBusy = update?.isSampling === true && !verdict.isStale;
-  const notices = [
-    recording && verdict.tone === "bad" && `Now: ${verdict.title}.`,
+  const caveats = [
     recording?.isFull && "The replay is full. Open it again for newer events.",
-    recording?.isTruncated && "The replay no longer has the oldest events.",
     isBusy && "The cluster is busy, so the replay shows a sample.",
     !isBusy && recording?.isSampled && "The cluster was busy, so the replay shows a sample.",
     history.hasGap && "A buffer overflowed, so the replay lacks some events.",
+    recording?.isTruncated && "The replay no longer has the oldest events.",
   ].filter((notice) => typeof notice === "string");
+  // The header of the replay has room for two lines. Its steps also mark each gap and sample.
+  const current = verdict.tone === "bad" ? [`Now: ${verdict.title}.`] : [];
+  const notices = recording === undefined ? caveats : [...current, ...caveats].slice(0, 2);
   const status = (
     <p class="live-notices" role="status">
       {notices.map((notice) => (
