@@ -14,7 +14,6 @@ import {
   ENTRY_KINDS,
   RECORD_KIND,
   type RecordHeader,
-  type RecordKind,
 } from "../protocol/record.ts";
 import type { Response } from "../protocol/responses.ts";
 import { RaftError } from "./errors.ts";

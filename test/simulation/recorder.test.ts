@@ -29,7 +29,8 @@ function runForMs(fixture: ScenarioFixture, durationMs: number): Promise<void> {
 /** Returns a key for the content of a message, with or without its round. */
 function keyOf(from: NodeId, to: NodeId, message: TracedMessage, hasRound = false): string {
   const fields = Object.entries({ ...message, round: hasRound ? message.round : 0 });
-  return JSON.stringify([from, to, fields.filter(([, value]) => typeof value !== "object").sort()]);
+  const scalars = fields.filter(([, value]) => typeof value !== "object");
+  return JSON.stringify([from, to, scalars.sort(([a], [b]) => a.localeCompare(b))]);
 }
 
 function isElectionWin({ changes }: NodeTraceEvent): boolean {

@@ -119,7 +119,7 @@ describe("Recorder", () => {
     node.nowMs += TIMINGS.electionMinMs;
     receive(3, preVote(2, 0, 0));
     expect(events.slice(2).map(({ changes }) => changes)).toMatchObject([
-      ...Array(1 + MAX_RECORDED_REPEATS).fill([{ result: "deferred" }]),
+      ...Array.from({ length: 1 + MAX_RECORDED_REPEATS }, () => [{ result: "deferred" }]),
       [{ result: "granted" }],
     ]);
   });
