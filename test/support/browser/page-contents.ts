@@ -47,11 +47,12 @@ export function visitSteps<T>(
   return page.evaluate(`(async () => {
     const position = () => document.querySelector("[role=slider]").ariaValueNow;
     const results = [];
-    for (let previous = null; position() !== previous; await new Promise((done) => setTimeout(done))) {
+    for (let previous = null; position() !== previous; ) {
       results.push(${expression});
       if (${stopsIfTrue} && results.at(-1)) break;
       previous = position();
       document.dispatchEvent(new KeyboardEvent("keydown", { key: "${key}" }));
+      await new Promise((done) => setTimeout(done));
     }
     return results;
   })()`);

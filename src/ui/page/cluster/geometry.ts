@@ -137,8 +137,8 @@ export function placeArrows(
 }
 
 /**
- * Returns the last message in each direction. If a large cluster has too many of them, it also omits
- * those that have been answered.
+ * Returns the last message in each direction. If a large cluster has too many of them, it also
+ * omits those that have been answered.
  */
 function selectArrows(arrows: readonly Arrow[], isSparse: boolean): Arrow[] {
   const latest = [...new Map(arrows.map((arrow) => [`${arrow.from}>${arrow.to}`, arrow])).values()];
