@@ -1,4 +1,4 @@
-/** Starts the page: the replay of an embedded simulation, or else the views of a running cluster. */
+/** Starts the page: the replay of an embedded simulation, or the views of a running cluster. */
 
 import { render, type VNode } from "preact";
 import type { Recording } from "../../trace/events.ts";

@@ -46,7 +46,8 @@ const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The packages and files that src/ui/page may import, besides the types of src/raft. */
-const PAGE_IMPORTS = /^(preact(\/hooks)?$|src\/(ui\/page\/|ui\/(api|history)\.ts$|trace\/|base\/))/;
+const PAGE_IMPORTS =
+  /^(preact(\/hooks)?$|src\/(ui\/page\/|ui\/(api|history|message-lines)\.ts$|trace\/|base\/))/;
 
 const RUNTIME_GLOBALS = [
   ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],

@@ -49,7 +49,8 @@ const SIDE_EFFECTS: readonly SideEffect[] = [
     description: "read a clock",
     pattern:
       /\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b|\bprocess\.hrtime\b|\bBun\.nanoseconds\b/g,
-    allowedIn: ["src/os/clock.ts"],
+    // The web page runs in a browser, so the simulator never runs it.
+    allowedIn: ["src/os/clock.ts", "src/ui/page/"],
     example: "const nowMs = Date.now();",
   },
   {
