@@ -6,7 +6,7 @@ import type { LiveUpdate } from "./api.ts";
 
 /** The number of events that the server retains. */
 const MAX_EVENTS = 20_000;
-/** The number of events in one response, which amounts to about 1 MB of JSON. */
+/** The number of events in one response, which amounts to a few megabytes of JSON. */
 const MAX_EVENTS_PER_READ = 2_000;
 
 /** A ring buffer of events. A cursor is the number of events that were added before a position. */

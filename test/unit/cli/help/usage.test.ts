@@ -35,7 +35,7 @@ describe("raft --help", () => {
       "Cluster management: members",
       "Data management: retention",
       "Coordination: lock",
-      "Tools: http",
+      "Tools: ui",
     ]);
     const guides = help.slice(help.indexOf("Guides (./raft help <guide>):"));
     for (const { name } of GUIDES) expect(guides).toMatch(new RegExp(`^  ${name} `, "m"));
