@@ -23,7 +23,7 @@ const PICTURE = ".github/screenshot.png";
 const PROJECTOR = { width: 1280, height: 720 };
 
 /** The sentence of the step that the picture shows. */
-const VOTE = /^Node \d votes for node \d/;
+const VOTE = /^Nodes? [\d, and]+ votes? for node \d/;
 
 async function append(page: Page, ...entries: string[]): Promise<void> {
   for (const entry of entries) {
@@ -64,7 +64,11 @@ try {
   await page.goto((await servePage(fixture)).url);
   await goToVote(page);
   const path = fileURLToPath(new URL(`../${PICTURE}`, import.meta.url));
-  await page.screenshot({ path });
+  // The page has few colors, so a palette makes the file much smaller.
+  await Bun.write(
+    path,
+    await new Bun.Image(await page.screenshot()).png({ palette: true }).bytes(),
+  );
   console.log(`Wrote ${PICTURE} (${Math.round(statSync(path).size / 1_000)} kB).`);
 } finally {
   await Promise.all([browser.close(), fixture.end()]);

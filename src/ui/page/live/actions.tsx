@@ -24,7 +24,7 @@ const OUTCOME_LABELS = { done: "Done:", failed: "Failed:", unknown: "Outcome unk
 const UNKNOWN_APPEND_ADVICE =
   "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it under “Newest entries”.";
 
-/** The state of the actions. It outlives the live view, so that it survives a visit to the replay. */
+/** The state of the actions. It outlives the live view, so a visit to the replay keeps it. */
 export interface Actions {
   /** The contents of the text field. */
   readonly draft: string;
@@ -37,7 +37,7 @@ export interface Actions {
   readonly dismiss: () => void;
 }
 
-/** Returns the state of the actions. The text of an append stays in the field unless it succeeds. */
+/** Returns the state of the actions. Only a successful append clears the text field. */
 export function useActions(token: string | null): Actions {
   const [draft, setDraft] = useState("");
   const [pending, setPending] = useState<Action | null>(null);

@@ -39,7 +39,7 @@ export function Chart({ title, unit, samples, field, nowMs }: ChartProps) {
   const latest = bars.at(-1);
   const path = bars.map(({ age, value }) => {
     const height = Math.max(MIN_BAR_HEIGHT, (value / scale) * HEIGHT);
-    return `M${SECONDS - 1 - age} ${HEIGHT}v${-height.toFixed(1)}h0.8V${HEIGHT}z`;
+    return `M${SECONDS - 1 - age} ${HEIGHT}v-${height.toFixed(1)}h0.8V${HEIGHT}z`;
   });
   const description =
     latest === undefined

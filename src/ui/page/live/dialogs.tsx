@@ -97,7 +97,7 @@ interface ChoiceDialogProps extends Pick<LeaderDialogProps, "onClose"> {
   readonly children: ComponentChildren;
 }
 
-/** Shows a dialog with one button per choice. It opens with the focus on Close, which is harmless. */
+/** Shows a dialog with one button per choice. The focus starts on the harmless Close button. */
 function ChoiceDialog({ title, choices, children, onClose }: ChoiceDialogProps) {
   const handleKeyDown = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;

@@ -40,7 +40,7 @@ export class PageHistory {
   /**
    * Adds the events and labels of an update, and forgets the oldest ones beyond the limits.
    *
-   * @param isFirst - True for the page's first update. Events that are missing before it are no gap.
+   * @param isFirst - True for the page's first update. Events missing before it are no gap.
    */
   add(update: Pick<LiveUpdate, "events" | "labels" | "droppedEvents">, isFirst: boolean): void {
     if (update.droppedEvents > 0 && !isFirst) this.#eventsSinceGap = 0;

@@ -1,4 +1,4 @@
-/** Tests the pure parts of the live view: its history, its choice of a leader and of a first step. */
+/** Tests the pure parts of the live view: its history, leader, first step and numbers. */
 
 import { describe, expect, it } from "vitest";
 import type { EntryLabel, NodeState, TraceEvent } from "../../../../src/trace/events.ts";
