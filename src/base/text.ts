@@ -1,6 +1,6 @@
 /**
  * Escapes and quotes untrusted text, such as a host name or a log entry, so that it is safe to
- * print on a terminal or to paste into a shell. Also turns a thrown value into text.
+ * print on a terminal or to paste into a shell. Also has the smallest helpers for messages.
  */
 
 /** Matches control characters, Unicode line separators and text-direction overrides. */
@@ -48,6 +48,16 @@ export function shellQuote(argument: string, platform = "linux"): string {
 /** Returns the user's input in double quotes, for use in a message. */
 export function quoted(text: string): string {
   return `"${printable(text)}"`;
+}
+
+/** Converts the first letter to uppercase. */
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** Formats an integer with thousands separators, such as "1,204". */
+export function formatNumber(integer: number): string {
+  return String(integer).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
 function codeOf(character: string): number {

@@ -4,7 +4,7 @@
  */
 
 import { type Address, splitUserHost } from "../base/hosts.ts";
-import { shellQuote as quoteFor } from "../base/text.ts";
+import { capitalize, shellQuote as quoteFor } from "../base/text.ts";
 import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
 import { formatHourAndMinute, formatTimeOfDay } from "../os/clock.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
@@ -98,11 +98,6 @@ export function formatRetentionPolicy({ bytes, ageMs }: RetentionPolicy): string
 /** Formats a count with its noun: "1 voter", "3 voters". */
 export function formatCount(count: number, singular: string, plural = `${singular}s`): string {
   return `${count} ${count === 1 ? singular : plural}`;
-}
-
-/** Converts the first letter to uppercase. */
-export function capitalize(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /** Formats a number of entries, such as "1 entry" or "42 entries". */

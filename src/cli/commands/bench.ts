@@ -4,12 +4,13 @@
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { capitalize } from "../../base/text.ts";
 import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../bench/entry-format.ts";
 import type { Verification } from "../../bench/entry-tracker.ts";
 import { LoadGenerator } from "../../bench/load-generator.ts";
 import type { LoadStats } from "../../bench/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { capitalize, formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
+import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/entropy.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

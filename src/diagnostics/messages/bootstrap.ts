@@ -1,11 +1,11 @@
 /** Diagnostics for a cluster that cannot be bootstrapped from its initial members. */
 
 import { formatList, formatNodes } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { initialVotersFlag } from "../command-suggestions.ts";
 import {
   advice,
-  capitalize,
   formatDay,
   formatEntryCount,
   lines,

@@ -3,17 +3,10 @@
  */
 
 import { formatNodes } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
-import {
-  advice,
-  capitalize,
-  formatCount,
-  lines,
-  onHost,
-  type PeerName,
-  formatPeer,
-} from "../format.ts";
+import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { CTRL_C, recoverAdvice } from "../remedies.ts";
 import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";

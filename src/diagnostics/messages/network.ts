@@ -3,10 +3,11 @@
  */
 
 import { formatNodes } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { RelativeVersion } from "../../discovery/beacon.ts";
 import { formatDuration } from "../durations.ts";
-import { advice, capitalize, lines, type PeerName, formatPeer } from "../format.ts";
+import { advice, lines, type PeerName, formatPeer } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { formatOtherCluster, type OtherCluster } from "../other-cluster.ts";
 

@@ -1,5 +1,6 @@
 /** Writes the sentences about elections: timeouts, campaigns, votes and stepping down. */
 
+import { formatNumber } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { CoreEvent, LogComparison } from "../../raft/ready.ts";
 import type { NodeTraceEvent } from "../events.ts";
@@ -11,7 +12,6 @@ import { changeOf } from "../topics.ts";
 import {
   type Context,
   formatNodeSet,
-  formatNumber,
   isReceipt,
   recipientsOf,
   type Sentence,

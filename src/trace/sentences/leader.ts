@@ -1,5 +1,6 @@
 /** Writes the sentences about the leader's side of log replication. */
 
+import { capitalize } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { NodeState, TracedMessage } from "../events.ts";
 import type { NodeGroup } from "../groups.ts";
@@ -7,7 +8,6 @@ import { majorityIndexOf, quorumOf, syncedIndexOf, termAt } from "../node-state.
 import type { LinkedNodeEvent } from "../order/lanes.ts";
 import { changeOf } from "../topics.ts";
 import {
-  capitalize,
   type Context,
   formatEntries,
   formatLabeledEntries,

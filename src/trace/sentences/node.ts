@@ -1,5 +1,6 @@
 /** Chooses the sentence for a group of a node's events, and writes those that fit no other file. */
 
+import { formatNumber } from "../../base/text.ts";
 import type { NodeTraceEvent } from "../events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { changeOf, type Topic } from "../topics.ts";
@@ -25,7 +26,6 @@ import {
   type Context,
   formatEntries,
   formatNodeSet,
-  formatNumber,
   recipientsOf,
   type Sentence,
 } from "./phrases.ts";

@@ -1,6 +1,7 @@
 /** Writes the sentences about outages, the network and clients. */
 
 import { formatList } from "../../base/lists.ts";
+import { formatNumber } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { ObserverEvent, TracedMessage } from "../events.ts";
 import type { Scene } from "../steps.ts";
@@ -8,7 +9,6 @@ import {
   type Context,
   formatEntries,
   formatNodeSet,
-  formatNumber,
   formatSubject,
   quote,
   type Sentence,

@@ -1,6 +1,7 @@
 /** Defines what a sentence is built from, and the phrases that several sentences share. */
 
 import { formatNodes } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { formatEntryText } from "../entry-text.ts";
 import type { NodeState, NodeTraceEvent, TracedMessage } from "../events.ts";
@@ -30,11 +31,6 @@ export interface Context {
  */
 export type Sentence = string | { readonly one: string; readonly many: string };
 
-/** Formats a count with thousands separators: "1,204". */
-export function formatNumber(count: number): string {
-  return String(count).replace(/\B(?=(\d{3})+$)/g, ",");
-}
-
 /** Formats nodes as the subject of a sentence: "Node 2" or "Nodes 2 and 3". */
 export function formatSubject(ids: readonly NodeId[]): string {
   return capitalize(formatNodeSet(ids));
@@ -45,11 +41,6 @@ export function formatNodeSet(ids: readonly NodeId[]): string {
   const sorted = [...new Set(ids)].sort((a, b) => a - b);
   const isRange = sorted.length > 3 && sorted.every((id, at) => id === sorted[0]! + at);
   return isRange ? `nodes ${sorted[0]} to ${sorted.at(-1)}` : formatNodes(sorted);
-}
-
-/** Makes the first letter of a phrase uppercase. */
-export function capitalize(phrase: string): string {
-  return phrase.charAt(0).toUpperCase() + phrase.slice(1);
 }
 
 /** Quotes the untrusted text of an entry. */

@@ -12,11 +12,6 @@ export function termColor(term: Term): number {
   return term % TERM_COLORS;
 }
 
-/** Formats a number with thousands separators. */
-export function formatNumber(value: number): string {
-  return value.toLocaleString("en-US");
-}
-
 /** Returns the role of a node in one or two words, or the reason why it is down. */
 export function formatRole({ id, state, down, isOldLeader }: NodeView): string {
   if (down !== null) return down;

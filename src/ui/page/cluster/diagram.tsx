@@ -1,10 +1,11 @@
 /** Draws the nodes of a cluster and the messages between them. */
 
 import type { VNode } from "preact";
+import { formatNumber } from "../../../base/text.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { NodeView, Scene } from "../../../trace/steps.ts";
-import { describeNode, formatBadge, formatNumber, formatRole } from "./describe.ts";
+import { describeNode, formatBadge, formatRole } from "./describe.ts";
 import {
   type Box,
   connect,

@@ -2,13 +2,14 @@
 
 import type { RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { EntryLabel } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
-import { formatNumber, formatRole, termColor } from "./describe.ts";
+import { formatRole, termColor } from "./describe.ts";
 import { chooseColumns, type EntryStatus, overwrittenTermAt, statusAt } from "./log-window.ts";
 
 /** The width of the column that names the nodes, in rem. */

@@ -1,5 +1,6 @@
 /** Decides what the top of the live view says about the cluster and the connection to it. */
 
+import { capitalize } from "../../../base/text.ts";
 import type { Health, LiveUpdate } from "../../api.ts";
 import { formatTimeOfDay } from "./numbers.ts";
 import type { LiveState } from "./use-live-updates.ts";
@@ -100,8 +101,4 @@ function verdictOnCluster({ health, cluster, nodes }: LiveUpdate): Verdict {
     problems: [...problems, ...[...caveats, ...noEvents].map((line) => [text(line)])],
     isStale: level === "unreachable",
   };
-}
-
-function capitalize(line: string): string {
-  return line.charAt(0).toUpperCase() + line.slice(1);
 }

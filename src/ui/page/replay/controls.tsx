@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import { formatNumber } from "../../../base/text.ts";
 import type { Replay } from "../../../trace/steps.ts";
-import { formatNumber } from "../cluster/describe.ts";
 import { ShortcutButton } from "../shell/controls.tsx";
 import { type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import { type Playback, SPEEDS } from "./playback.ts";
