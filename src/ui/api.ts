@@ -51,9 +51,6 @@ export interface LiveNode {
   readonly id: NodeId;
   /** The host name that the node reports, or null if unknown. It may contain any character. */
   readonly host: string | null;
-  readonly address: string | null;
-  /** The role that `raft status` shows, such as "follower", "learner" or "unreachable". */
-  readonly role: string;
   /** The latest known state. Null if the node has never reported one. */
   readonly state: NodeState | null;
   readonly down: NodeView["down"];

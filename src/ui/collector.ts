@@ -42,13 +42,11 @@ const PAUSE_PER_LEASE_MS = 2;
 /** The number of locks, consumers and jobs that the page lists. */
 const MAX_LOCK_ROWS = 100;
 
-/** Words the state of the cluster as `raft status` does. The command line implements this. */
-export interface StatusFormatter {
-  /** Returns the verdict on a status, or on the error of a failed status call. */
-  readonly formatHealth: (status: ClusterStatus | RaftError) => Promise<Health>;
-  /** Returns the role of a node. */
-  readonly formatRole: (row: NodeStatus) => string;
-}
+/**
+ * A function that returns the verdict of `raft status` on a status, or on the error of a failed
+ * status call. The command line provides it.
+ */
+export type HealthFormatter = (status: ClusterStatus | RaftError) => Promise<Health>;
 
 /** The client operations that the collector uses. None of them changes the cluster. */
 type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases" | "trace">;
@@ -68,7 +66,7 @@ interface PolledNode {
 export class Collector {
   readonly #cluster: string;
   readonly #client: CollectorClient;
-  readonly #formatter: StatusFormatter;
+  readonly #formatHealth: HealthFormatter;
   readonly #clock: Clock;
   readonly #history = new History();
   readonly #sampler = new Sampler();
@@ -84,10 +82,15 @@ export class Collector {
   /** A promise that rejects if a loop ends because of a bug. It never resolves. */
   readonly failed = new Promise<never>((_, reject) => (this.#rejectFailed = reject));
 
-  constructor(cluster: string, client: CollectorClient, formatter: StatusFormatter, clock: Clock) {
+  constructor(
+    cluster: string,
+    client: CollectorClient,
+    formatHealth: HealthFormatter,
+    clock: Clock,
+  ) {
     this.#cluster = cluster;
     this.#client = client;
-    this.#formatter = formatter;
+    this.#formatHealth = formatHealth;
     this.#clock = clock;
     this.#newest = new NewestEntries(client);
   }
@@ -126,9 +129,7 @@ export class Collector {
     return {
       cluster: this.#cluster,
       nowMs,
-      nodes: trackers
-        .map((tracker) => tracker.view(nowMs, this.#formatter.formatRole))
-        .sort((a, b) => a.id - b.id),
+      nodes: trackers.map((tracker) => tracker.view(nowMs)).sort((a, b) => a.id - b.id),
       health,
       samples: this.#sampler.samples,
       entries: this.#newest.entries,
@@ -205,7 +206,7 @@ export class Collector {
       tracker.handleStatus(row, reportOf(row, status?.reports ?? []), startedMs, nowMs);
       if (tracker.isTraceable && !wasTraceable) pause.abort();
     }
-    return this.#formatter.formatHealth(result);
+    return this.#formatHealth(result);
   }
 
   /** Starts polling the nodes that are new in the status, and forgets those that have left it. */

@@ -4,7 +4,6 @@
  * I/O.
  */
 
-import { formatAddress } from "../base/hosts.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
@@ -144,29 +143,11 @@ export class NodeTracker {
     if (kill) this.#markDown("killed", sentMs);
   }
 
-  /**
-   * Returns the node as the live view shows it.
-   *
-   * @param formatRole - Returns the role that `raft status` shows for a row.
-   */
-  view(nowMs: MonotonicMs, formatRole: (row: NodeStatus) => string): LiveNode {
-    const row = this.#row;
-    const down = this.#down;
-    const state = this.#state;
-    const statusRole = row === null ? "unreachable" : formatRole(row);
-    const downRole = down === "unreachable" ? down : "stopped";
-    // The state is newer than the status, but cannot express roles such as "learner".
-    const isVoter = state?.voters.includes(this.id) === true && row?.role !== "non-member";
-    const upRole = isVoter ? state.role : statusRole;
-    return {
-      id: this.id,
-      host: row?.host ?? null,
-      address: row?.address ? formatAddress(row.address) : null,
-      role: down === null || statusRole === "undiscovered" ? upRole : downRole,
-      state,
-      down,
-      noEventsReason: down === null ? this.#noEventsReason(nowMs) : null,
-    };
+  /** Returns the node as the live view shows it. */
+  view(nowMs: MonotonicMs): LiveNode {
+    const noEventsReason = this.#down === null ? this.#noEventsReason(nowMs) : null;
+    const host = this.#row?.host ?? null;
+    return { id: this.id, host, state: this.#state, down: this.#down, noEventsReason };
   }
 
   #noEventsReason(nowMs: MonotonicMs): string | null {

@@ -152,8 +152,7 @@ const COLUMNS: readonly Column<NodeStatus>[] = [
   left("HOST", (row) => row.host ?? "-"),
 ];
 
-/** Returns the text of a node's ROLE column. */
-export function formatRole(row: NodeStatus): string {
+function formatRole(row: NodeStatus): string {
   if (row.stopped) return "stopped";
   const isNonVoter = row.member === "learner" || row.member === "joining";
   const isPassive = row.role === "follower" || row.role === "non-member";

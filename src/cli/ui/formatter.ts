@@ -7,22 +7,21 @@ import { asParagraph } from "../../diagnostics/format.ts";
 import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
 import type { ActionFormatter } from "../../ui/actions.ts";
-import type { StatusFormatter } from "../../ui/collector.ts";
+import type { HealthFormatter } from "../../ui/collector.ts";
 import { toLines } from "../../ui/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { formatHealthReport } from "../output/status-report.ts";
-import { formatRole, healthOf, suggestionsFor } from "../output/status-table.ts";
+import { healthOf, suggestionsFor } from "../output/status-table.ts";
 
-/** Returns the functions with which the server of `raft ui` words its messages. */
+/** Returns the functions with which the server of `raft ui` formats its messages. */
 export function createPageFormatter(
   commandClient: CommandClient,
   context: CommandContext,
-): StatusFormatter & ActionFormatter {
+): ActionFormatter & { readonly formatHealth: HealthFormatter } {
   const { explain, suggestions } = commandClient;
   return {
-    formatRole,
     async formatHealth(status) {
       if (status instanceof RaftError) {
         const error = await explainNameConflict(status, commandClient).catch(() => status);

@@ -69,7 +69,7 @@ export class LiveCluster implements LiveSource {
     const { client, cluster } = commandClient;
     const { clock } = this.#context;
     const formatter = createPageFormatter(commandClient, this.#context);
-    const collector = new Collector(cluster, client, formatter, clock);
+    const collector = new Collector(cluster, client, formatter.formatHealth, clock);
     this.#connection.resolve({ client, collector, formatter, clock });
     if (!isOnDemand) void collector.start();
     const waitForEnd = async (): Promise<void> => {

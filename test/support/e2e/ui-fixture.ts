@@ -1,6 +1,7 @@
 /** Starts `raft ui` and calls its API as the page does, for the tests that need no browser. */
 
 import type { Action, ActionResult, LiveUpdate } from "../../../src/ui/api.ts";
+import { findLeader } from "../../../src/ui/page/live/cluster.ts";
 import type { ProcessFixture, RunOptions, RunningProcess } from "./cluster-fixture.ts";
 import { GatewayClient } from "./http-fixture.ts";
 import { until } from "./wait.ts";
@@ -53,8 +54,7 @@ export class UiFixture {
     const needsLeader = level === "healthy" || level === "degraded";
     return this.until(
       level,
-      ({ health, nodes }) =>
-        health.level === level && (!needsLeader || nodes.some(({ role }) => role === "leader")),
+      ({ health, nodes }) => health.level === level && (!needsLeader || findLeader(nodes) !== null),
     );
   }
 
@@ -66,7 +66,7 @@ export class UiFixture {
 
   /** Stops the leader that `update` shows. */
   stopLeader({ nodes }: LiveUpdate, kill: boolean): Promise<ActionResult> {
-    const { id, state } = nodes.find(({ role }) => role === "leader")!;
-    return this.perform({ type: "stop", id, term: state!.term, kill });
+    const { id, term } = findLeader(nodes)!;
+    return this.perform({ type: "stop", id, term, kill });
   }
 }

@@ -1,7 +1,6 @@
 /** Runs the collector of `raft ui` against a simulated cluster, and reads it as a page does. */
 
 import type { NodeId } from "../../../src/base/types.ts";
-import { formatRole } from "../../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
@@ -37,7 +36,7 @@ export class CollectorFixture {
       const level = status instanceof RaftError ? "unreachable" : "healthy";
       return { level, summary: "", details: [], problems: [] } as const;
     };
-    this.collector = new Collector("test", client, { formatHealth, formatRole }, this.#clock);
+    this.collector = new Collector("test", client, formatHealth, this.#clock);
     this.collector.failed.catch((error: unknown) => scenario.violations.push(String(error)));
   }
 

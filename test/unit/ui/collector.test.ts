@@ -3,8 +3,12 @@
 import { describe, expect, it, vi } from "vitest";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { parseAction } from "../../../src/ui/actions.ts";
+import type { LiveNode } from "../../../src/ui/api.ts";
+import { findLeader } from "../../../src/ui/page/live/cluster.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { CollectorFixture } from "../../support/ui/collector-fixture.ts";
+
+const isFollower = ({ state, down }: LiveNode) => state?.role === "follower" && down === null;
 
 async function watchCluster({ isOnOwnMachine = false } = {}) {
   const scenario = await ScenarioFixture.bootstrapped();
@@ -59,7 +63,7 @@ describe("Collector", () => {
     expect(Math.abs(down.timeMs - killedMs)).toBeLessThan(100);
 
     leader.start();
-    await page.untilNode(leader.id, ({ role }) => role === "follower");
+    await page.untilNode(leader.id, isFollower);
     await page.runFor(500);
     expect(page.lifeOf(leader.id)).toEqual(["start", "unreachable", "start"]);
   });
@@ -99,7 +103,7 @@ describe("Collector", () => {
     const { scenario, page, follower } = await watchCluster({ isOnOwnMachine: true });
     page.disconnect(follower.id);
     const node = await page.untilNode(follower.id, ({ noEventsReason }) => noEventsReason !== null);
-    expect(node).toMatchObject({ role: "follower", down: null });
+    expect(node).toMatchObject({ state: { role: "follower" }, down: null });
     expect(node.noEventsReason).toMatch(/events do not reach this machine/);
     scenario.cluster.network.healAll();
     await page.untilNode(follower.id, ({ noEventsReason }) => noEventsReason === null);
@@ -125,7 +129,7 @@ describe("Collector", () => {
     const { nodes } = await page.until("no node", ({ health }) => health.level === "unreachable");
     expect(nodes.map(({ down }) => down)).toEqual(Array(3).fill("unreachable"));
     for (const machine of machines) machine.start();
-    await page.until("a leader", ({ nodes }) => nodes.some(({ role }) => role === "leader"));
+    await page.until("a leader", ({ nodes }) => findLeader(nodes) !== null);
     await page.runFor(2_000);
     for (const { id } of machines)
       expect(page.lifeOf(id)).toEqual(["start", "unreachable", "start"]);
@@ -135,9 +139,9 @@ describe("Collector", () => {
     const { scenario, page } = await watchCluster();
     const added = scenario.cluster.addMachine(4);
     added.start();
-    await page.untilNode(4, ({ role }) => role === "non-member");
+    await page.untilNode(4, ({ state, down }) => state === null && down === null);
     await scenario.waitFor("the join", page.client.addMember(4, { learner: true }));
-    await page.untilNode(4, ({ role, state }) => role === "learner" && state !== null);
+    await page.untilNode(4, ({ state }) => state?.learners.includes(4) === true);
     await page.runFor(500);
     expect(page.lifeOf(4)).toEqual(["start"]);
     await scenario.waitFor("the removal", page.client.removeMember(4));
@@ -152,7 +156,7 @@ describe("Collector", () => {
     follower.start();
     await page.runFor(3_000);
     await scenario.waitFor("the replacement", page.client.replaceMember(follower.id));
-    await page.untilNode(follower.id, ({ role, down }) => role === "follower" && down === null);
+    await page.untilNode(follower.id, isFollower);
     await page.runFor(1_000);
     expect(page.lifeOf(follower.id)).toEqual(["start", "unreachable", "start"]);
   });

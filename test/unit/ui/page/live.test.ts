@@ -30,8 +30,6 @@ function nodesOf(...states: Shorthand[]): LiveNode[] {
   return states.map((state, at) => ({
     id: at + 1,
     host: null,
-    address: null,
-    role: "",
     state: nodeState(state === "killed" ? LEADER : state),
     down: state === "killed" ? state : null,
     noEventsReason: null,
