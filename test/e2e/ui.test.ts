@@ -15,7 +15,7 @@ import { buildPreviousRelease, noPreviousReleaseReason } from "../support/e2e/pr
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const isLinux = process.platform === "linux";
-if (!isLinux) console.warn("skipped: the tests of the browser opener need Linux");
+if (!isLinux) console.warn("skipped: some tests of raft ui need Linux");
 if (noPreviousReleaseReason !== null)
   console.warn(`skipped: the test with release 1.0.0 (${noPreviousReleaseReason})`);
 
@@ -97,6 +97,13 @@ describe("raft ui", () => {
     });
     expect([...page.headers.keys()].join()).not.toMatch(/access-control|set-cookie/);
     expect(await ui.process.stop("SIGINT")).toBe(130);
+  });
+
+  it.runIf(isLinux)("listens only on 127.0.0.1", async () => {
+    const { url } = await UiFixture.start(createFixture());
+    expect((await fetch(url)).status).toBe(200);
+    // On Linux, a server that listens on all interfaces also accepts this address.
+    await expect(fetch(url.replace("127.0.0.1", "127.0.0.2"))).rejects.toThrow(/connect/i);
   });
 
   it("serves a simulation only to a request with the token", async () => {

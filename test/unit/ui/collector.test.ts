@@ -232,6 +232,13 @@ describe("performAction", () => {
     expect(scenario.exits).toEqual([]);
   });
 
+  it("does not stop a follower, even if the term is current", async () => {
+    const { scenario, page, follower, term } = await watchCluster();
+    const result = await page.perform({ type: "stop", id: follower.id, term, kill: true });
+    expect(result.outcome).toBe("failed");
+    expect(scenario.exits).toEqual([]);
+  });
+
   it("fetches the leader's latest events before it kills the leader", async () => {
     const { scenario, page, leader, term } = await watchCluster();
     scenario.keptDown.add(leader);

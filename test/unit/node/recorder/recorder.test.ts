@@ -141,6 +141,19 @@ describe("Recorder", () => {
     expect(events.at(-1)).toMatchObject({ from: 2, skipped: 0 });
   });
 
+  it("buffers the election messages that it sends and receives under load", () => {
+    const { recorder, receive } = createRecorder();
+    for (let i = 0; i < MAX_TOKENS; i++) recorder.recordSync("log");
+    const lateReply = { type: "voteReply", term: 0, round: 0, result: "granted" } as const;
+    recorder.recordSend(2, heartbeat(1, 0));
+    recorder.recordSend(2, vote(1, 0, 0));
+    receive(2, lateReply);
+    expect(recorder.report(1 + MAX_TOKENS).events).toMatchObject([
+      { type: "send", message: { type: "vote" }, skipped: 1 },
+      { type: "receive", message: lateReply, changes: [] },
+    ]);
+  });
+
   it("labels client entries with the beginning of their text, without cutting a character", () => {
     const { events, append } = createRecorder();
     append(["<b>\n", `x${"é".repeat(100)}`]);
