@@ -4,6 +4,7 @@
  */
 
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 /**
@@ -15,4 +16,9 @@ export function bundle(file: "main.tsx" | "style.css"): string {
   const cwd = fileURLToPath(new URL("page", import.meta.url));
   const args = ["build", "--production", "--target=browser", file];
   return execFileSync(process.execPath, args, { cwd, encoding: "utf8" });
+}
+
+/** Returns the license of Preact, which must accompany every copy of the page. */
+export function readPreactLicense(): string {
+  return readFileSync(new URL("../../node_modules/preact/LICENSE", import.meta.url), "utf8");
 }

@@ -3,10 +3,11 @@
 import { createHash } from "node:crypto";
 import type { Recording } from "../trace/events.ts";
 import { RECORDING_ELEMENT_ID } from "./api.ts";
-import { bundle } from "./bundle.ts" with { type: "macro" };
+import { bundle, readPreactLicense } from "./bundle.ts" with { type: "macro" };
 
 const SCRIPT = bundle("main.tsx");
 const STYLE = bundle("style.css");
+const PREACT_LICENSE = readPreactLicense();
 
 /**
  * The Content-Security-Policy of the page. It permits only the page's own script and style sheet,
@@ -47,6 +48,7 @@ export function renderPage(recording: Recording | null): string {
     ...(recording === null
       ? []
       : [`<script type="application/json" id="${RECORDING_ELEMENT_ID}">${json}</script>`]),
+    `<!-- This page contains code from Preact, under the following license.\n\n${PREACT_LICENSE}-->`,
     `<script type="module">${SCRIPT}</script>`,
     "</body>",
     "</html>",

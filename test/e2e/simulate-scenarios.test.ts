@@ -112,6 +112,15 @@ describe("raft simulate --html", () => {
     expect(repeated.safe).toBe(true);
   });
 
+  it("includes the license of Preact, because the file is handed out", async () => {
+    const fixture = createFixture();
+    const path = join(fixture.directory, "run.html");
+    await fixture.mustRun([...argsOf("--scenario election --html"), path]);
+    expect(readFileSync(path, "utf8")).toMatch(
+      /<!-- .*Preact[^>]*Copyright[^>]*Permission[^>]*-->/,
+    );
+  });
+
   it("rejects a path that cannot be written before it runs anything", async () => {
     const fixture = createFixture();
     const cases = [
