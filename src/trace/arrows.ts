@@ -10,29 +10,26 @@ const MAX_LABEL_LENGTH = 12;
 
 /** Returns the arrows of `events`. Of several messages in one direction, the last one is drawn. */
 export function arrowsOf(events: readonly TraceEvent[]): readonly Arrow[] {
-  const arrows: Arrow[] = [];
-  for (const event of events) {
-    if (!("message" in event)) continue;
+  return drawnMessagesOf(events).map((event) => {
     const [from, to] = endsOf(event);
-    const arrow = { from, to, label: formatLabel(event.message), phase: phaseOf(event) };
-    const index = arrows.findIndex((other) => other.from === from && other.to === to);
-    arrows[index === -1 ? arrows.length : index] = arrow;
-  }
-  return arrows;
+    return { from, to, label: formatLabel(event.message), phase: phaseOf(event) };
+  });
 }
 
-/** Returns one line for each message of `events`: "1 -> 2  TimeoutNow  term=3". */
+/** Returns one line for each arrow of `events`: "1 -> 2  TimeoutNow  term=3". */
 export function detailsOf(events: readonly TraceEvent[]): readonly string[] {
-  const details: string[] = [];
-  for (const event of events) {
-    if (!("message" in event)) continue;
-    const [from, to] = endsOf(event);
-    details.push(`${from} -> ${to}  ${formatMessage(event.message)}`);
-  }
-  return details;
+  return drawnMessagesOf(events).map(
+    (event) => `${endsOf(event).join(" -> ")}  ${formatMessage(event.message)}`,
+  );
 }
 
 type MessageEvent = Extract<TraceEvent, { message: TracedMessage }>;
+
+function drawnMessagesOf(events: readonly TraceEvent[]): readonly MessageEvent[] {
+  const byDirection = new Map<string, MessageEvent>();
+  for (const event of events) if ("message" in event) byDirection.set(endsOf(event).join(), event);
+  return [...byDirection.values()];
+}
 
 function endsOf(event: MessageEvent): readonly [from: NodeId, to: NodeId] {
   if (event.type === "fault") return [event.from, event.to];
@@ -68,7 +65,7 @@ function formatLabel(message: TracedMessage): string {
     }
     case "appendReply":
       return message.result === "matched"
-        ? firstThatFits(`have ${message.matchIndex}`, "ok")
+        ? firstThatFits(`ok up to ${message.matchIndex}`, "ok")
         : "no";
     case "heartbeat":
       return "heartbeat";

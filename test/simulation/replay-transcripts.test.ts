@@ -5,6 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { runScenario } from "../../src/sim/scenarios/run.ts";
+import { buildReplay } from "../../src/trace/replay.ts";
 import { formatTranscript, recordAdministration } from "../support/trace/simulated-recordings.ts";
 
 describe("the replay of a simulation", () => {
@@ -17,6 +18,14 @@ describe("the replay of a simulation", () => {
     const transcript = formatTranscript((await runScenario(name)).recording);
     expect(transcript).toContain(keyPhrase);
     await expect(transcript).toMatchFileSnapshot(`replay-transcripts/${name}.txt`);
+  });
+
+  it("has a line of details for each arrow, with the index that the arrow shows", async () => {
+    const { steps } = buildReplay((await runScenario("figure-8")).recording);
+    for (const { scene, details } of steps) {
+      const indexes = details.map((line) => /success=true matchIndex=(\d+)/.exec(line)?.[1]);
+      expect(indexes).toEqual(scene.arrows.map(({ label }) => /^ok up to (\d+)/.exec(label)?.[1]));
+    }
   });
 
   it("explains a transfer, a trim and membership changes", async () => {

@@ -161,15 +161,13 @@ function describeGrant(vote: Extract<Vote, { result: "granted" }>): Sentence {
   const reason = (pronoun: "it" | "they"): string => {
     if (vote.candidateLastIndex < vote.voterLastIndex)
       return `the candidate's log is shorter, but ends in term ${vote.candidateLastTerm}, not ${vote.voterLastTerm} (§5.4.1)`;
-    if (
-      vote.candidateLastIndex === vote.voterLastIndex &&
-      vote.candidateLastTerm > vote.voterLastTerm
-    )
-      return `the candidate's last entry has term ${vote.candidateLastTerm}, which beats term ${vote.voterLastTerm} (§5.4.1)`;
-    const have = pronoun === "it" ? "it has" : "they have";
+    const [have, own] = pronoun === "it" ? ["it has", "its own"] : ["they have", "their own"];
+    if (vote.voterLastIndex > 0 && vote.candidateLastTerm > vote.voterLastTerm)
+      return `the candidate's last entry has term ${vote.candidateLastTerm}, and ${own} last entry only term ${vote.voterLastTerm} (§5.4.1)`;
+    const log = `${pronoun === "it" ? "the candidate's" : "its"} log is at least as up to date as ${own}`;
     return vote.isPreVote
-      ? `${have} no live leader, and the candidate's log is up to date (thesis §9.6)`
-      : `${have} not voted in term ${vote.term} yet, and the candidate's log is up to date (§5.2)`;
+      ? `${have} no live leader, and ${log} (thesis §9.6)`
+      : `${have} not voted in term ${vote.term} yet, and ${log} (§5.4.1)`;
   };
   return {
     one: `${one} for ${candidate}: ${reason("it")}.`,

@@ -104,7 +104,8 @@ function describeTruncation(
     index <= context.cluster.majorityIndexOfDeleted(termAt(deleted, index)!)
   ) {
     const entry = formatLabeledEntries(context, deleted, firstIndex, index);
-    const rest = `${entry}, which ${firstIndex < index ? "were" : "was"} on a majority but never committed (§5.4.2).`;
+    const later = index < deleted.lastIndex ? ", and all later entries" : "";
+    const rest = `${entry}, which ${firstIndex < index ? "were" : "was"} on a majority but never committed${later} (§5.4.2).`;
     return { one: `overwrites ${rest}`, many: `overwrite ${rest}` };
   }
   const entries = formatLabeledEntries(context, deleted, firstIndex, lastIndex);

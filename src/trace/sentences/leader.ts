@@ -113,12 +113,12 @@ export function describeRejection(group: NodeGroup, context: Context): string {
 }
 
 /** Describes acknowledgments that commit nothing yet. */
-export function describeAcknowledgment(group: NodeGroup): string {
+export function describeAcknowledgment(group: NodeGroup, context: Context): string {
   const { node, state, from, message } = group.main.event as Receipt<"appendReply">;
   const index = message.matchIndex;
   const count = holdersOf(state, index).length;
   const senders = sendersOf(group).filter((id) => id === from || syncedIndexOf(state, id) >= index);
-  const news = `Leader ${node} learns that ${formatNodeSet(senders)} ${senders.length > 1 ? "have" : "has"} entry ${index}`;
+  const news = `Leader ${node} learns that ${formatNodeSet(senders)} ${senders.length > 1 ? "have" : "has"} ${formatLabeledEntries(context, state, index, index)}`;
   if (state.learners.includes(from))
     return `${news}, but a learner does not count toward a majority (thesis §4.2.1).`;
   if (count >= quorumOf(state)) return `${news} on disk (§5.3).`;
@@ -146,7 +146,8 @@ export function describeCommit({ main }: NodeGroup, context: Context): string {
   const ownIndex = lastRun?.term === state.term ? lastRun.firstIndex : firstIndex;
   if (firstIndex < ownIndex) {
     const earlier = formatLabeledEntries(context, state, firstIndex, index - 1);
-    return `Entry ${index} is on a majority and from the current term, so leader ${node} commits it, and with it ${earlier} (§5.4.2).`;
+    const own = formatLabeledEntries(context, state, index, index);
+    return `${capitalize(own)} is on a majority and from the current term, so leader ${node} commits it and ${earlier} (§5.4.2).`;
   }
   const entries = formatLabeledEntries(context, state, firstIndex, index);
   const pronoun = firstIndex === index ? "it" : "them";

@@ -69,10 +69,12 @@ function describeStart({ main }: NodeGroup): Sentence {
       many: "start as followers with empty logs (§5.2).",
     };
   }
-  const log = state.lastIndex === 0 ? "an empty log" : `a log up to entry ${state.lastIndex}`;
+  const log = state.lastIndex === 0 ? "an empty log" : `its log up to entry ${state.lastIndex}`;
+  const logs = state.lastIndex === 0 ? "empty logs" : `their logs up to entry ${state.lastIndex}`;
+  const reason = "The commit index is not stored, so";
   return {
-    one: `starts as a follower with what its disk holds: term ${state.term} and ${log} (Figure 2).`,
-    many: `start as followers with what their disks hold: term ${state.term} and ${log} (Figure 2).`,
+    one: `restarts with term ${state.term} and ${log}. ${reason} it must relearn which entries are committed.`,
+    many: `restart with term ${state.term} and ${logs}. ${reason} they must relearn it.`,
   };
 }
 

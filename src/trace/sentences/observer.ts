@@ -8,6 +8,7 @@ import type { Scene } from "../steps.ts";
 import {
   type Context,
   formatEntries,
+  formatLabeledEntries,
   formatNodeSet,
   formatSubject,
   quote,
@@ -44,7 +45,7 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
         return `The partition of node ${event.change.node} ends, but other nodes are still cut off.`;
       return describePartition(event.cuts, context);
     case "fault":
-      return describeFaults(events as readonly Fault[]);
+      return describeFaults(events as readonly Fault[], context);
     case "request":
       return `A client asks the cluster to append ${quote(event.text)}.`;
     case "response":
@@ -88,9 +89,9 @@ const FAULT_PHRASES = {
   delayed: "The network delays",
 } as const;
 
-function describeFaults(faults: readonly Fault[]): string {
+function describeFaults(faults: readonly Fault[], context: Context): string {
   const { fault, from } = faults[0]!;
-  const names = new Set(faults.map(({ message }) => formatMessageName(message)));
+  const names = new Set(faults.map((each) => formatMessageName(each, context)));
   // Heartbeats are not worth a mention next to another message.
   if (names.size > 1) names.delete(MESSAGE_NAMES.heartbeat);
   if (names.size > 1) names.delete(MESSAGE_NAMES.heartbeatReply);
@@ -112,9 +113,15 @@ const MESSAGE_NAMES: Readonly<Record<TracedMessage["type"], string>> = {
   lostData: "the notice of lost entries",
 };
 
-function formatMessageName(message: TracedMessage): string {
-  if (message.type === "append" && message.lastIndex > message.prevLogIndex)
-    return `the message with ${formatEntries(message.prevLogIndex + 1, message.lastIndex)}`;
+function formatMessageName({ from, message }: Fault, context: Context): string {
+  if (message.type === "append" && message.lastIndex > message.prevLogIndex) {
+    const range = [message.prevLogIndex + 1, message.lastIndex] as const;
+    const sender = context.cluster.viewOf(from)?.state;
+    // In a later term, the sender may have other entries at these indexes.
+    return sender?.term === message.term
+      ? `the message with ${formatLabeledEntries(context, sender, ...range)}`
+      : `the message with ${formatEntries(...range)}`;
+  }
   if (message.type === "appendReply" && message.result === "matched") return "the acknowledgment";
   return MESSAGE_NAMES[message.type];
 }

@@ -55,8 +55,8 @@ export function formatEntries(firstIndex: LogIndex, lastIndex: LogIndex): string
 }
 
 /**
- * Formats a range of entries in `log`. Adds their texts if the range has a client entry and the
- * texts are short: `entries 3 and 4 ("ant", no-op)`.
+ * Formats a range of entries in `log`. Adds their texts if these are short, because two logs can
+ * differ at an index: `entries 3 and 4 ("ant", no-op)` or `entry 3 (no-op of term 2)`.
  */
 export function formatLabeledEntries(
   { labelOf }: Context,
@@ -69,10 +69,12 @@ export function formatLabeledEntries(
   for (let index = firstIndex; index <= lastIndex; index++) {
     const label = labelOf(index, termAt(log, index) ?? 0);
     if (label?.kind !== "entry" && label?.kind !== "noop") return entries;
+    if (label.kind === "noop" && firstIndex === lastIndex)
+      return `${entries} (no-op of term ${label.term})`;
     texts += `${texts === "" ? "" : ", "}${label.kind === "noop" ? "no-op" : quote(label.text)}`;
     if (texts.length > MAX_TEXT_LIST_LENGTH) return entries;
   }
-  return texts.includes('"') ? `${entries} (${texts})` : entries;
+  return texts === "" ? entries : `${entries} (${texts})`;
 }
 
 /** Returns the nodes to which the step sends a message of the given type. */
