@@ -14,11 +14,11 @@ import { type Clock, sleep } from "../os/clock.ts";
 import type { Lease } from "../protocol/leases.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { ObserverEvent } from "../trace/events.ts";
-import type { Health, LiveUpdate, LockRow } from "./api.ts";
-import { History } from "./history.ts";
+import type { Health, LiveUpdate, LockRow } from "./shared/api.ts";
+import { EventHistory } from "./shared/event-history.ts";
 import { NewestEntries } from "./newest-entries.ts";
 import { NodeTracker } from "./node-tracker.ts";
-import { Sampler } from "./sampler.ts";
+import { ChartData } from "./chart-data.ts";
 
 const TRACE_INTERVAL_MS = 200;
 /** The trace interval for a node that is being stopped, whose last events would be lost. */
@@ -68,8 +68,8 @@ export class Collector {
   readonly #client: CollectorClient;
   readonly #formatHealth: HealthFormatter;
   readonly #clock: Clock;
-  readonly #history = new History();
-  readonly #sampler = new Sampler();
+  readonly #history = new EventHistory();
+  readonly #charts = new ChartData();
   readonly #newest: NewestEntries;
   readonly #nodes = new Map<NodeId, PolledNode>();
   readonly #closing = new AbortController();
@@ -131,7 +131,7 @@ export class Collector {
       nowMs,
       nodes: trackers.map((tracker) => tracker.view(nowMs)).sort((a, b) => a.id - b.id),
       health,
-      samples: this.#sampler.samples,
+      samples: this.#charts.samples,
       entries: this.#newest.entries,
       locks: this.#locks,
       stateMachines:
@@ -197,7 +197,7 @@ export class Collector {
     const nowMs = this.#clock.monotonicMs();
     const status = result instanceof RaftError ? null : result;
     this.#status = status;
-    this.#sampler.handleReports(status?.reports ?? [], startedMs);
+    this.#charts.handleReports(status?.reports ?? [], startedMs);
     if (status !== null) this.#updateNodeList(status);
     for (const [id, { tracker, pause }] of this.#nodes) {
       const wasTraceable = tracker.isTraceable;

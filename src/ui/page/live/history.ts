@@ -2,8 +2,8 @@
 
 import type { LogIndex, Term } from "../../../base/types.ts";
 import type { EntryLabel, Recording, TraceEvent } from "../../../trace/events.ts";
-import type { LiveUpdate } from "../../api.ts";
-import { History } from "../../history.ts";
+import type { LiveUpdate } from "../../shared/api.ts";
+import { EventHistory } from "../../shared/event-history.ts";
 
 /** The number of events that the page retains, and with which a replay opens. */
 export const RETAINED_EVENTS = 10_000;
@@ -16,7 +16,7 @@ export const RETAINED_LABELS = 5_000;
 
 /** The recent events and labels that the page has received from one `raft ui` process. */
 export class PageHistory {
-  readonly events = new History(RETAINED_EVENTS);
+  readonly events = new EventHistory(RETAINED_EVENTS);
   /** The labels by `keyOf`, in the order in which the server last reported them. */
   readonly #labels = new Map<string, EntryLabel>();
   #eventsSinceElection = Infinity;

@@ -6,9 +6,9 @@
  * `/api`, as `Authorization: Bearer TOKEN`, and the server responds with status 401 without it.
  */
 
-import type { LogIndex, NodeId, Term } from "../base/types.ts";
-import type { EntryLabel, NodeState, TraceEvent } from "../trace/events.ts";
-import type { NodeView } from "../trace/steps.ts";
+import type { LogIndex, NodeId, Term } from "../../base/types.ts";
+import type { EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
+import type { NodeView } from "../../trace/steps.ts";
 
 /**
  * The ID of the `<script type="application/json">` element in which a simulation's page has its

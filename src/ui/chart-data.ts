@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { Sample } from "./api.ts";
+import type { Sample } from "./shared/api.ts";
 
 /** The time span that the samples cover. */
 const WINDOW_MS = 60_000;
@@ -12,7 +12,7 @@ const MIN_SAMPLE_MS = 900;
 type Counters = Pick<NodeReport, "bootId" | "commitIndex" | "commitLatency">;
 
 /** Computes each sample as the difference between the nodes' counters at two times. */
-export class Sampler {
+export class ChartData {
   /** The samples of the last minute, oldest first. */
   samples: readonly Sample[] = [];
   #previous: { readonly timeMs: MonotonicMs; readonly reports: readonly Counters[] } | null = null;

@@ -1,7 +1,7 @@
 /** Stores the newest events of a cluster, for any number of pages to read. Performs no I/O. */
 
-import type { NodeId } from "../base/types.ts";
-import type { TraceEvent } from "../trace/events.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { TraceEvent } from "../../trace/events.ts";
 import type { LiveUpdate } from "./api.ts";
 
 /** The number of events that the server retains. */
@@ -10,7 +10,7 @@ const MAX_EVENTS = 20_000;
 const MAX_EVENTS_PER_READ = 2_000;
 
 /** A ring buffer of events. A cursor is the number of events that were added before a position. */
-export class History {
+export class EventHistory {
   readonly #capacity: number;
   readonly #ring: TraceEvent[] = [];
   #endCursor = 0;

@@ -2,16 +2,16 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeState, TraceEvent } from "../../../src/trace/events.ts";
-import { History } from "../../../src/ui/history.ts";
+import { EventHistory } from "../../../src/ui/shared/event-history.ts";
 
 function timerEvent(node: number, timeMs: number): TraceEvent {
   const state = { term: timeMs } as NodeState;
   return { type: "timer", node, timeMs, state, changes: [], entries: [], folded: 7, skipped: 0 };
 }
 
-describe("History", () => {
+describe("EventHistory", () => {
   it("splits many events over several reads, without a gap or a repeat", () => {
-    const history = new History();
+    const history = new EventHistory();
     const events = Array.from({ length: 2_500 }, (_, at) => timerEvent(1, at));
     for (const event of events) history.add(event);
     const first = history.read(0);
@@ -22,7 +22,7 @@ describe("History", () => {
   });
 
   it("starts with the state of each node if events were evicted", () => {
-    const history = new History(2);
+    const history = new EventHistory(2);
     history.add(timerEvent(1, 1));
     history.add(timerEvent(1, 2));
     history.add({ type: "down", node: 1, cause: "killed", timeMs: 3 });
