@@ -21,7 +21,8 @@ export class RecordingBuilder {
       type: "note",
       timeMs: event.timeMs,
       title: "The recording ends here",
-      text: `The simulation continued, but a recording holds at most ${MAX_RECORDED_EVENTS} events.`,
+      headline: "The simulation continued, but its later events were not recorded.",
+      text: `A recording holds at most ${MAX_RECORDED_EVENTS} events.`,
     });
   }
 

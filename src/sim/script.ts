@@ -133,9 +133,17 @@ export class Script {
     this.#events = this.ids.map((node) => ({ ...unchanged, node, timeMs, state: this.node(node) }));
   }
 
-  /** Begins a phase, and explains it in at most about 200 characters. */
-  note(title: string, text: string): void {
-    this.#events.push({ type: "note", timeMs: this.#simulation.cluster.nowMs, title, text });
+  /**
+   * Begins a phase, and explains it.
+   *
+   * @param headline - The main statement, as one sentence of at most 130 characters. It must be
+   *   true of the cluster as it is now.
+   * @param text - The explanation, in at most 200 characters. It stays visible without the headline
+   *   until the next note. Begin a statement about later steps with "Next".
+   */
+  note(title: string, headline: string, text: string): void {
+    const timeMs = this.#simulation.cluster.nowMs;
+    this.#events.push({ type: "note", timeMs, title, headline, text });
   }
 
   /**

@@ -205,11 +205,16 @@ export type ObserverEvent = { readonly timeMs: number } &
         /** The first line of the client's error, if it has stopped waiting. */
         readonly error?: string;
       }
-    /**
-     * A scenario's explanation of the phase that begins here. `title` names the phase, such as
-     * "Figure 8 (c)".
-     */
-    | { readonly type: "note"; readonly title: string; readonly text: string }
+    /** A scenario's explanation of the present state, and of the phase that begins here. */
+    | {
+        readonly type: "note";
+        /** The name of the phase, such as "The vote splits". */
+        readonly title: string;
+        /** The main statement, as one sentence. It is the sentence of the note's own step. */
+        readonly headline: string;
+        /** The explanation, which stays visible until the next note. */
+        readonly text: string;
+      }
   );
 
 /** A node's response to a request for its recent events. */

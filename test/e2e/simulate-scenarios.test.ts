@@ -22,7 +22,8 @@ function recordingIn(html: string): Recording {
 describe("raft simulate --scenario", () => {
   it("prints each note of Figure 8, the logs side by side, and the safety summary", async () => {
     const output = await simulate("--scenario figure-8");
-    expect(output.match(/(?<=^== Figure 8 )\(.\)/gm)).toEqual(["(a)", "(b)", "(c)", "(c)", "(d)"]);
+    expect(output.match(/(?<=^== Figure 8 \()./gm)?.join("")).toBe("abbbcccdd");
+    expect(output).toContain("== The commit rule ==\nA leader counts copies only for an entry of");
     expect(output).toContain(
       [
         "          node 1       node 2       node 3       node 4       node 5",
@@ -63,7 +64,7 @@ describe("raft simulate --scenario", () => {
 
   it("prints the messages of each phase with --trace", async () => {
     const output = await simulate("--scenario partitioned-leader --trace");
-    const [, cutOff, majority, end] = output.split(/^== .* ==$/m);
+    const [, cutOff, majority, , end] = output.split(/^== .* ==$/m);
     expect(cutOff).toContain("node 1 (the leader) is partitioned from the other nodes");
     expect(cutOff).toContain("1 -> 2  DROPPED (partition): AppendEntries  term=1");
     expect(majority).toContain("2 -> 3  RequestVote  term=2");

@@ -66,14 +66,18 @@ describe.each(SCENARIO_NAMES)("the scenario %s", (name) => {
     }
   });
 
-  it("begins with the state of every node and a note, and keeps its notes short", async () => {
+  it("begins with the state of every node and a note, ends with a note, and keeps notes short", async () => {
     const events = await eventsOf(name);
     const { voters } = lastStates(events)[0]!;
     expect(events.slice(0, voters.length + 1)).toMatchObject([
       ...voters.map((node) => ({ node, state: {} })),
       { type: "note" },
     ]);
-    expect(events.filter((event) => event.type === "note" && event.text.length > 200)).toEqual([]);
+    const notes = events.filter((event) => event.type === "note");
+    expect(
+      notes.filter(({ headline, text }) => headline.length > 130 || text.length > 200),
+    ).toEqual([]);
+    expect(events.at(-1)).toBe(notes.at(-1));
   });
 
   it("has a label for every entry, and a time that never decreases", async () => {
@@ -99,7 +103,7 @@ describe("the recordings of the scenarios", () => {
 
   it("partitioned-leader: has two leaders at once, and acknowledges only the majority's entry", async () => {
     const events = await eventsOf("partitioned-leader");
-    const roles = lastStates(before(events, "The partition ends")).map(({ role }) => role);
+    const roles = lastStates(before(events, "The logs conflict")).map(({ role }) => role);
     expect(roles).toEqual(["leader", "leader", "follower"]);
     expect(responses(events)).toEqual([
       ["bee", null],
@@ -129,7 +133,7 @@ describe("the recordings of the scenarios", () => {
       .filter(({ text }) => text === "ant");
     expect(new Set(ant.map(({ index, term }) => `${index} ${term}`))).toEqual(new Set(["3 2"]));
 
-    const untilC = before(events, "Figure 8 (d)");
+    const untilC = before(events, "Figure 8 (c): on a majority, but not committed");
     expect(disks(untilC)).toEqual(["1 2 2 2 4", "1 2 2 2 4", "1 2 2", "1 2", "1 2 3"]);
     const leader = lastStates(untilC)[0]!;
     expect(leader).toMatchObject({ role: "leader", term: 4 });
@@ -151,7 +155,7 @@ describe("the recordings of the scenarios", () => {
 
   it("figure-8e: commits the entry, after which nodes 2 and 3 reject node 5 for its log", async () => {
     const events = await eventsOf("figure-8e");
-    const untilCommit = before(events, "Node 5 cannot win");
+    const untilCommit = before(events, 'Figure 8 (e): "ant" is committed');
     expect(lastStates(untilCommit)[0]).toMatchObject({ term: 4, commitIndex: 5 });
     const rejecters = nodeEvents(events.slice(untilCommit.length)).filter(({ changes }) =>
       changes.some(

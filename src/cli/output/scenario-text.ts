@@ -7,7 +7,7 @@ import { SimulationLines } from "./simulation-lines.ts";
 import { MAX_TABLE_WIDTH } from "./table.ts";
 
 const LEGEND =
-  "The tables show the logs at the end of each phase. A cell has the term and the text of an entry. [Brackets] mean that the node knows that the entry is committed. A node forgets this when it restarts.";
+  "Each note refers to the last table of logs above it. A cell has the term and the text of an entry. [Brackets] mean that the node knows that the entry is committed. A node forgets this when it restarts.";
 
 /** The width of a column. Seven columns fit in `MAX_TABLE_WIDTH`. */
 const COLUMN_WIDTH = 13;
@@ -40,7 +40,7 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
     if (isTrace) traceLines.push(...formatter.format(event));
     if (event.type === "note") {
       endPhase();
-      blocks.push(`== ${event.title} ==\n${wrap(event.text)}`);
+      blocks.push(`== ${event.title} ==\n${wrap(event.headline)}\n${wrap(event.text)}`);
     } else if (event.type === "down") {
       const node = nodes.get(event.node);
       if (node !== undefined) nodes.set(event.node, { ...node, isDown: true });

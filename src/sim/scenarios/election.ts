@@ -18,31 +18,47 @@ export const election: Scenario = {
 
     script.note(
       "Normal operation",
-      `Node 1 leads term 1. It appends "ant" and copies it to the followers. The entry is committed as soon as two of the three nodes have it on disk.`,
+      `Node 1 leads term 1, and is about to receive the entry "ant" from a client.`,
+      `The leader copies each entry to the followers, and commits it once two of the three nodes have it on disk. Entry 1, "format", is the cluster's own.`,
     );
     await script.send(1, "ant");
     await script.untilCommitted(1);
 
-    script.note(
-      "The leader crashes",
-      "The heartbeats stop, so the election timers run down. Each timeout is random, and that of node 2 is the shortest. Node 2 first asks in a pre-vote whether it could win.",
-    );
     script.crash(1);
+    script.note(
+      "The leader has crashed",
+      "Without a leader, no heartbeat resets the election timers of the followers.",
+      "Each timeout is random, and that of node 2 is the shortest. Next, node 2 asks in a trial election, a pre-vote, whether it could win.",
+    );
     await script.until("node 2 campaigns", () => script.hasRole(2, "candidate"));
 
     script.note(
-      "The election",
-      "Node 2 starts term 2 and votes for itself. With the vote of node 3, it has a majority. As the new leader, it appends an empty entry, a no-op, and commits it.",
+      "The voting rule",
+      "A node votes only for a candidate whose log is at least as up to date as its own (§5.4.1).",
+      "Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Here both logs are the same, so node 3 can vote for node 2.",
     );
     await script.untilLeader(2, 2);
+
+    script.note(
+      "The new leader",
+      `Node 2 leads term 2, and its log has the committed entry "ant".`,
+      "A new leader begins its term with an empty entry, a no-op. Committing the no-op also commits any earlier entries that are not committed yet.",
+    );
     await script.untilCommitted(2);
 
     script.note(
-      "The old leader returns",
-      `Node 1 restarts as a follower. It learns of term 2 from the new leader, and receives the entry that it missed. "ant" is still in every log.`,
+      "The old leader is still down",
+      "Two of three nodes are a majority, so the cluster works without node 1.",
+      "Next, node 1 restarts as a follower. It learns of term 2 from the new leader, and receives the entry that it has missed.",
     );
     script.restart(1);
     await script.untilCommitted(2);
     script.checkLogs("1 1 2", "1 1 2", "1 1 2");
+
+    script.note(
+      "No entry was lost",
+      "A committed entry survives a change of leader, because only a node that has it can win an election (§5.4.1).",
+      `"ant" was committed on a majority, and a winner needs the votes of a majority. At least one node is in both, and it refuses a candidate that lacks "ant".`,
+    );
   },
 };

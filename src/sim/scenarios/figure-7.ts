@@ -29,7 +29,7 @@ const HISTORY: readonly (readonly [leader: NodeId, ...entries: string[]])[] = [
 export const figure7: Scenario = {
   title: "Figure 7: log repair",
   description:
-    "Seven terms with partitions and lost messages have left seven different logs, and all nodes have just restarted. The leader of term 8 makes them all equal to its own (§5.3).",
+    "Failures have left seven different logs, and all nodes have just restarted, so none knows what is committed. A new leader repairs the logs (§5.3).",
   nodes: 7,
   async run(script) {
     await runTerms1To7(script);
@@ -41,22 +41,25 @@ export const figure7: Scenario = {
     script.startRecording();
 
     script.note(
-      "Seven different logs",
-      "Nodes 2 to 7 are (a) to (f) in the paper. Nodes 2 and 3 lack entries, nodes 4 and 5 have extra ones, and nodes 6 and 7 have both problems. Node 1 wins term 8 without the votes of nodes 4 and 5.",
+      "The voting rule",
+      "Node 1 is a candidate, and a node votes for it only if its log is at least as up to date as the voter's own (§5.4.1).",
+      "Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Nodes 4 and 5 will refuse, but node 1 needs only four votes.",
     );
     await script.untilLeader(1, 8);
     script.checkLogs(`${LOGS[0]} 8`, ...LOGS.slice(1));
 
     script.note(
       "The leader repairs the logs",
-      "Node 1 sends its no-op with the index and term of the entry before it. If a follower lacks that entry, node 1 tries further back. A follower deletes its own entries from the first conflict on.",
+      "Node 1 leads term 8, and a leader makes every log match its own.",
+      "It sends an empty entry, a no-op, with the index and term of the entry before it. If a follower lacks that entry, node 1 tries further back. A follower deletes its entries from the first conflict on.",
     );
     await script.untilCommitted(1);
     script.checkLogs(...LOGS.map(() => `${LOGS[0]} 8`));
 
     script.note(
       "All logs match",
-      "The leader never changed its own entries. None of the deleted entries was committed, because a node that lacks a committed entry cannot win an election (§5.4.1).",
+      "All logs now match that of the leader, which never changed its own entries (§5.3).",
+      "No deleted entry was committed, because a node that lacks a committed entry cannot win an election. In the paper's Figure 7, nodes 2 to 7 are (a) to (f).",
     );
   },
 };

@@ -11,6 +11,7 @@
  * - In (c), node 2 also gets the no-op of term 4. Only its reply tells node 1 that it has "ant".
  */
 
+import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import type { Scenario, Script } from "../script.ts";
 
@@ -22,33 +23,62 @@ export const figure8: Scenario = {
   title: "Figure 8: stored on a majority, but not committed",
   description: `The entry "ant" reaches three of five disks and is still overwritten. This is why a leader never commits an entry of an earlier term by counting its copies (§5.4.2).`,
   nodes: 5,
-  // A restarted node waits a second for missing members, and then needs two timeouts to win. The
-  // wide range keeps the other nodes from campaigning first.
+  // A restarted node may wait a second for missing members. The wide range keeps the other nodes
+  // from campaigning first.
   timings: { ...DEFAULT_TIMINGS, electionMaxMs: 4_000 },
   async run(script) {
     await runPhasesAToC(script);
 
+    await replaceLeader(script, 1, 5);
     script.note(
-      "Figure 8 (d)",
-      `Node 1 crashes, and node 5 returns. Its last entry has term 3, which beats the term 2 of "ant", so nodes 3 and 4 elect it. Only node 2 has a newer log. Node 5 then overwrites "ant".`,
+      "Figure 8 (d): node 5 returns",
+      "Node 1 has crashed before its no-op reached a majority, and node 5 is back.",
+      "The last entry of node 5 has term 3. Nodes 3 and 4 end with term 2, so they can elect it. Node 2 ends with term 4 and would campaign itself, so the scenario again drops the pre-vote request to it.",
     );
-    script.crash(1);
-    script.deliverAll();
     // As in (b), keep node 2 from campaigning.
     script.drop(({ type }, from, to) => type === "preVote" && from === 5 && to === 2);
-    script.restart(5);
     await script.untilLeader(5, 5);
+
+    script.note(
+      `Figure 8 (d): "ant" is overwritten`,
+      `Node 5 leads term 5 without "ant", and a leader makes every log match its own.`,
+      `Next, the no-op of term 3 replaces "ant" at index 3. The entries after "ant", including "bee", are deleted with it. Node 1 restarts last, and loses its copies too.`,
+    );
     await script.untilCommitted(5);
     script.restart(1);
     await script.untilCommitted(5);
     script.checkLogs(...script.ids.map(() => "1 2 3 5"));
 
     script.note(
-      "Why the rule is needed",
-      `"ant" was on a majority, and now it is gone. Had node 1 committed it in (c), a committed entry would be lost. No client was told that it succeeded. The scenario figure-8e shows the other ending.`,
+      `What would have saved "ant"`,
+      `"ant" was on a majority and is gone, but it was never committed, so no client was told that it was safe.`,
+      `Had node 3 stored the no-op of term 4, three of five logs would have ended with term 4. Node 5 could not have won, so node 1 could have committed the no-op, and "ant" with it.`,
+    );
+    script.note(
+      "The commit rule",
+      "A leader counts copies only for an entry of its own term, and commits all earlier entries together with that one (§5.4.2).",
+      `Once such an entry is on a majority, no node without it can win. In the paper's figure, "ant" is the entry of term 2 at index 2. The scenario figure-8e plays the safe ending.`,
     );
   },
 };
+
+/**
+ * Restarts node `next`, crashes the leader, and stops dropping messages. In between, `next` learns
+ * the current term from a heartbeat, because its first pre-vote would otherwise fail. It receives
+ * no entries.
+ */
+export async function replaceLeader(script: Script, leader: NodeId, next: NodeId): Promise<void> {
+  script.drop(({ type }, _from, to) => type === "append" && to === next);
+  script.restart(next);
+  await script.until(
+    `node ${next} hears from node ${leader}`,
+    () => script.node(next).leader === leader,
+  );
+  // Let the same heartbeat reach the other nodes.
+  await script.wait(1);
+  script.crash(leader);
+  script.deliverAll();
+}
 
 /** Runs the phases that both endings share. Afterward, node 1 leads term 4 and node 5 is down. */
 export async function runPhasesAToC(script: Script): Promise<void> {
@@ -63,8 +93,9 @@ export async function runPhasesAToC(script: Script): Promise<void> {
   script.startRecording();
 
   script.note(
-    "Figure 8 (a)",
-    `Node 1 leads term 2. It appends "ant" and "bee", but they reach only node 2. Watch "ant": it is the paper's entry 2, and has index 3 here because each term starts with an empty entry, a no-op.`,
+    "Figure 8 (a): two copies",
+    `Node 1 leads term 2, and is about to receive "ant", the entry to watch.`,
+    `Each leader begins its term with an entry of its own: "format" in term 1, and later an empty entry, a no-op. Next, clients send "ant" and "bee", which reach only node 2.`,
   );
   script.drop(({ type }, _from, to) => type === "append" && to !== 2);
   await script.send(1, "ant", FULL_MESSAGE_BYTES);
@@ -72,14 +103,22 @@ export async function runPhasesAToC(script: Script): Promise<void> {
   await script.until("node 2 has both entries", () => script.matchIndex(1, 2) === 4);
   script.checkLogs("1 2 2 2", "1 2 2 2", "1 2", "1 2", "1 2");
 
-  script.note(
-    "Figure 8 (b)",
-    `Node 1 crashes. Nodes 3 and 4 never saw "ant", so they elect node 5 for term 3. Node 5 writes a different entry at index 3, its no-op, which reaches no other node.`,
-  );
   script.crash(1);
+  script.note(
+    "Figure 8 (b): a new election",
+    `Node 1 has crashed, and "ant" is on only two of five disks, so it is not committed.`,
+    "Next, node 5 asks in a trial election, a pre-vote, whether it could win. The scenario drops the request to node 2, which has a longer log and would react by campaigning itself.",
+  );
   // Node 2 has a newer log, so it would react to this request by campaigning itself.
   script.drop(({ type }, from, to) => type === "preVote" && from === 5 && to === 2);
   script.drop(({ type }, from) => type === "append" && from === 5);
+  await script.until("node 5 campaigns", () => script.hasRole(5, "candidate"));
+
+  script.note(
+    "Figure 8 (b): the voting rule",
+    "A node votes only for a candidate whose log is at least as up to date as its own (§5.4.1).",
+    `Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Nodes 3 and 4 lack "ant" too, so they can vote for node 5.`,
+  );
   await script.untilLeader(5, 3);
   await script.until("node 5 has synced its no-op", () => script.node(5).durableIndex === 3);
   script.checkLogs("1 2 2 2", "1 2 2 2", "1 2", "1 2", "1 2 3");
@@ -87,17 +126,28 @@ export async function runPhasesAToC(script: Script): Promise<void> {
     script.check(`"${text}" is not acknowledged`, (await script.outcome(text)) === null);
 
   script.note(
-    "Figure 8 (c)",
-    `Node 5 crashes. Node 1 restarts, which clears its commit index, and wins term 4. It copies "ant" to node 3, but the next message, with "bee" and the no-op of term 4, is lost.`,
+    "Figure 8 (b): a rival entry",
+    `Index 3 now holds two different entries: "ant" of term 2, and the no-op of term 3 on node 5.`,
+    "Neither is on a majority, so neither is committed. Next, node 1 restarts, but the no-op does not reach it either. Then node 5 crashes.",
   );
-  script.crash(5);
-  script.deliverAll();
+  await replaceLeader(script, 5, 1);
+
+  script.note(
+    "Figure 8 (c): node 1 returns",
+    "Node 1 is back with its whole log, but it no longer knows which entries are committed.",
+    `A restart undoes no commit. Entries 1 and 2 are still committed, and "ant" never was. Next, node 1 wins an election.`,
+  );
   script.drop(({ type }, _from, to) => type === "append" && to === 4);
   script.drop(
     (message, _from, to) => to === 3 && message.type === "append" && message.prevLogIndex === 3,
   );
-  script.restart(1);
   await script.untilLeader(1, 4);
+
+  script.note(
+    `Figure 8 (c): a third copy of "ant"`,
+    "Node 1 leads term 4, and will now copy its log to the other nodes.",
+    `"ant" is so large that it fills a message, so node 3 will get it without the later entries. The paper's case needs that. The scenario also drops all entries on their way to nodes 4 and 5.`,
+  );
   await script.until('node 1 knows that nodes 2 and 3 have "ant"', () =>
     [2, 3].every((id) => script.matchIndex(1, id) >= 3),
   );
@@ -107,6 +157,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
 
   script.note(
     "Figure 8 (c): on a majority, but not committed",
-    `Node 1 knows that "ant" is on three of five disks, yet does not commit it. A leader counts copies only for entries of its own term, 4, and "ant" has term 2. Node 5 could still win and replace it.`,
+    `This is the turning point: node 3 has missed the no-op of term 4, which would have made "ant" safe.`,
+    `"ant" is on three of five disks, but a leader counts copies only for an entry of its own term, 4. "ant" has term 2, so node 5, whose last entry has term 3, could still win and replace it.`,
   );
 }

@@ -19,7 +19,8 @@ export const partitionedLeader: Scenario = {
 
     script.note(
       "The leader is cut off",
-      `Node 1 does not know of the partition, and appends "bee". No follower receives the entry, so it is not committed, and its client gets no answer.`,
+      "Node 1 leads term 1, and the network is about to cut it off from both followers.",
+      `Next, a client sends "bee" to node 1, which does not know of the partition. A commit needs the entry on two of the three disks.`,
     );
     script.isolate(1);
     await script.send(1, "bee");
@@ -27,21 +28,35 @@ export const partitionedLeader: Scenario = {
 
     script.note(
       "The majority goes on",
-      `Nodes 2 and 3 elect node 2 for term 2, and commit "cat". Node 1 still acts as the leader of term 1. That does no harm, because it cannot commit anything alone.`,
+      `"bee" is on only one disk, so it is not committed, and its client has no confirmation.`,
+      `Next, nodes 2 and 3 elect a leader. Node 2 can win without "bee", because a voter compares the candidate's log only with its own, and node 3 lacks "bee" too.`,
     );
     await script.untilLeader(2, 2);
     await script.until("node 2 commits its no-op", () => script.node(2).commitIndex === 3);
+
+    script.note(
+      "Two leaders",
+      "Nodes 1 and 2 both act as leader, but only node 2 can reach a majority.",
+      `Node 1 has not heard of term 2. That does no harm, because it cannot commit anything alone. Next, a client sends "cat" to node 2.`,
+    );
     await script.send(2, "cat");
     script.check('"cat" is acknowledged', (await script.outcome("cat")) === 4);
     await script.until('node 3 commits "cat"', () => script.node(3).commitIndex === 4);
     script.check("node 1 still acts as leader", script.hasRole(1, "leader"));
 
     script.note(
-      "The partition ends",
-      `Node 1 sees the higher term and becomes a follower. Its entry 3 conflicts with the log of the new leader, so it deletes "bee". No client was told that "bee" had been committed.`,
+      "The logs conflict",
+      `Index 3 holds two different entries: "bee" of term 1, and the committed no-op of term 2.`,
+      `Next, the partition ends. Node 1 sees the higher term and becomes a follower. A follower's log must match the leader's, so node 1 deletes "bee".`,
     );
     script.reconnect(1);
     await script.untilCommitted(2);
     script.checkLogs("1 1 2 2", "1 1 2 2", "1 1 2 2");
+
+    script.note(
+      "Only a majority can commit",
+      `"bee" is gone, but it was never committed, so no client was told that it was safe.`,
+      `A leader commits an entry only once a majority has it on disk. Had "bee" reached one follower before the partition, only a node with "bee" could have won while node 1 was cut off.`,
+    );
   },
 };

@@ -20,7 +20,8 @@ export const splitVote: Scenario = {
 
     script.note(
       "Two timers expire together",
-      "The leader crashes, and nodes 2 and 5 happen to have the same timeout. Node 5 would yield to the lower ID, but the pre-vote request of node 2 to it is lost. Both pass the pre-vote.",
+      "Node 1 is about to crash, and nodes 2 and 5 happen to have the same election timeout.",
+      "Next, both ask in a trial election, a pre-vote, whether they could win. Node 5 would yield to the lower ID, so the scenario drops the request from node 2 to node 5.",
     );
     script.drop(({ type }, from, to) => type === "preVote" && from === 2 && to === 5);
     script.crash(1);
@@ -32,7 +33,8 @@ export const splitVote: Scenario = {
 
     script.note(
       "The vote splits",
-      "Each node has one vote per term. Node 3 hears from node 2 first, and node 4 from node 5. Each candidate gets two of the three votes that it needs, so term 2 has no leader.",
+      "Nodes 2 and 5 are both candidates in term 2, and each node has only one vote per term.",
+      "All logs are the same, and so equally up to date. Each voter therefore chooses the candidate that asks first. Next, node 3 hears from node 2 first, and node 4 from node 5.",
     );
     script.delay(2, ({ type }, from, to) => type === "vote" && from === 2 && to === 4);
     script.delay(2, ({ type }, from, to) => type === "vote" && from === 5 && to === 3);
@@ -42,18 +44,26 @@ export const splitVote: Scenario = {
 
     script.note(
       "Random timeouts break the tie",
-      "Every node chose a new random timeout when it voted. Equal timeouts are rare. This time, that of node 3 is clearly the shortest, so node 3 wins term 3 before a rival starts.",
+      "Each candidate has two of the three votes that it needs, so term 2 has no leader.",
+      "Every node chose a new random timeout when it voted, and equal timeouts are rare. Next, the timer of node 3 runs out well before the others.",
     );
     script.deliverAll();
     await script.untilLeader(3, 3);
     await script.untilCommitted(3);
 
     script.note(
-      "The old leader returns",
-      "Node 1 restarts as a follower and catches up. No log has an entry of term 2, because that term never had a leader. The split vote cost one more timeout, but no data.",
+      "The old leader is still down",
+      "Node 3 has won term 3, because it asked for votes before any rival started.",
+      "Next, node 1 restarts as a follower, and receives the entry that it has missed.",
     );
     script.restart(1);
     await script.untilCommitted(3);
     script.checkLogs("1 3", "1 3", "1 3", "1 3", "1 3");
+
+    script.note(
+      "The cost of a split vote",
+      "A split vote costs one more timeout but no data, and random timeouts make it unlikely to repeat (§5.2).",
+      "A node votes once per term, so a term has at most one leader. Term 2 had none, which is why no log has an entry of term 2.",
+    );
   },
 };

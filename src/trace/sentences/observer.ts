@@ -53,7 +53,7 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
         ? `The client stops waiting: it has no confirmation that ${quote(event.text)} is committed (§8).`
         : `The client learns that ${quote(event.text)} is committed as entry ${event.index}.`;
     case "note":
-      return `${event.title}.`;
+      return event.headline;
   }
 }
 

@@ -40,17 +40,16 @@ export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean 
 
 /** Shows the scenario's note on the current phase, or else the steps that led to this one. */
 export function Context({ steps, position }: { steps: readonly Step[]; position: number }): VNode {
-  const { note, sentence } = steps[position]!;
-  // The step that begins a phase has the note as its sentence, so only the title is left to show.
-  const kind = note === null ? "steps" : note.text === sentence ? "title" : "note";
-  const box = useFittedText<HTMLDivElement>(kind === "note" ? note!.text : "");
+  const { note } = steps[position]!;
+  const kind = note === null ? "steps" : "note";
+  const box = useFittedText<HTMLDivElement>(note?.text ?? "");
   const previous = steps.slice(Math.max(0, position - PREVIOUS_STEPS), position);
   return (
     <section class="panel context" data-kind={kind} aria-label="Context">
       <h2 aria-live="polite">{note?.title ?? "Previous steps"}</h2>
       <div class="context-text" ref={box}>
-        {kind === "note" && <p>{note!.text}</p>}
-        {kind === "steps" && (
+        {note !== null && <p>{note.text}</p>}
+        {note === null && (
           <ol>
             {previous.map((step) => (
               <li key={step.id} title={step.sentence}>
