@@ -10,7 +10,7 @@ import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import type { Clock } from "../os/clock.ts";
-import type { Action, ActionResult } from "./shared/api.ts";
+import type { Action, ActionResult } from "./portable/api.ts";
 import type { Collector } from "./collector.ts";
 
 /** The number of characters of an appended entry that its events repeat. */

@@ -4,8 +4,8 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { readTail } from "../os/file-system.ts";
 
 /**
  * Returns one file of the folder `page`, minified and with everything that it imports.
@@ -20,5 +20,6 @@ export function bundle(file: "main.tsx" | "style.css"): string {
 
 /** Returns the license of Preact, which must accompany every copy of the page. */
 export function readPreactLicense(): string {
-  return readFileSync(new URL("../../node_modules/preact/LICENSE", import.meta.url), "utf8");
+  const path = fileURLToPath(new URL("../../node_modules/preact/LICENSE", import.meta.url));
+  return new TextDecoder().decode(readTail(path, 0, Infinity));
 }

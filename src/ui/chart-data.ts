@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { Sample } from "./shared/api.ts";
+import type { Sample } from "./portable/api.ts";
 
 /** The time span that the samples cover. */
 const WINDOW_MS = 60_000;

@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import type { Recording } from "../trace/events.ts";
-import { RECORDING_ELEMENT_ID } from "./shared/api.ts";
+import { RECORDING_ELEMENT_ID } from "./portable/api.ts";
 import { bundle, readPreactLicense } from "./bundle.ts" with { type: "macro" };
 
 const SCRIPT = bundle("main.tsx");

@@ -7,7 +7,7 @@ import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import type { LogEntry } from "../client/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { LiveUpdate } from "./shared/api.ts";
+import type { LiveUpdate } from "./portable/api.ts";
 
 /** The number of entries that the page lists. */
 const MAX_ENTRIES = 20;

@@ -8,7 +8,7 @@ import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { EntryLabel, NodeState, TraceEvent, TraceReport } from "../trace/events.ts";
-import type { LiveNode } from "./shared/api.ts";
+import type { LiveNode } from "./portable/api.ts";
 
 /**
  * The silence after which a node counts as down, if the cluster's status agrees. It spans several

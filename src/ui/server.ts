@@ -11,7 +11,7 @@ import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isSameSecret } from "../os/secrets.ts";
 import type { Recording } from "../trace/events.ts";
 import { parseAction } from "./actions.ts";
-import type { Action, ActionResult, LiveUpdate } from "./shared/api.ts";
+import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
 
 const LOOPBACK_HOST = "127.0.0.1";

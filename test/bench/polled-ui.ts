@@ -1,5 +1,5 @@
 /** Runs `raft ui` on a cluster, and requests its updates as an open page does. */
-import type { LiveUpdate } from "../../src/ui/shared/api.ts";
+import type { LiveUpdate } from "../../src/ui/portable/api.ts";
 import type { RunningProcess } from "../support/e2e/running-process.ts";
 import { sleep } from "../support/e2e/wait.ts";
 import type { BenchCluster } from "./cluster.ts";

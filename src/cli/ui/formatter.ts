@@ -8,7 +8,7 @@ import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
 import type { ActionFormatter } from "../../ui/actions.ts";
 import type { HealthFormatter } from "../../ui/collector.ts";
-import { toLines } from "../../ui/shared/message-lines.ts";
+import { toLines } from "../../ui/portable/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";

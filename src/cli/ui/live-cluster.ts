@@ -3,7 +3,7 @@
 import { sleep } from "../../os/clock.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { type ActionDependencies, performAction } from "../../ui/actions.ts";
-import type { Action, ActionResult, LiveUpdate } from "../../ui/shared/api.ts";
+import type { Action, ActionResult, LiveUpdate } from "../../ui/portable/api.ts";
 import { Collector } from "../../ui/collector.ts";
 import type { LiveSource } from "../../ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

@@ -3,7 +3,7 @@
 import { render, type VNode } from "preact";
 import type { Recording } from "../../trace/events.ts";
 import { buildReplay } from "../../trace/replay.ts";
-import { RECORDING_ELEMENT_ID } from "../shared/api.ts";
+import { RECORDING_ELEMENT_ID } from "../portable/api.ts";
 import { LivePage } from "./live/page.tsx";
 import { ReplayView } from "./replay/view.tsx";
 import { App } from "./shell/app.tsx";

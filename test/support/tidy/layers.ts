@@ -46,7 +46,7 @@ const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The packages and files that src/ui/page may import, besides the types of src/raft. */
-const PAGE_IMPORTS = /^(preact(\/hooks)?$|src\/(ui\/page\/|ui\/shared\/|trace\/|base\/))/;
+const PAGE_IMPORTS = /^(preact(\/hooks)?$|src\/(ui\/page\/|ui\/portable\/|trace\/|base\/))/;
 
 const RUNTIME_GLOBALS = [
   ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],
@@ -96,7 +96,7 @@ export const LAYER_RULES: readonly Rule[] = [
   },
   {
     title: "the web page imports only code that runs in a browser",
-    check: forEachFile(/^src\/ui\/(page|shared)\/.*\.tsx?$/, (text, path) =>
+    check: forEachFile(/^src\/ui\/(page|portable)\/.*\.tsx?$/, (text, path) =>
       importSpecifiers(text.replace(/^import type [^;]*\/raft\/[^;]*;/gm, "")).filter(
         (specifier) =>
           !PAGE_IMPORTS.test(
@@ -106,7 +106,7 @@ export const LAYER_RULES: readonly Rule[] = [
     ),
     invalid: [
       { "src/ui/page/a.tsx": 'import { b } from "../html.ts";' },
-      { "src/ui/shared/a.ts": 'import { b } from "../collector.ts";' },
+      { "src/ui/portable/a.ts": 'import { b } from "../collector.ts";' },
       { "src/ui/page/live/a.ts": 'import type { B } from "../../../client/b.ts";' },
       { "src/ui/page/a.tsx": 'import { b } from "../../raft/b.ts";' },
       { "src/ui/page/a.tsx": 'import { b } from "node:fs";' },
@@ -114,7 +114,7 @@ export const LAYER_RULES: readonly Rule[] = [
     valid: [
       {
         "src/ui/page/a.tsx":
-          'import { b } from "preact/hooks";\nimport { c } from "../shared/api.ts";',
+          'import { b } from "preact/hooks";\nimport { c } from "../portable/api.ts";',
       },
       { "src/ui/page/a.tsx": 'import type { B } from "../../raft/b.ts";' },
       { "src/ui/page/live/a.tsx": 'import { b } from "../../../trace/b.ts";' },
@@ -132,8 +132,8 @@ export const LAYER_RULES: readonly Rule[] = [
     valid: [{ "src/ui/page/a.tsx": "<p>{text}</p>" }],
   },
   {
-    title: "src/raft, src/base, src/trace, src/ui/shared and src/etcd/store do not use the runtime",
-    check: forEachFile(/^src\/(raft|base|trace|ui\/shared|etcd\/store)\/.*\.ts$/, (text) =>
+    title: "the folders of pure code do not use the runtime",
+    check: forEachFile(/^src\/(raft|base|trace|ui\/portable|etcd\/store)\/.*\.ts$/, (text) =>
       findAll(stripCommentsAndStrings(text), RUNTIME_USE),
     ),
     invalid: [

@@ -6,7 +6,7 @@ import { RaftError } from "../../../src/client/errors.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import type { TraceEvent } from "../../../src/trace/events.ts";
 import { performAction } from "../../../src/ui/actions.ts";
-import type { Action, ActionResult, LiveNode, LiveUpdate } from "../../../src/ui/shared/api.ts";
+import type { Action, ActionResult, LiveNode, LiveUpdate } from "../../../src/ui/portable/api.ts";
 import { Collector } from "../../../src/ui/collector.ts";
 import type { ScenarioFixture } from "../simulator/scenario-fixture.ts";
 

@@ -3,7 +3,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { parseAction } from "../../../src/ui/actions.ts";
-import type { LiveNode } from "../../../src/ui/shared/api.ts";
+import type { LiveNode } from "../../../src/ui/portable/api.ts";
 import { findLeader } from "../../../src/ui/page/live/cluster.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { CollectorFixture } from "../../support/ui/collector-fixture.ts";

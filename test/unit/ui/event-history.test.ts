@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeState, TraceEvent } from "../../../src/trace/events.ts";
-import { EventHistory } from "../../../src/ui/shared/event-history.ts";
+import { EventHistory } from "../../../src/ui/portable/event-history.ts";
 
 function timerEvent(node: number, timeMs: number): TraceEvent {
   const state = { term: timeMs } as NodeState;

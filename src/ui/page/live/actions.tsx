@@ -3,8 +3,8 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
-import type { Action, ActionResult, Health } from "../../shared/api.ts";
-import { toLines } from "../../shared/message-lines.ts";
+import type { Action, ActionResult, Health } from "../../portable/api.ts";
+import { toLines } from "../../portable/message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import type { Leader } from "./cluster.ts";
 import { StopDialog, TransferDialog } from "./dialogs.tsx";

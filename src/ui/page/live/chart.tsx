@@ -1,6 +1,6 @@
 /** Draws one measurement over the last minute as a small bar chart. */
 
-import type { Sample } from "../../shared/api.ts";
+import type { Sample } from "../../portable/api.ts";
 import { formatMeasurement, roundUpScale } from "./numbers.ts";
 
 /** The number of seconds that a chart shows. Each second is one unit of the SVG's width. */

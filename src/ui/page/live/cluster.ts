@@ -3,7 +3,7 @@
 import type { NodeId, Term } from "../../../base/types.ts";
 import { isOldLeader, latestLeaderTerm } from "../../../trace/node-state.ts";
 import type { Scene } from "../../../trace/steps.ts";
-import type { LiveNode } from "../../shared/api.ts";
+import type { LiveNode } from "../../portable/api.ts";
 
 /** The running node that leads the latest term. */
 export interface Leader {

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import type { NodeId } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
-import type { Action } from "../../shared/api.ts";
+import type { Action } from "../../portable/api.ts";
 import { Dialog } from "../shell/controls.tsx";
 import type { Leader } from "./cluster.ts";
 import { Untrusted } from "./panels.tsx";

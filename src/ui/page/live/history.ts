@@ -2,8 +2,8 @@
 
 import type { LogIndex, Term } from "../../../base/types.ts";
 import type { EntryLabel, Recording, TraceEvent } from "../../../trace/events.ts";
-import type { LiveUpdate } from "../../shared/api.ts";
-import { EventHistory } from "../../shared/event-history.ts";
+import type { LiveUpdate } from "../../portable/api.ts";
+import { EventHistory } from "../../portable/event-history.ts";
 
 /** The number of events that the page retains, and with which a replay opens. */
 export const RETAINED_EVENTS = 10_000;

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { printable } from "../../../base/text.ts";
-import type { LiveUpdate, LockRow, StateMachineSummary } from "../../shared/api.ts";
+import type { LiveUpdate, LockRow, StateMachineSummary } from "../../portable/api.ts";
 import { formatMeasurement } from "./numbers.ts";
 
 /** Lists the newest committed client entries, newest first. */

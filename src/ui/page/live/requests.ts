@@ -1,6 +1,6 @@
 /** Sends the page's two kinds of request to the server of `raft ui`. */
 
-import type { Action, ActionResult, LiveUpdate } from "../../shared/api.ts";
+import type { Action, ActionResult, LiveUpdate } from "../../portable/api.ts";
 
 /** The time after which the page gives up on a request for an update. */
 const UPDATE_TIMEOUT_MS = 5_000;

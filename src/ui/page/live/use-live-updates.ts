@@ -1,7 +1,7 @@
 /** Polls the server of `raft ui` for the state and the events of the cluster. */
 
 import { useEffect, useState } from "preact/hooks";
-import type { LiveUpdate } from "../../shared/api.ts";
+import type { LiveUpdate } from "../../portable/api.ts";
 import { PageHistory } from "./history.ts";
 import { requestUpdate } from "./requests.ts";
 

@@ -1,7 +1,7 @@
 /** Decides what the top of the live view says about the cluster and the connection to it. */
 
 import { capitalize } from "../../../base/text.ts";
-import type { Health, LiveUpdate } from "../../shared/api.ts";
+import type { Health, LiveUpdate } from "../../portable/api.ts";
 import { formatTimeOfDay } from "./numbers.ts";
 import type { LiveState } from "./use-live-updates.ts";
 

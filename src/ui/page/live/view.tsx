@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { LiveUpdate } from "../../shared/api.ts";
+import type { LiveUpdate } from "../../portable/api.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
 import { LogTable } from "../cluster/logs.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { EntryLabel, NodeState, TraceEvent } from "../../../../src/trace/events.ts";
 import { findPeriods } from "../../../../src/trace/periods.ts";
 import type { Step } from "../../../../src/trace/steps.ts";
-import type { LiveNode } from "../../../../src/ui/shared/api.ts";
+import type { LiveNode } from "../../../../src/ui/portable/api.ts";
 import { findLeader, sceneOf } from "../../../../src/ui/page/live/cluster.ts";
 import { latestElectionStart } from "../../../../src/ui/page/live/election.ts";
 import {
