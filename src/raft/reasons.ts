@@ -4,7 +4,10 @@ import { formatNodes } from "../base/lists.ts";
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { CoreState } from "./state.ts";
 
-/** Formats the reason for a role change after an election timeout. */
+/**
+ * Formats the reason for a role change after an election timeout. The replay reads the time from
+ * this text, in `silenceBefore`.
+ */
 export function formatElectionTimeout(state: CoreState): string {
   const elapsed = formatMs(state.nowMs - state.leaderContactMs);
   const leader = state.leader === null ? "any leader" : `leader ${state.leader.id}`;

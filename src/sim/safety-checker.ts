@@ -17,7 +17,7 @@ interface LogPosition {
 }
 
 /** The state of a node after its previous event. */
-interface NodeState {
+interface CheckedState {
   /** The term in which the node is the leader, or 0 if it is not the leader. */
   readonly leaderTerm: Term;
   readonly last: LogPosition;
@@ -34,7 +34,7 @@ export class SafetyChecker {
   /** The leader of each term that has had a leader. */
   readonly leaders = new Map<Term, NodeId>();
   readonly #onViolation: (message: string) => void;
-  readonly #lastStates = new WeakMap<Core, NodeState>();
+  readonly #lastStates = new WeakMap<Core, CheckedState>();
   /** The checksum of every entry that has been the last entry of some log, by index and term. */
   readonly #lastEntryChecksums = new Map<string, number>();
   /** The checksum of each committed record, by the index of the record's last entry. */

@@ -154,17 +154,20 @@ export interface EntryLabel {
   readonly text: string;
 }
 
+/**
+ * The reason why a node is down. Only the simulator reports "crashed". `raft ui` reports "stopped"
+ * or "killed" only if it has evidence for that.
+ */
+export type DownCause = "crashed" | "stopped" | "killed" | "unreachable";
+
 /** An event that no node can record itself. The simulator or `raft ui` adds it. */
 export type ObserverEvent = { readonly timeMs: number } &
-  /**
-   * The node is no longer running or no longer responds. The simulator knows that the node has
-   * "crashed". `raft ui` reports "stopped" or "killed" only if it has evidence for that.
-   */
+  /** The node is no longer running or no longer responds. */
   (
     | {
         readonly type: "down";
         readonly node: NodeId;
-        readonly cause: "crashed" | "stopped" | "killed" | "unreachable";
+        readonly cause: DownCause;
       }
     /** A node that was unreachable responds again, and its process is still the same. */
     | { readonly type: "up"; readonly node: NodeId }

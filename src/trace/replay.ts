@@ -9,7 +9,7 @@ import { SceneTracker } from "./scenes.ts";
 import { describeSilence } from "./sentences/election.ts";
 import { DESCRIBERS, describeSkipped } from "./sentences/node.ts";
 import { describeObserved } from "./sentences/observer.ts";
-import type { Context } from "./sentences/phrases.ts";
+import type { SentenceContext } from "./sentences/phrases.ts";
 import { StepList } from "./step-list.ts";
 import type { Replay, Step } from "./steps.ts";
 
@@ -42,7 +42,7 @@ function indexLabels({ labels, events }: Recording): Replay["labelOf"] {
 class Narrator {
   readonly #scenes = new SceneTracker();
   readonly list = new StepList(this.#scenes);
-  readonly #context: Context;
+  readonly #context: SentenceContext;
   /** The term of the election that already has a landmark, or 0 if no election is in progress. */
   #electionTerm: Term = 0;
 

@@ -31,8 +31,8 @@ export class StepList {
   readonly #scenes: SceneTracker;
   /** The plural predicate of the last step, and the nodes that it is about. */
   #shared: { readonly predicate: string; readonly actors: NodeId[] } | null = null;
-  /** For each node, the sentences that would tell nothing new. */
-  readonly #told = new Map<NodeId, Set<string>>();
+  /** For each node, the sentences that `addUnlessRepeated` has already used. */
+  readonly #used = new Map<NodeId, Set<string>>();
 
   constructor(scenes: SceneTracker) {
     this.#scenes = scenes;
@@ -82,15 +82,15 @@ export class StepList {
    */
   addUnlessRepeated(node: NodeId, draft: Draft): void {
     const text = typeof draft.sentence === "string" ? draft.sentence : draft.sentence.one;
-    const told = this.#told.get(node) ?? new Set();
-    if (told.has(text)) return;
-    this.#told.set(node, told.add(text));
+    const used = this.#used.get(node) ?? new Set();
+    if (used.has(text)) return;
+    this.#used.set(node, used.add(text));
     this.add(draft);
   }
 
   /** Allows the sentences about one node, or about all nodes, to appear again. */
   forget(node?: NodeId): void {
-    if (node === undefined) this.#told.clear();
-    else this.#told.delete(node);
+    if (node === undefined) this.#used.clear();
+    else this.#used.delete(node);
   }
 }

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { TermRun } from "../raft/types.ts";
-import type { EntryLabel, NodeState } from "./events.ts";
+import type { DownCause, EntryLabel, NodeState } from "./events.ts";
 
 /** A recording whose events are ordered by cause and grouped into steps. */
 export interface Replay {
@@ -48,7 +48,7 @@ export interface NodeView {
   /** The latest known state, also if the node is down. Null if no state is known. */
   readonly state: NodeState | null;
   /** The reason why the node is not taking part, or null if it is running. */
-  readonly down: "crashed" | "stopped" | "killed" | "unreachable" | null;
+  readonly down: DownCause | null;
   /** True if the node still acts as leader, although another node leads a later term. */
   readonly isOldLeader: boolean;
   /**
@@ -68,7 +68,7 @@ export interface Arrow {
   readonly to: NodeId;
   /** At most 12 characters, such as "vote?", "yes" or "entry 3". */
   readonly label: string;
-  /** Whether the message is on its way, has arrived, or was dropped by the network. */
+  /** Whether the message is in flight, has arrived, or was dropped by the network. */
   readonly phase: "sent" | "received" | "dropped";
 }
 

@@ -30,7 +30,7 @@ export function timerAt(last: LinkedNodeEvent, nowMs: number): NodeState["timer"
 
 /**
  * Returns the milliseconds without a heartbeat that the core gave as the reason for an election
- * timeout. Returns null for any other event.
+ * timeout, in the wording of `formatElectionTimeout`. Returns null for any other event.
  */
 export function silenceBefore(event: NodeTraceEvent): number | null {
   if (event.type !== "timer") return null;

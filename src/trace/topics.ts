@@ -35,7 +35,7 @@ export type Topic =
   | "acknowledgment"
   /** The leader received a rejection of its entries. */
   | "rejection"
-  /** The node received entries, a snapshot or an order from a leader. */
+  /** The node received entries, a snapshot or another request from a leader. */
   | "receipt"
   /** The node received a heartbeat that had an effect. */
   | "heartbeat"

@@ -16,7 +16,7 @@ import type { Collector } from "./collector.ts";
 /** The number of characters of an appended entry that its events repeat. */
 const MAX_EVENT_TEXT_CHARACTERS = 200;
 
-/** Words the results of actions, with commands to paste. The command line implements this. */
+/** Formats the results of actions, with commands to paste. The command line implements this. */
 export interface ActionFormatter {
   /** Explains a failure, and says whether it is safe to retry. */
   readonly formatError: (error: RaftError) => string;

@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { Sample } from "./portable/api.ts";
+import type { ChartSample } from "./portable/api.ts";
 
 /** The time span that the samples cover. */
 const WINDOW_MS = 60_000;
@@ -14,7 +14,7 @@ type Counters = Pick<NodeReport, "bootId" | "commitIndex" | "commitLatency">;
 /** Computes each sample as the difference between the nodes' counters at two times. */
 export class ChartData {
   /** The samples of the last minute, oldest first. */
-  samples: readonly Sample[] = [];
+  samples: readonly ChartSample[] = [];
   #previous: { readonly timeMs: MonotonicMs; readonly reports: readonly Counters[] } | null = null;
   /** The highest commit index so far. A restarted node reports a lower one for a while. */
   #commitIndex = 0;

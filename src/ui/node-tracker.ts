@@ -7,7 +7,7 @@
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
-import type { EntryLabel, NodeState, TraceEvent, TraceReport } from "../trace/events.ts";
+import type { DownCause, EntryLabel, NodeState, TraceEvent, TraceReport } from "../trace/events.ts";
 import type { LiveNode } from "./portable/api.ts";
 
 /**
@@ -21,7 +21,7 @@ const TRACE_STALE_MS = 2_000;
 const SAMPLING_NOTICE_MS = 3_000;
 
 /** What is known about one process of the node. */
-interface NodeProcess {
+interface TrackedProcess {
   readonly bootId: string;
   /** The time at which this process first responded. */
   readonly firstContactMs: MonotonicMs;
@@ -41,10 +41,10 @@ export class NodeTracker {
   /** The labels of the newest entries in the node's log. */
   tail: readonly EntryLabel[] = [];
   readonly #emit: (event: TraceEvent) => void;
-  #process: NodeProcess | null = null;
+  #process: TrackedProcess | null = null;
   #row: NodeStatus | null = null;
   #state: NodeState | null = null;
-  #down: LiveNode["down"] = null;
+  #down: DownCause | null = null;
   #lastContactMs: MonotonicMs = -Infinity;
   #lastTraceMs: MonotonicMs = -Infinity;
   #lastEventMs: MonotonicMs = -Infinity;
@@ -62,7 +62,10 @@ export class NodeTracker {
     return process && { bootId: process.bootId, fromSequence: process.nextSequence };
   }
 
-  /** Whether the node may respond to a trace request. A status report ends both exceptions. */
+  /**
+   * Whether a trace request is worth sending. It is not while the node is down or runs an older
+   * release, and only a status report can show that this has changed.
+   */
   get isTraceable(): boolean {
     return this.#down === null && this.#process?.lacksTrace === false;
   }
@@ -165,7 +168,7 @@ export class NodeTracker {
    * Notes a response from the process with this boot ID, to a request that was sent at `sentMs`.
    * Returns null if the response is outdated, because a later process has responded since then.
    */
-  #handleContact(bootId: string, sentMs: MonotonicMs, nowMs: MonotonicMs): NodeProcess | null {
+  #handleContact(bootId: string, sentMs: MonotonicMs, nowMs: MonotonicMs): TrackedProcess | null {
     let process = this.#process;
     if (process?.bootId !== bootId) {
       if (process !== null && process.firstContactMs > sentMs) return null;
@@ -185,7 +188,7 @@ export class NodeTracker {
     return process;
   }
 
-  #markDown(cause: "stopped" | "killed" | "unreachable", timeMs: MonotonicMs): void {
+  #markDown(cause: DownCause, timeMs: MonotonicMs): void {
     if (this.#down === null && this.#process !== null)
       this.#record({ type: "down", node: this.id, cause, timeMs });
     // The evidence for a cause does not expire when the nodes that had it go down too.
@@ -210,7 +213,7 @@ export class NodeTracker {
  * first response was slow, if the clocks drift, or if one machine was suspended.
  */
 function updateOffset(
-  process: NodeProcess,
+  process: TrackedProcess,
   nodeMs: number,
   sentMs: MonotonicMs,
   receivedMs: MonotonicMs,

@@ -72,7 +72,7 @@ export const simulateCommand: RaftCommand = {
     port: customFlag(
       "port",
       "With --ui, the TCP port on which to serve the replay; 0 means any free port",
-      `port ${DEFAULT_UI_PORT}, or a free port if that one is in use`,
+      `${DEFAULT_UI_PORT}, or a free port if that one is in use`,
     ),
     "no-open": customFlag("no-open", "With --ui, print the address but do not open a browser"),
     ...pickFlags("json", "verbose"),
@@ -117,7 +117,7 @@ export const simulateCommand: RaftCommand = {
     "A scenario leads the same code through a case from the Raft paper. It only crashes nodes, drops or delays messages, and chooses the random election timeouts. It prints an explanation of each phase, and the logs side by side.",
     `--ui and --html show the run as a replay that you can step through in both directions. A replay has at most the first ${MAX_RECORDED_EVENTS} events of a run.`,
     "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. For example, `1 -> 2` marks a message from node 1 to node 2, entries=[2] means that it carries the entry at index 2, and entries=[8..12] the entries at indexes 8 to 12.",
-    "--trace also shows each message that the network drops, duplicates or delays. It does not show messages to a crashed node. It also hides heartbeats and heartbeat replies that only repeat the previous one, also when a partition drops them.",
+    "--trace also shows each message that the network drops, duplicates or delays. It does not show messages to a crashed node. It also hides heartbeats and heartbeat replies that only repeat the previous one, also when a partition drops them. Any other message is hidden after three repeats.",
     "Unlike in Figure 2 of the Raft paper, a node sends PreVote before an election, to ask whether it could win (section 9.6 of Ongaro's dissertation).",
     "Unlike in the Raft paper, a heartbeat has no prevLogIndex, and its reply has no success field. As in etcd, a heartbeat only maintains leadership and passes on the commit index, so the follower does not check that its log matches the leader's. The leader therefore never sends a leaderCommit above that follower's matchIndex in a heartbeat.",
     "A follower that rejects AppendEntries returns two fields that are not in the Raft paper: hintIndex and hintTerm. They identify the follower's last entry that could still match the leader's log, so that the leader can retry from there.",

@@ -17,7 +17,7 @@ import { createPageFormatter } from "./formatter.ts";
 const CLUSTER_CHOICE_INTERVAL_MS = 1_000;
 
 /** The settings of {@link LiveCluster.run}. */
-interface RunOptions {
+interface WatchOptions {
   /** The ID of the only cluster to show. By default, the first one that responds. */
   readonly clusterId: string | undefined;
   /** True to poll the cluster only after a page has connected. */
@@ -53,7 +53,7 @@ export class LiveCluster implements LiveSource {
    *
    * @throws {CommandError} If no client can be opened.
    */
-  async run(options: RunOptions): Promise<void> {
+  async run(options: WatchOptions): Promise<void> {
     const clientOptions = {
       defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
       reportsLongWait: false,
@@ -65,7 +65,7 @@ export class LiveCluster implements LiveSource {
   }
 
   /** Runs a collector until the signal is aborted or another cluster becomes the default. */
-  async #collect(commandClient: CommandClient, { isOnDemand, signal }: RunOptions): Promise<0> {
+  async #collect(commandClient: CommandClient, { isOnDemand, signal }: WatchOptions): Promise<0> {
     const { client, cluster } = commandClient;
     const { clock } = this.#context;
     const formatter = createPageFormatter(commandClient, this.#context);

@@ -10,6 +10,8 @@ import { isNodeEvent, type Lanes, type LinkedEvent, laneOf } from "./lanes.ts";
 
 /** The longest time after the last contact with a node in which its messages still arrive. */
 const LAST_MESSAGES_WINDOW_MS = 1_000;
+/** The distance of an outage from its neighbors, so that no tie-break decides their order. */
+const TIE_MARGIN_MS = 0.001;
 
 /**
  * Shifts each node's clock just far enough that no message arrives before it is sent. Clocks that
@@ -108,8 +110,10 @@ function estimateOutageMs(
       if (hasLostLeader(linked, node)) timeoutMs = Math.min(timeoutMs, timeMs);
     }
   }
-  // The margins keep the order independent of how ties are broken.
-  return Math.min(Math.max(lastContactMs, lastMessageMs + 0.001), timeoutMs - 0.001);
+  return Math.min(
+    Math.max(lastContactMs, lastMessageMs + TIE_MARGIN_MS),
+    timeoutMs - TIE_MARGIN_MS,
+  );
 }
 
 function hasLostLeader({ event, previous }: LinkedEvent, leader: NodeId): boolean {

@@ -10,7 +10,7 @@ import type { LinkedNodeEvent } from "../order/lanes.ts";
 import { silenceBefore } from "../timers.ts";
 import { changeOf } from "../topics.ts";
 import {
-  type Context,
+  type SentenceContext,
   formatNodeSet,
   isReceipt,
   recipientsOf,
@@ -21,7 +21,7 @@ import {
 /** Explains why a node's election timer ran out. `cluster` is the one before the timeout. */
 export function describeSilence(
   { event, previous }: LinkedNodeEvent,
-  { cluster }: Context,
+  { cluster }: SentenceContext,
 ): string {
   const { node } = event;
   const before = previous?.event.state;
@@ -93,7 +93,7 @@ export function describeCandidacy(group: NodeGroup): string {
 }
 
 /** Describes a won election, and says so if the winner's log is not the longest. */
-export function describeVictory({ main }: NodeGroup, { cluster }: Context): string {
+export function describeVictory({ main }: NodeGroup, { cluster }: SentenceContext): string {
   const { node, state } = main.event;
   const votes = changeOf(main.event, "role")?.votes ?? [];
   if (state.voters.length === 1 && votes[0] === node)
@@ -122,7 +122,7 @@ export function describeTally(group: NodeGroup): string {
   return `With the ${noun}${senders.length > 1 ? "s" : ""} of ${formatNodeSet(senders)}, node ${node} has ${count} of the ${needed} ${noun}s that it needs (${section}).`;
 }
 
-type Vote = Extract<CoreEvent, { type: "vote" }>;
+type VoteEvent = Extract<CoreEvent, { type: "vote" }>;
 
 /** Describes a voter's decision and the rule behind it. */
 export function describeDecision({ main }: NodeGroup): Sentence {
@@ -151,7 +151,7 @@ export function describeDecision({ main }: NodeGroup): Sentence {
   return { one: `declines ${declined}: it ${reason}`, many: `decline ${declined}: they ${reason}` };
 }
 
-function describeGrant(vote: Extract<Vote, { result: "granted" }>): Sentence {
+function describeGrant(vote: Extract<VoteEvent, { result: "granted" }>): Sentence {
   const candidate = `node ${vote.candidate}`;
   if (vote.reason === "repeated request") {
     const rest = `vote for ${candidate}, which has asked again (§5.2).`;
@@ -177,7 +177,7 @@ function describeGrant(vote: Extract<Vote, { result: "granted" }>): Sentence {
 
 /** Returns the reason for a rejection by one voter and, if voters can share it, by several. */
 function formatRejectionReason(
-  vote: Extract<Vote, { result: "rejected" }>,
+  vote: Extract<VoteEvent, { result: "rejected" }>,
   voter: NodeId,
 ): readonly [one: string, many?: string] {
   switch (vote.reason) {

@@ -4,7 +4,7 @@ import type { NodeGroup } from "../groups.ts";
 import { termAt } from "../node-state.ts";
 import { changeOf } from "../topics.ts";
 import {
-  type Context,
+  type SentenceContext,
   formatEntries,
   formatLabeledEntries,
   isReceipt,
@@ -14,7 +14,7 @@ import {
 } from "./phrases.ts";
 
 /** Describes what a node does with entries, a snapshot or an order from a leader. */
-export function describeReceipt(group: NodeGroup, context: Context): Sentence {
+export function describeReceipt(group: NodeGroup, context: SentenceContext): Sentence {
   const event = group.main.event as Receipt;
   const { node, from, state } = event;
   if (event.message.term < state.term) return describeStaleMessage(event);
@@ -28,7 +28,7 @@ export function describeReceipt(group: NodeGroup, context: Context): Sentence {
   }
   return isReceipt(event, "timeoutNow")
     ? `Node ${node} ignores the request of node ${from} to take over, because it cannot start an election now (thesis §3.10).`
-    : `Node ${node} is told by leader ${from} that its disk has lost entries, and checks its log.`;
+    : `Node ${node} learns from leader ${from} that its disk has lost entries, and checks its log.`;
 }
 
 function describeStaleMessage({ from, message, state }: Receipt): Sentence {
@@ -37,7 +37,11 @@ function describeStaleMessage({ from, message, state }: Receipt): Sentence {
   return { one: `rejects ${rest}`, many: `reject ${rest}` };
 }
 
-function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Context): Sentence {
+function describeEntries(
+  group: NodeGroup,
+  event: Receipt<"append">,
+  context: SentenceContext,
+): Sentence {
   const { node, from, state, message } = event;
   const { prevLogIndex, prevLogTerm, lastIndex } = message;
   if (changeOf(event, "truncated")) return describeTruncation(group, event, context);
@@ -91,7 +95,7 @@ function describeEntries(group: NodeGroup, event: Receipt<"append">, context: Co
 function describeTruncation(
   group: NodeGroup,
   event: Receipt<"append">,
-  context: Context,
+  context: SentenceContext,
 ): Sentence {
   const { firstIndex, lastIndex, localEntryTerm, leaderEntryTerm } = changeOf(event, "truncated")!;
   const deleted = context.cluster.viewOf(event.node)!.overwritten!;
@@ -121,7 +125,7 @@ function wasLeader({ main }: NodeGroup): boolean {
 }
 
 /** Describes a heartbeat that is outdated, announces a leader, or carries a new commit index. */
-export function describeHeartbeat({ main }: NodeGroup, context: Context): Sentence {
+export function describeHeartbeat({ main }: NodeGroup, context: SentenceContext): Sentence {
   const event = main.event as Receipt<"heartbeat">;
   const { from, state, message } = event;
   if (message.term < state.term) return describeStaleMessage(event);

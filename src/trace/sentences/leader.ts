@@ -8,7 +8,7 @@ import { majorityIndexOf, quorumOf, syncedIndexOf, termAt } from "../node-state.
 import type { LinkedNodeEvent } from "../order/lanes.ts";
 import { changeOf } from "../topics.ts";
 import {
-  type Context,
+  type SentenceContext,
   formatEntries,
   formatLabeledEntries,
   formatNodeSet,
@@ -21,7 +21,7 @@ import {
 } from "./phrases.ts";
 
 /** Describes the entries that the leader appends, and sends if it does so in the same step. */
-export function describeAppend(group: NodeGroup, context: Context): string {
+export function describeAppend(group: NodeGroup, context: SentenceContext): string {
   const { event } = group.main;
   const { node, state } = event;
   const { firstIndex, lastIndex } = event as Extract<typeof event, { type: "append" }>;
@@ -68,7 +68,7 @@ function memberRoleOf({ voters, learners }: NodeState, id: NodeId): "voter" | "l
 export function describeSend(
   group: NodeGroup,
   { prevLogIndex, lastIndex }: Extract<TracedMessage, { type: "append" }>,
-  context: Context,
+  context: SentenceContext,
 ): string {
   const { node, state } = group.main.event;
   const peers = formatNodeSet(recipientsOf(group, "append"));
@@ -92,7 +92,7 @@ function isOneRange(group: NodeGroup): boolean {
 }
 
 /** Describes failed consistency checks, and the leader's next attempt if the step includes it. */
-export function describeRejection(group: NodeGroup, context: Context): string {
+export function describeRejection(group: NodeGroup, context: SentenceContext): string {
   const { node, state, from, message } = group.main.event as Receipt<"appendReply">;
   const senders = sendersOf(group);
   const retry = sentMessage(group, "append");
@@ -113,20 +113,20 @@ export function describeRejection(group: NodeGroup, context: Context): string {
 }
 
 /** Describes acknowledgments that commit nothing yet. */
-export function describeAcknowledgment(group: NodeGroup, context: Context): string {
+export function describeAcknowledgment(group: NodeGroup, context: SentenceContext): string {
   const { node, state, from, message } = group.main.event as Receipt<"appendReply">;
   const index = message.matchIndex;
-  const count = holdersOf(state, index).length;
+  const count = syncedVotersOf(state, index).length;
   const senders = sendersOf(group).filter((id) => id === from || syncedIndexOf(state, id) >= index);
-  const news = `Leader ${node} learns that ${formatNodeSet(senders)} ${senders.length > 1 ? "have" : "has"} ${formatLabeledEntries(context, state, index, index)}`;
+  const clause = `Leader ${node} learns that ${formatNodeSet(senders)} ${senders.length > 1 ? "have" : "has"} ${formatLabeledEntries(context, state, index, index)}`;
   if (state.learners.includes(from))
-    return `${news}, but a learner does not count toward a majority (thesis §4.2.1).`;
-  if (count >= quorumOf(state)) return `${news} on disk (§5.3).`;
-  return `${news}, which makes ${count} of the ${quorumOf(state)} copies that a commit needs (§5.3).`;
+    return `${clause}, but a learner does not count toward a majority (thesis §4.2.1).`;
+  if (count >= quorumOf(state)) return `${clause} on disk (§5.3).`;
+  return `${clause}, which makes ${count} of the ${quorumOf(state)} copies that a commit needs (§5.3).`;
 }
 
 /** Explains why the leader does not commit an entry that is on a majority (Figure 8). */
-export function describeEarlierTerm({ main }: NodeGroup, context: Context): string {
+export function describeEarlierTerm({ main }: NodeGroup, context: SentenceContext): string {
   const { node, state } = main.event;
   const index = majorityIndexOf(state);
   const entry = capitalize(formatLabeledEntries(context, state, index, index));
@@ -136,7 +136,7 @@ export function describeEarlierTerm({ main }: NodeGroup, context: Context): stri
 }
 
 /** Describes a commit, including the entries of earlier terms that it covers. */
-export function describeCommit({ main }: NodeGroup, context: Context): string {
+export function describeCommit({ main }: NodeGroup, context: SentenceContext): string {
   const { node, state } = main.event;
   const index = state.commitIndex;
   // A new leader may not know what its predecessors have committed.
@@ -151,13 +151,13 @@ export function describeCommit({ main }: NodeGroup, context: Context): string {
   }
   const entries = formatLabeledEntries(context, state, firstIndex, index);
   const pronoun = firstIndex === index ? "it" : "them";
-  const holders = holdersOf(state, index);
-  if (state.voters.length === 1 && holders[0] === node)
+  const voters = syncedVotersOf(state, index);
+  if (state.voters.length === 1 && voters[0] === node)
     return `Leader ${node} is the only voter, so it commits ${entries} as soon as it has synced ${pronoun} to disk (§5.3).`;
-  return `${formatSubject(holders)}, a majority, ${holders.length > 1 ? "have" : "has"} ${entries} on disk, so leader ${node} commits ${pronoun} (§5.3).`;
+  return `${formatSubject(voters)}, a majority, ${voters.length > 1 ? "have" : "has"} ${entries} on disk, so leader ${node} commits ${pronoun} (§5.3).`;
 }
 
 /** Returns the voters that have synced an entry, as far as the leader knows. */
-function holdersOf(state: NodeState, index: LogIndex): readonly NodeId[] {
+function syncedVotersOf(state: NodeState, index: LogIndex): readonly NodeId[] {
   return state.voters.filter((id) => syncedIndexOf(state, id) >= index);
 }

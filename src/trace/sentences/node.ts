@@ -23,7 +23,7 @@ import {
   describeSend,
 } from "./leader.ts";
 import {
-  type Context,
+  type SentenceContext,
   formatEntries,
   formatNodeSet,
   recipientsOf,
@@ -31,28 +31,29 @@ import {
 } from "./phrases.ts";
 
 /** The function that writes the sentence for each topic. */
-export const DESCRIBERS: Readonly<Record<Topic, (group: NodeGroup, context: Context) => Sentence>> =
-  {
-    start: describeStart,
-    "data loss": describeDataLoss,
-    decision: describeDecision,
-    "pre-vote": describePreVote,
-    candidacy: describeCandidacy,
-    victory: describeVictory,
-    "step down": describeStepDown,
-    tally: describeTally,
-    "leader lost": describeLostLeader,
-    "transfer timeout": describeTransferTimeout,
-    request: describeRequest,
-    append: describeAppend,
-    commit: describeCommit,
-    "earlier term": describeEarlierTerm,
-    acknowledgment: describeAcknowledgment,
-    rejection: describeRejection,
-    receipt: describeReceipt,
-    heartbeat: describeHeartbeat,
-    sync: describeSync,
-  };
+export const DESCRIBERS: Readonly<
+  Record<Topic, (group: NodeGroup, context: SentenceContext) => Sentence>
+> = {
+  start: describeStart,
+  "data loss": describeDataLoss,
+  decision: describeDecision,
+  "pre-vote": describePreVote,
+  candidacy: describeCandidacy,
+  victory: describeVictory,
+  "step down": describeStepDown,
+  tally: describeTally,
+  "leader lost": describeLostLeader,
+  "transfer timeout": describeTransferTimeout,
+  request: describeRequest,
+  append: describeAppend,
+  commit: describeCommit,
+  "earlier term": describeEarlierTerm,
+  acknowledgment: describeAcknowledgment,
+  rejection: describeRejection,
+  receipt: describeReceipt,
+  heartbeat: describeHeartbeat,
+  sync: describeSync,
+};
 
 /** Reports the events that a busy node left out before `event`. */
 export function describeSkipped({ node, skipped }: NodeTraceEvent): string {
@@ -105,7 +106,7 @@ function describeTransferTimeout({ main: { event } }: NodeGroup): string {
   return `Node ${to} has not taken over in time, so leader ${event.node} cancels the transfer and accepts entries again (thesis §3.10).`;
 }
 
-function describeRequest(group: NodeGroup, context: Context): string {
+function describeRequest(group: NodeGroup, context: SentenceContext): string {
   const { node, message } = group.main.event as Extract<NodeTraceEvent, { type: "send" }>;
   const recipients = recipientsOf(group, message.type);
   const peers = formatNodeSet(recipients);
@@ -118,7 +119,7 @@ function describeRequest(group: NodeGroup, context: Context): string {
     case "installSnapshot":
       return `Leader ${node} has trimmed entries that ${peers} ${recipients.length > 1 ? "need" : "needs"}, so it sends a snapshot up to entry ${message.lastIncludedIndex} (§7).`;
     case "timeoutNow":
-      return `Node ${node} transfers its leadership: ${peers} has the whole log, and is told to start an election (thesis §3.10).`;
+      return `Node ${node} transfers its leadership: it tells ${peers}, which has the whole log, to start an election (thesis §3.10).`;
     default:
       return `Leader ${node} tells ${peers} to stop voting, because acknowledged entries are missing from the disk.`;
   }

@@ -6,7 +6,7 @@ import type { NodeId } from "../../base/types.ts";
 import type { ObserverEvent, TracedMessage } from "../events.ts";
 import type { Scene } from "../steps.ts";
 import {
-  type Context,
+  type SentenceContext,
   formatEntries,
   formatLabeledEntries,
   formatNodeSet,
@@ -26,7 +26,10 @@ const OUTAGE_VERBS = {
 } as const;
 
 /** Describes one observer event, or the same fault of several messages from one sender. */
-export function describeObserved(events: readonly ObserverEvent[], context: Context): Sentence {
+export function describeObserved(
+  events: readonly ObserverEvent[],
+  context: SentenceContext,
+): Sentence {
   const event = events[0]!;
   switch (event.type) {
     case "down": {
@@ -57,7 +60,7 @@ export function describeObserved(events: readonly ObserverEvent[], context: Cont
   }
 }
 
-function describePartition(cuts: Scene["cuts"], { cluster }: Context): string {
+function describePartition(cuts: Scene["cuts"], { cluster }: SentenceContext): string {
   if (cuts.length === 0)
     return "The partition ends, and messages can travel between all nodes again.";
   const isCut = (a: NodeId, b: NodeId) =>
@@ -89,7 +92,7 @@ const FAULT_PHRASES = {
   delayed: "The network delays",
 } as const;
 
-function describeFaults(faults: readonly Fault[], context: Context): string {
+function describeFaults(faults: readonly Fault[], context: SentenceContext): string {
   const { fault, from } = faults[0]!;
   const names = new Set(faults.map((each) => formatMessageName(each, context)));
   // Heartbeats are not worth a mention next to another message.
@@ -113,7 +116,7 @@ const MESSAGE_NAMES: Readonly<Record<TracedMessage["type"], string>> = {
   lostData: "the notice of lost entries",
 };
 
-function formatMessageName({ from, message }: Fault, context: Context): string {
+function formatMessageName({ from, message }: Fault, context: SentenceContext): string {
   if (message.type === "append" && message.lastIndex > message.prevLogIndex) {
     const range = [message.prevLogIndex + 1, message.lastIndex] as const;
     const sender = context.cluster.viewOf(from)?.state;

@@ -16,7 +16,7 @@ const MAX_QUOTED_LENGTH = 20;
 const MAX_TEXT_LIST_LENGTH = MAX_QUOTED_LENGTH + 2;
 
 /** What a sentence may know besides its own events. */
-export interface Context {
+export interface SentenceContext {
   /** The cluster after the events of the step. */
   readonly cluster: Pick<
     SceneTracker,
@@ -59,7 +59,7 @@ export function formatEntries(firstIndex: LogIndex, lastIndex: LogIndex): string
  * differ at an index: `entries 3 and 4 ("ant", no-op)` or `entry 3 (no-op of term 2)`.
  */
 export function formatLabeledEntries(
-  { labelOf }: Context,
+  { labelOf }: SentenceContext,
   log: Pick<NodeState, "termRuns" | "lastIndex">,
   firstIndex: LogIndex,
   lastIndex: LogIndex,

@@ -7,8 +7,7 @@
  */
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
-import type { EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
-import type { NodeView } from "../../trace/steps.ts";
+import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
 
 /**
  * The ID of the `<script type="application/json">` element in which a simulation's page has its
@@ -25,7 +24,7 @@ export interface LiveUpdate {
   readonly nodes: readonly LiveNode[];
   readonly health: Health;
   /** One sample per second for the last minute, oldest first. */
-  readonly samples: readonly Sample[];
+  readonly samples: readonly ChartSample[];
   /** The newest committed client entries, newest first. `timeMs` is the time since 1970. */
   readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
   /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
@@ -53,7 +52,8 @@ export interface LiveNode {
   readonly host: string | null;
   /** The latest known state. Null if the node has never reported one. */
   readonly state: NodeState | null;
-  readonly down: NodeView["down"];
+  /** The reason why the node is not taking part, or null if it is running. */
+  readonly down: DownCause | null;
   /**
    * Sentences that explain why a running node contributes no events, such as an old release. Its
    * `state` then has no timer, and only the term of the last entry. Null for all other nodes.
@@ -69,12 +69,15 @@ export interface Health {
   readonly summary: string;
   /** The lines that follow the verdict, such as the time since the leader was elected. */
   readonly details: readonly string[];
-  /** The problems with their remedies. A line that is a command to paste has `isCommand` set. */
-  readonly problems: readonly (readonly { readonly text: string; readonly isCommand: boolean }[])[];
+  /** The problems with their remedies. */
+  readonly problems: readonly MessageLines[];
 }
 
+/** The lines of one message. A line that is a command to paste has `isCommand` set. */
+export type MessageLines = readonly { readonly text: string; readonly isCommand: boolean }[];
+
 /** The activity of the cluster in one second. A null value was not measured. */
-export interface Sample {
+export interface ChartSample {
   readonly timeMs: number;
   /** The number of entries that were committed, per second. */
   readonly commitRate: number | null;

@@ -1,9 +1,9 @@
 /** Finds the commands in a message of the command line, so that the page can offer to copy them. */
 
-import type { Health } from "./api.ts";
+import type { MessageLines } from "./api.ts";
 
-/** Splits a message into lines. A command is indented by `advice`, and follows a colon. */
-export function toLines(message: string): Health["problems"][number] {
+/** Splits a message into lines. Commands are the indented lines that directly follow a colon. */
+export function toLines(message: string): MessageLines {
   let mayBeCommand = false;
   return message
     .split("\n")

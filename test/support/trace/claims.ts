@@ -1,6 +1,7 @@
 /**
- * Checks what the sentences of a replay claim against the scenes, and against the nodes' own events.
- * It reads only the text, as a user does, so it shares no logic with the code that writes the text.
+ * Checks what the sentences of a replay claim against the scenes, and against the nodes' own
+ * events. It reads only the text, as a user does, so it shares no logic with the code that writes
+ * the text.
  */
 
 import type { NodeState, NodeTraceEvent, Recording } from "../../../src/trace/events.ts";

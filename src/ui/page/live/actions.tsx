@@ -3,7 +3,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
-import type { Action, ActionResult, Health } from "../../portable/api.ts";
+import type { Action, ActionResult, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import type { Leader } from "./cluster.ts";
@@ -60,7 +60,7 @@ export function useActions(token: string | null): Actions {
 }
 
 /** Returns the full explanation of an action that has not succeeded, for the list of problems. */
-export function adviceOf(result: Actions["result"]): Health["problems"] {
+export function adviceOf(result: Actions["result"]): readonly MessageLines[] {
   if (result === null || result.outcome === "done") return [];
   const [summary = "", ...rest] = result.message.split("\n");
   const isUnknownAppend = result.type === "append" && result.outcome === "unknown";

@@ -1,6 +1,6 @@
 /** Draws one measurement over the last minute as a small bar chart. */
 
-import type { Sample } from "../../portable/api.ts";
+import type { ChartSample } from "../../portable/api.ts";
 import { formatMeasurement, roundUpScale } from "./numbers.ts";
 
 /** The number of seconds that a chart shows. Each second is one unit of the SVG's width. */
@@ -19,7 +19,7 @@ interface ChartProps {
   readonly title: string;
   /** The unit that follows a value, such as "ms". */
   readonly unit: string;
-  readonly samples: readonly Sample[];
+  readonly samples: readonly ChartSample[];
   readonly field: "commitRate" | "latencyMs";
   /** The time of the chart's right edge, on the clock of `samples`. */
   readonly nowMs: number;

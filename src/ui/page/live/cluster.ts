@@ -1,7 +1,7 @@
 /** Derives what the live view shows and permits from the nodes of an update. */
 
 import type { NodeId, Term } from "../../../base/types.ts";
-import { isOldLeader, latestLeaderTerm } from "../../../trace/node-state.ts";
+import { isOldLeader, latestLeaderTerm, quorumOf } from "../../../trace/node-state.ts";
 import type { Scene } from "../../../trace/steps.ts";
 import type { LiveNode } from "../../portable/api.ts";
 
@@ -12,6 +12,8 @@ export interface Leader {
   readonly host: string | null;
   /** The number of voters in the leader's configuration. */
   readonly voterCount: number;
+  /** The number of voters that form a majority. */
+  readonly quorum: number;
   /** The other voters that are running, by ascending ID. */
   readonly otherVoters: readonly LiveNode[];
 }
@@ -23,7 +25,8 @@ export function findLeader(nodes: readonly LiveNode[]): Leader | null {
   for (const { id, host, state } of running) {
     if (state?.role !== "leader" || state.term !== latestTerm) continue;
     const otherVoters = running.filter((node) => node.id !== id && state.voters.includes(node.id));
-    return { id, term: state.term, host, voterCount: state.voters.length, otherVoters };
+    const voterCount = state.voters.length;
+    return { id, term: state.term, host, voterCount, quorum: quorumOf(state), otherVoters };
   }
   return null;
 }

@@ -43,8 +43,7 @@ export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
 
 /** Names the node that would stop, warns of the consequences, and offers two ways to stop it. */
 export function StopDialog({ leader, onClose }: LeaderDialogProps) {
-  const { id, term, host, voterCount, otherVoters } = leader;
-  const quorum = Math.floor(voterCount / 2) + 1;
+  const { id, term, host, voterCount, quorum, otherVoters } = leader;
   const keepsQuorum = otherVoters.length >= quorum;
   const choices: Choice[] = [
     {

@@ -14,6 +14,9 @@ export const MAX_REPLAY_EVENTS = 2 * RETAINED_EVENTS;
 /** The number of entry labels that the page retains besides those in the events. */
 export const RETAINED_LABELS = 5_000;
 
+/** The number of such labels at which a replay that stays open takes no further ones. */
+const MAX_REPLAY_LABELS = 2 * RETAINED_LABELS;
+
 /** The recent events and labels that the page has received from one `raft ui` process. */
 export class PageHistory {
   readonly events = new EventHistory(RETAINED_EVENTS);
@@ -104,7 +107,7 @@ export class GrowingRecording {
     }
     if (this.#events.length === countBefore) return false;
     for (const label of this.#history.labels) {
-      if (this.#labels.size >= 2 * RETAINED_LABELS) break;
+      if (this.#labels.size >= MAX_REPLAY_LABELS) break;
       this.#labels.set(keyOf(label.index, label.term), label);
     }
     return true;

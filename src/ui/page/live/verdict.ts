@@ -1,7 +1,7 @@
 /** Decides what the top of the live view says about the cluster and the connection to it. */
 
 import { capitalize } from "../../../base/text.ts";
-import type { Health, LiveUpdate } from "../../portable/api.ts";
+import type { LiveUpdate, MessageLines } from "../../portable/api.ts";
 import { formatTimeOfDay } from "./numbers.ts";
 import type { LiveState } from "./use-live-updates.ts";
 
@@ -14,7 +14,7 @@ export interface Verdict {
   readonly detail: string;
   /** A second, less important line. It may be empty. */
   readonly footnote: string;
-  readonly problems: Health["problems"];
+  readonly problems: readonly MessageLines[];
   /** True if the nodes and panels show the past instead of the present. */
   readonly isStale: boolean;
 }
@@ -65,7 +65,7 @@ export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
     problems: [],
     isStale: true,
   });
-  const failure = (title: string, detail: string, remedy: Health["problems"][number]): Verdict => ({
+  const failure = (title: string, detail: string, remedy: MessageLines): Verdict => ({
     ...waiting(title, detail),
     tone: "bad",
     problems: [remedy],
