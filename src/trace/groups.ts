@@ -6,12 +6,12 @@
  * causal order, because it never takes a receipt whose send has not been shown.
  */
 
-import type { NodeTraceEvent, ObserverEvent, TraceEvent } from "./events.ts";
+import type { NodeTraceEvent, ObserverEvent, TracedMessage, TraceEvent } from "./events.ts";
 import { isNodeEvent, type LinkedEvent, type LinkedNodeEvent } from "./order/lanes.ts";
 import { type Topic, topicOf } from "./topics.ts";
 
 /** The longest time between the first and the last event of a group. */
-const MAX_GROUP_DURATION_MS = 100;
+export const MAX_GROUP_DURATION_MS = 100;
 /** The longest time between two messages that belong to one broadcast. */
 const MAX_BROADCAST_DURATION_MS = 5;
 /** The number of events after a dropped message that are searched for the rest of its broadcast. */
@@ -165,7 +165,7 @@ function completes(
   const isToSender = main.type === "receive" && main.from === to;
   switch (topic) {
     case "decision":
-      return isToSender && message.type === `${main.message.type}Reply`;
+      return isToSender && isReplyTo(main.message, message);
     case "pre-vote":
       return message.type === "preVote";
     case "candidacy":
@@ -187,12 +187,22 @@ function completes(
     case "heartbeat":
       return isToSender && message.type === "heartbeatReply" && message.term > main.message.term;
     case "receipt":
-      return isToSender && message.type === "appendReply";
+      return isToSender && isReplyTo(main.message, message);
     case "sync":
       return message.type === "appendReply" && message.result === "matched";
     default:
       return false;
   }
+}
+
+/** Checks whether `reply` belongs to `request`, and not to an earlier request of the same node. */
+function isReplyTo(request: TracedMessage, reply: TracedMessage): boolean {
+  if (reply.type !== "appendReply")
+    return reply.type === `${request.type}Reply` && reply.round === request.round;
+  if (reply.result !== "matched") return reply.round === request.round;
+  // One acknowledgment covers all entries that the follower has accepted so far.
+  const isAccepted = request.type !== "append" || reply.matchIndex >= request.prevLogIndex;
+  return isAccepted && reply.term === request.term;
 }
 
 /** Checks whether a send goes out together with `first`, to a further peer. */

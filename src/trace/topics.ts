@@ -48,7 +48,7 @@ export function topicOf(linked: LinkedNodeEvent): Topic | null {
   const changed = event.changes.length > 0 ? topicOfChanges(linked) : null;
   if (changed !== null) return changed;
   if (event.type === "append") return "append";
-  if (event.type === "send") return isRequest(event.message) ? "request" : null;
+  if (event.type === "send") return isCurrentRequest(event.message, event.state) ? "request" : null;
   const { state } = event;
   if (state.role === "leader" && before !== null) {
     if (state.commitIndex > before.commitIndex) return "commit";
@@ -101,8 +101,24 @@ function hasNewEarlierMajority(before: NodeState, state: NodeState): boolean {
   return isNew && termAt(state, index) !== state.term;
 }
 
-function isRequest({ type }: TracedMessage): boolean {
-  return type !== "heartbeat" && !type.endsWith("Reply");
+/**
+ * Checks whether a message is a request, other than a heartbeat, of the sender's present role and
+ * term. A node handles all waiting input before it sends, so a request can be obsolete by then.
+ */
+function isCurrentRequest({ type, term }: TracedMessage, sender: NodeState): boolean {
+  switch (type) {
+    case "preVote":
+      return sender.role === "pre-candidate" && term === sender.term + 1;
+    case "vote":
+      return sender.role === "candidate" && term === sender.term;
+    case "append":
+    case "installSnapshot":
+    case "lostData":
+      return sender.role === "leader" && term === sender.term;
+    default:
+      // A leader that has removed itself sends this request when it steps down.
+      return type === "timeoutNow";
+  }
 }
 
 function topicOfReceipt(

@@ -4,7 +4,7 @@ import { formatNumber } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { CoreEvent, LogComparison } from "../../raft/ready.ts";
 import type { NodeTraceEvent } from "../events.ts";
-import type { NodeGroup } from "../groups.ts";
+import { MAX_GROUP_DURATION_MS, type NodeGroup } from "../groups.ts";
 import { quorumOf } from "../node-state.ts";
 import type { LinkedNodeEvent } from "../order/lanes.ts";
 import { silenceBefore } from "../timers.ts";
@@ -27,7 +27,12 @@ export function describeSilence(
   const before = previous?.event.state;
   if (before?.role === "candidate") {
     const rivals = cluster.nodes.filter(({ state }) => state?.term === before.term);
+    // A rival may have won without knowing it yet.
+    const hasWinner = rivals.some(
+      ({ id }) => rivals.filter(({ state }) => state?.votedFor === id).length >= quorumOf(before),
+    );
     const isSplit =
+      !hasWinner &&
       rivals.some(({ id, state }) => id !== node && state?.votedFor === id) &&
       rivals.every(({ state }) => state?.leader === null);
     const count = `${before.votes.length} of the ${quorumOf(before)} votes that it needs`;
@@ -59,21 +64,30 @@ export function describeVoteRequest(group: NodeGroup, type: "vote" | "preVote"):
       ? `Candidate ${node} still lacks a majority, so it asks ${peers} again (§5.2).`
       : `Candidate ${node} has synced its own vote to disk, and asks ${peers} to vote for it (§5.2).`;
   }
-  const cause = causeOfSend(group.main);
-  if (isResend || cause === undefined || changeOf(cause, "role") === undefined)
+  if (hasAskedBefore(group.main, recipientsOf(group, type)[0]!))
     return `Node ${node} is not a candidate yet, so it asks ${peers} for a pre-vote again (thesis §9.6).`;
+  const cause = causeOfSend(group.main);
+  if (cause === undefined || changeOf(cause, "role") === undefined)
+    return `Node ${node} asks ${peers} whether it could win term ${state.term + 1} (thesis §9.6).`;
   if (cause.type !== "receive") return describePreVote(group);
   return `Node ${node} has no leader either, and is better placed than node ${cause.from}, so it starts its own pre-vote for term ${state.term + 1} (thesis §9.6).`;
 }
 
-/** Returns the last event before a send that is neither a send nor a sync. */
+/** Checks whether a node has asked `voter` for a pre-vote since it became a pre-candidate. */
+function hasAskedBefore(send: LinkedNodeEvent, voter: NodeId): boolean {
+  for (let at = send.previous; at?.event.state.role === "pre-candidate"; at = at.previous) {
+    const { event } = at;
+    if (event.type === "send" && event.to === voter && event.message.type === "preVote")
+      return true;
+  }
+  return false;
+}
+
+/** Returns the event that has just caused a send. It is neither a send nor a sync. */
 function causeOfSend(send: LinkedNodeEvent): NodeTraceEvent | undefined {
   let linked = send.previous;
-  while (linked?.event.type === "send" || linked?.event.type === "sync") {
-    if (linked.isResend) return undefined;
-    linked = linked.previous;
-  }
-  return linked?.event;
+  while (linked?.event.type === "send" || linked?.event.type === "sync") linked = linked.previous;
+  return linked && send.timeMs - linked.timeMs <= MAX_GROUP_DURATION_MS ? linked.event : undefined;
 }
 
 /** Describes the start of an election. */
@@ -102,7 +116,9 @@ export function describeVictory({ main }: NodeGroup, { cluster }: SentenceContex
   const lastTerm = log.termRuns.at(-1)?.term ?? 0;
   const longer = votes.find((id) => {
     const other = cluster.viewOf(id)?.state;
-    return other && other.lastIndex > log.lastIndex && other.termRuns.at(-1)!.term < lastTerm;
+    // A node that has trimmed all its entries lists no term.
+    const otherTerm = other?.termRuns.at(-1)?.term ?? lastTerm;
+    return other && other.lastIndex > log.lastIndex && otherTerm < lastTerm;
   });
   if (longer !== undefined)
     return `Node ${node} wins term ${state.term} with a shorter log than node ${longer}, because its last entry has a higher term (§5.4.1).`;
@@ -220,6 +236,8 @@ export function describeStepDown({ main }: NodeGroup): string {
     return `Leader ${node} has not heard from a majority for an election timeout, so it steps down (thesis §6.2).`;
   if (reason.includes("disk has not completed"))
     return `Leader ${node} steps down, because its disk has stalled and another node may still be able to write.`;
+  if (wasLeader && reason.includes("corrupt entries"))
+    return `Leader ${node} steps down, because its log has corrupt entries.`;
   if (event.type !== "receive")
     return `Node ${node} may no longer campaign, so it becomes a follower again.`;
   if (state.leader === event.from)

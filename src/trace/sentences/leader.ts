@@ -77,6 +77,9 @@ export function describeSend(
   if (lastIndex === prevLogIndex)
     return `Leader ${node} asks ${peers} whether the logs match up to entry ${prevLogIndex} (§5.3).`;
   const entries = formatLabeledEntries(context, state, prevLogIndex + 1, lastIndex);
+  // An acknowledgment can arrive between the decision to send and the send.
+  if (recipientsOf(group, "append").some((peer) => syncedIndexOf(state, peer) >= lastIndex))
+    return `Leader ${node} sends ${entries} to ${peers} (§5.3).`;
   const pronoun = lastIndex > prevLogIndex + 1 ? "them" : "it";
   return `Leader ${node} sends ${entries} to ${peers}, because it has no acknowledgment of ${pronoun} yet (§5.3).`;
 }
@@ -130,6 +133,8 @@ export function describeEarlierTerm({ main }: NodeGroup, context: SentenceContex
   const { node, state } = main.event;
   const index = majorityIndexOf(state);
   const entry = capitalize(formatLabeledEntries(context, state, index, index));
+  if (index <= context.cluster.commitIndexBefore(state.term))
+    return `${entry} is already committed, but leader ${node} cannot know that until it commits an entry of term ${state.term} (§8).`;
   const term = termAt(state, index);
   const origin = term === undefined ? "an earlier term" : `term ${term}`;
   return `${entry} is on a majority, but leader ${node} does not commit it: it is from ${origin}, not from term ${state.term} (§5.4.2).`;

@@ -62,8 +62,10 @@ export function describeSkipped({ node, skipped }: NodeTraceEvent): string {
 
 function describeStart({ main }: NodeGroup): Sentence {
   const { node, state } = main.event;
-  if (!state.voters.includes(node))
+  if (state.learners.includes(node))
     return `Node ${node} starts as a learner, which copies the log but does not vote (thesis §4.2.1).`;
+  if (!state.voters.includes(node))
+    return `Node ${node} starts and waits for a leader, because the configuration in its own log does not list it (thesis §4.1).`;
   if (state.term === 0 && state.lastIndex === 0) {
     return {
       one: "starts as a follower with an empty log (§5.2).",

@@ -89,7 +89,7 @@ const CLAIMS: readonly Claim[] = [
   [/^Node \d+ votes for node (\d+)/, ({ state }, id) => state.votedFor === id],
   [/^Node \d+ (?:votes|would vote) for/, (evidence) => !hasArrow(evidence, /^(no|not now)$/)],
   [/^Node \d+ (?:rejects|declines) the (?:pre-)?vote/, (evidence) => !hasArrow(evidence, /^yes$/)],
-  [/^Node \d+ rejects (?:entr|the log)/, (evidence) => !hasArrow(evidence, /^(have|ok)/)],
+  [/^Node \d+ rejects (?:entr|the log)/, (evidence) => !hasArrow(evidence, /^ok/)],
   [/^Node \d+ (?:appends|finds that its log already)/, (evidence) => !hasArrow(evidence, /^no$/)],
   [
     /steps down/,
@@ -141,7 +141,7 @@ const CLAIMS: readonly Claim[] = [
       state.matchIndexes.every(({ id, matchIndex }) => id !== peer || matchIndex < index),
   ],
   [/^Node \d+ starts as a learner/, ({ state, step }) => state.learners.includes(step.actor!)],
-  [/^Node \d+ starts as a follower/, ({ state }) => state.role === "follower"],
+  [/^Node \d+ (?:starts as a follower|restarts)/, ({ state }) => state.role === "follower"],
 ];
 
 /**

@@ -161,11 +161,13 @@ describe("the sentences of buildReplay", () => {
       lastLogIndex: 1,
       lastLogTerm: 1,
     } as const;
-    const retry = (timeMs: number) => sendEvent([2, 3], timeMs, message);
+    const state = { role: "pre-candidate", leader: null } as const;
+    const retry = (timeMs: number) => sendEvent([2, 3], timeMs, message, { state });
     const again =
       "Node 2 is not a candidate yet, so it asks node 3 for a pre-vote again (thesis §9.6).";
     const cut = { type: "partition", timeMs: 120, cuts: [[1, 2]] } as const;
     expect(sentencesOf(retry(0), retry(50), retry(100), cut, retry(150))).toEqual([
+      "Node 2 asks node 3 whether it could win term 2 (thesis §9.6).",
       again,
       "Nodes 1 and 2 can no longer reach each other.",
       again,
@@ -260,5 +262,92 @@ describe("the sentences of buildReplay", () => {
   ])("says: %s", (sentence, node, change, state = {}) => {
     const event = nodeEvent(node, 0, { type: "timer" }, { changes: [change], state });
     expect(sentencesOf(event)).toEqual([sentence]);
+  });
+});
+
+// A real node handles all waiting input before it sends what that input has caused.
+describe("buildReplay, if a node's state changes before its message is sent", () => {
+  const lastEntry = { lastLogIndex: 1, lastLogTerm: 1 };
+  const preVote = { type: "preVote", term: 2, round: 1, ...lastEntry } as const;
+  const vote = { ...preVote, type: "vote", round: 2, isLeadershipTransfer: false } as const;
+  const preCandidate = { state: { role: "pre-candidate", leader: null } } as const;
+
+  it.each([
+    ["a pre-vote request of a candidate", preVote, { role: "candidate", term: 2 }],
+    ["a pre-vote request of a follower", preVote, { role: "follower" }],
+    ["a pre-vote request for an earlier term", preVote, { role: "pre-candidate", term: 2 }],
+    ["a vote request of a leader", vote, { role: "leader", term: 2 }],
+    ["a vote request of a follower", vote, { role: "follower", term: 2 }],
+    ["a notice of a former leader", { type: "lostData", term: 1, round: 1, matchIndex: 1 }, {}],
+  ] as const)("has no step for %s", (_, message, state) => {
+    expect(sentencesOf(sendEvent([2, 3], 0, message, { state }))).toEqual([]);
+  });
+
+  it('says "again" only if the node has asked the same voter before', () => {
+    const sentences = sentencesOf(
+      timeoutEvent(2, 0, 300),
+      sendEvent([2, 1], 0, preVote, preCandidate),
+      sendEvent([2, 3], 500, preVote, preCandidate),
+      sendEvent([2, 3], 1_000, { ...preVote, round: 2 }, preCandidate),
+    );
+    expect(sentences.slice(2)).toEqual([
+      "Node 2 asks node 3 whether it could win term 2 (thesis §9.6).",
+      "Node 2 is not a candidate yet, so it asks node 3 for a pre-vote again (thesis §9.6).",
+    ]);
+  });
+
+  it("does not draw the reply to an earlier request next to a decision", () => {
+    const reason = { result: "deferred", reason: "abstaining" } as const;
+    const changes = [{ type: "vote", isPreVote: true, candidate: 2, term: 2, ...reason }] as const;
+    const reply = { type: "preVoteReply", term: 2, requestTerm: 2, result: "granted" } as const;
+    const [step] = stepsOf(
+      receiveEvent([2, 3], 0, { ...preVote, round: 2 }, { changes }),
+      sendEvent([3, 2], 0, { ...reply, round: 1 }),
+    );
+    expect(step!.scene.arrows).toMatchObject([{ label: "pre-vote?" }]);
+  });
+});
+
+describe("the sentences of buildReplay about a change of leader", () => {
+  const roleChange = (role: "leader" | "follower" | "pre-candidate", reason = "") =>
+    [{ type: "role", role, term: 2, reason, votes: [1, 2] }] as const;
+
+  it("does not call a vote split if a rival has a majority, but does not know it yet", () => {
+    const voted = (votedFor: number) => ({ term: 2, leader: null, votedFor });
+    const sentences = sentencesOf(
+      stateEvent(1, 0, { state: { ...voted(3), role: "follower" } }),
+      stateEvent(2, 0, { state: { ...voted(2), role: "candidate", votes: [2] } }),
+      stateEvent(3, 0, { state: { ...voted(3), role: "candidate", votes: [3] } }),
+      timeoutEvent(2, 300, 300),
+    );
+    expect(sentences[0]).toMatch(/^Candidate 2 has only 1 of the 2 votes/);
+  });
+
+  it("describes a victory with the vote of a node that has trimmed its whole log", () => {
+    const sentences = sentencesOf(
+      stateEvent(2, 0, { state: { termRuns: [], lastIndex: 9 } }),
+      stateEvent(1, 1, { changes: roleChange("leader"), state: { term: 2 } }),
+    );
+    expect(sentences).toEqual([expect.stringMatching(/^Node 1 becomes the leader of term 2/)]);
+  });
+
+  it("says that a leader with a corrupt log steps down", () => {
+    const changes = roleChange("follower", "this node's log has corrupt entries");
+    expect(
+      sentencesOf(stateEvent(1, 0), stateEvent(1, 1, { changes, state: { role: "follower" } })),
+    ).toEqual(["Leader 1 steps down, because its log has corrupt entries."]);
+  });
+
+  it("does not present an entry that an earlier leader has committed as uncommitted", () => {
+    const termRuns = [1, 2].map((term) => ({ firstIndex: term, term }));
+    const leader = { term: 2, termRuns, lastIndex: 2, commitIndex: 0 };
+    const sentences = sentencesOf(
+      stateEvent(2, 0, { state: { commitIndex: 1 } }),
+      stateEvent(1, 1, { state: leader }),
+      stateEvent(1, 2, { state: { ...leader, matchIndexes: [{ id: 3, matchIndex: 1 }] } }),
+    );
+    expect(sentences).toEqual([
+      "Entry 1 is already committed, but leader 1 cannot know that until it commits an entry of term 2 (§8).",
+    ]);
   });
 });
