@@ -54,6 +54,8 @@ type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases" | "trace">
 /** A node and the state of the loop that polls its events. */
 interface PolledNode {
   readonly tracker: NodeTracker;
+  /** False if the latest status has no row for the node, for example after its removal. */
+  isListed: boolean;
   /** The pending trace requests, which every caller shares so that only one is in flight. */
   draining: Promise<void> | null;
   /** The end of the time in which the node is polled at `STOPPING_TRACE_INTERVAL_MS`. */
@@ -121,7 +123,7 @@ export class Collector {
   async update(cursor: number): Promise<LiveUpdate> {
     const health = await this.start();
     const nowMs = this.#clock.monotonicMs();
-    const trackers = [...this.#nodes.values()].map(({ tracker }) => tracker);
+    const trackers = [...this.#nodes.values()].flatMap((node) => (node.isListed ? node.tracker : []));
     const tails = trackers.flatMap(({ tail }) => tail);
     const [newest] = (this.#status?.reports ?? [])
       .filter(({ stateMachines }) => stateMachines !== undefined)
@@ -209,21 +211,24 @@ export class Collector {
     return this.#formatHealth(result);
   }
 
-  /** Starts polling the nodes that are new in the status, and forgets those that have left it. */
+  /**
+   * Starts polling the nodes that are new in the status, and hides those that have left it. Their
+   * trackers remain, so that a node that returns does not deliver its events a second time.
+   */
   #updateNodeList({ nodes: rows }: ClusterStatus): void {
-    for (const id of this.#nodes.keys())
-      if (!rows.some((row) => row.id === id)) this.#nodes.delete(id);
+    for (const [id, node] of this.#nodes) node.isListed = rows.some((row) => row.id === id);
     for (const { id } of rows) {
       if (this.#nodes.has(id)) continue;
       const tracker = new NodeTracker(id, (event) => this.#history.add(event));
-      const node = { tracker, draining: null, stoppingUntilMs: 0, pause: new AbortController() };
+      const pause = new AbortController();
+      const node = { tracker, isListed: true, draining: null, stoppingUntilMs: 0, pause };
       this.#nodes.set(id, node);
       this.#pollTrace(node).catch(this.#rejectFailed);
     }
   }
 
   async #pollTrace(node: PolledNode): Promise<void> {
-    while (this.#isOpen && this.#nodes.get(node.tracker.id) === node) {
+    while (this.#isOpen) {
       const isStopping = this.#clock.monotonicMs() < node.stoppingUntilMs;
       const intervalMs = isStopping ? STOPPING_TRACE_INTERVAL_MS : TRACE_INTERVAL_MS;
       await sleep(this.#clock, intervalMs, node.pause.signal);

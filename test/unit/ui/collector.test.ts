@@ -147,6 +147,21 @@ describe("Collector", () => {
     await scenario.waitFor("the removal", page.client.removeMember(4));
     added.kill();
     await page.until("three nodes", ({ nodes }) => nodes.length === 3);
+    await page.runFor(3_000);
+    expect(page.lifeOf(4)).toEqual(["start", "unreachable"]);
+  });
+
+  it("does not repeat the events of a node that leaves the status and returns", async () => {
+    const { scenario, page, follower } = await watchCluster();
+    const status = await scenario.waitFor("the status", page.client.status());
+    const isOther = ({ id }: { id: number }) => id !== follower.id;
+    const others = { nodes: status.nodes.filter(isOther), reports: status.reports.filter(isOther) };
+    const spy = vi.spyOn(page.client, "status").mockResolvedValue({ ...status, ...others });
+    await page.until("two nodes", ({ nodes }) => nodes.length === 2);
+    spy.mockRestore();
+    await page.until("three nodes", ({ nodes }) => nodes.length === 3);
+    await page.runFor(1_000);
+    expect(page.lifeOf(follower.id).filter((type) => type === "start")).toEqual(["start"]);
   });
 
   it("follows a member that was wiped and replaced", async () => {
