@@ -366,10 +366,14 @@ export function canChangeMode(path: string): boolean {
  * Makes the regular file behind a descriptor readable only by its owner.
  *
  * @returns "unchanged" if the file is already private, or is a terminal, a pipe or on Windows.
+ *   "failed" if the mode cannot be changed, or if another user owns the file and so can read it.
  */
 export function makeFilePrivate(descriptor: number): "unchanged" | "changed" | "failed" {
   const stats = process.platform === "win32" ? null : orNull(() => fs.fstatSync(descriptor));
-  if (stats === null || !stats.isFile() || (stats.mode & 0o044) === 0) return "unchanged";
+  if (stats === null || !stats.isFile()) return "unchanged";
+  const isOwnerTrusted = stats.uid === process.geteuid?.() || stats.uid === 0;
+  if (!isOwnerTrusted) return "failed";
+  if ((stats.mode & 0o044) === 0) return "unchanged";
   return orNull(() => fs.fchmodSync(descriptor, stats.mode & 0o733)) === null
     ? "failed"
     : "changed";

@@ -1,7 +1,10 @@
-/** Tests the retry of file operations that fail because another program has the file open. */
+/** Tests the retry of operations on a busy file, and the protection of an output file. */
 
-import { describe, expect, it } from "vitest";
-import { retryWhileFileBusy } from "../../../src/os/file-system.ts";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { makeFilePrivate, retryWhileFileBusy } from "../../../src/os/file-system.ts";
 
 /** Returns an operation that fails with `code` the given number of times and then succeeds. */
 function failingOperation(failures: number, code: string) {
@@ -27,5 +30,22 @@ describe("retryWhileFileBusy", () => {
     const { tried, change } = failingOperation(1, code);
     expect(() => retryWhileFileBusy(change, platform)).toThrow(code);
     expect(tried.times).toBe(1);
+  });
+});
+
+describe.skipIf(process.platform === "win32")("makeFilePrivate", () => {
+  it.each([0o622, 0o666])("fails for a file that another user has prepared (mode %i)", (mode) => {
+    const directory = fs.mkdtempSync(join(tmpdir(), "raft-test-"));
+    const descriptor = fs.openSync(join(directory, "output"), "w");
+    // A file of root is trusted, so a test that runs as root gives the file away.
+    if (process.geteuid?.() === 0) fs.fchownSync(descriptor, 1_000, 1_000);
+    const user = vi.spyOn(process, "geteuid").mockReturnValue(fs.fstatSync(descriptor).uid + 1);
+    onTestFinished(() => {
+      user.mockRestore();
+      fs.closeSync(descriptor);
+      fs.rmSync(directory, { recursive: true });
+    });
+    fs.fchmodSync(descriptor, mode);
+    expect(makeFilePrivate(descriptor)).toBe("failed");
   });
 });
