@@ -98,7 +98,10 @@ export type NodeAction =
   | { readonly type: "append"; readonly firstIndex: LogIndex; readonly lastIndex: LogIndex }
   /** A write of log entries, or of the term and vote, is now synced to disk. */
   | { readonly type: "sync"; readonly what: "log" | "vote" }
-  /** The core has changed for another reason, such as a request to transfer leadership. */
+  /**
+   * The core has changed for another reason, such as a request to transfer leadership, or events
+   * that a busy node has skipped.
+   */
   | { readonly type: "change" };
 
 /**

@@ -55,6 +55,8 @@ class Narrator {
     const first = events[0]!;
     const { node, skipped, type } = first.event;
     if (skipped > 0) {
+      // A routine event has no step of its own that would show the state after the gap.
+      if (topic === null) this.#scenes.applyNodeEvent(first);
       const sentence = describeSkipped(first.event);
       this.list.add({ first, prelude: "skipped", sentence, shown: [], landmark: null });
     }

@@ -123,7 +123,9 @@ export class Collector {
   async update(cursor: number): Promise<LiveUpdate> {
     const health = await this.start();
     const nowMs = this.#clock.monotonicMs();
-    const trackers = [...this.#nodes.values()].flatMap((node) => (node.isListed ? node.tracker : []));
+    const trackers = [...this.#nodes.values()].flatMap((node) =>
+      node.isListed ? node.tracker : [],
+    );
     const tails = trackers.flatMap(({ tail }) => tail);
     const [newest] = (this.#status?.reports ?? [])
       .filter(({ stateMachines }) => stateMachines !== undefined)

@@ -143,6 +143,19 @@ describe("the event buffer of a node", () => {
       expect(bufferOf(fixture, id).length).toBeLessThan(maxEvents);
   });
 
+  it("ends with the node's final state after a load that it has sampled", async () => {
+    const fixture = await ScenarioFixture.bootstrapped();
+    const client = await fixture.connectClient();
+    let index = 0;
+    for (let i = 0; i < 900; i++) index = await fixture.send(client, "load");
+    await runForMs(fixture, 1_000);
+    for (const id of [1, 2, 3]) {
+      const last = bufferOf(fixture, id).at(-1)!;
+      expect(last.skipped).toBeGreaterThan(0);
+      expect(last.state).toMatchObject({ lastIndex: index, commitIndex: index });
+    }
+  });
+
   it("still has an election after a minute of load, and samples the same messages on both ends", async () => {
     const fixture = await ScenarioFixture.bootstrapped({}, []);
     const [leader, follower] = [fixture.leader()!.id, fixture.follower().id];

@@ -4,7 +4,7 @@
  * node does. README.md describes which events are left out.
  */
 
-import type { LogIndex, NodeId } from "../../base/types.ts";
+import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import { withLastIndex } from "../../protocol/traced-message.ts";
 import type { Core } from "../../raft/core.ts";
@@ -27,6 +27,9 @@ import { EventSampler } from "./sampler.ts";
 
 /** The number of labels per event while the node is busy. Labels take most of an event's memory. */
 const MAX_SAMPLED_LABELS = 4;
+
+/** The time without a skipped event after which a node records the state in which a load left it. */
+const LOAD_END_DELAY_MS = 250;
 
 /** The types of the messages that are never sampled. */
 const ELECTION_MESSAGE_TYPES: ReadonlySet<RaftMessage["type"]> = new Set([
@@ -74,6 +77,7 @@ export class Recorder {
   #foldedForListener = 0;
   #folded = 0;
   #skipped = 0;
+  #lastSkipMs: MonotonicMs = 0;
 
   /** Creates the recorder of a core that has just started, and records the start. */
   constructor(deps: RecorderDependencies) {
@@ -194,9 +198,11 @@ export class Recorder {
   /** Asks the sampler whether the buffer gets a replication event, and counts the event if not. */
   #admit(round: number | null): boolean {
     // The core's time is recent enough for this purpose, and costs less than reading the clock.
-    const isAdmitted = this.#sampler.admit(round, this.#deps.core.nowMs);
-    if (!isAdmitted) this.#skipped += 1;
-    return isAdmitted;
+    const { nowMs } = this.#deps.core;
+    if (this.#sampler.admit(round, nowMs)) return true;
+    this.#skipped += 1;
+    this.#lastSkipMs = nowMs;
+    return false;
   }
 
   /** Reports whether an event must be created, either for the buffer or for the listener. */
@@ -207,6 +213,9 @@ export class Recorder {
   #countFolded(): void {
     this.#folded += 1;
     this.#foldedForListener += 1;
+    // An idle node records nothing, so its last event would otherwise show a state during the load.
+    if (this.#skipped > 0 && this.#deps.core.nowMs - this.#lastSkipMs >= LOAD_END_DELAY_MS)
+      this.#record({ type: "change" }, NONE, true);
   }
 
   /**

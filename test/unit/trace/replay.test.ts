@@ -32,6 +32,11 @@ function request(timeMs: number, text = "x"): TraceEvent {
 }
 
 describe("the scenes of buildReplay", () => {
+  it("shows the state after skipped events in the step that reports them", () => {
+    const steps = stepsOf(stateEvent(1, 0), stateEvent(1, 9, { skipped: 5, state: { term: 2 } }));
+    expect(steps).toMatchObject([{ scene: { nodes: [{ state: { term: 2 } }, {}, {}] } }]);
+  });
+
   it("has no steps and no periods if there are no events", () => {
     expect(buildReplay(recordingOf([]))).toMatchObject({ steps: [], periods: [] });
   });
