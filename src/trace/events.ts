@@ -164,64 +164,65 @@ export interface EntryLabel {
 export type DownCause = "crashed" | "stopped" | "killed" | "unreachable";
 
 /** An event that no node can record itself. The simulator or `raft ui` adds it. */
-export type ObserverEvent = { readonly timeMs: number } &
+export type ObserverEvent = Observation & { readonly timeMs: number };
+
+/** The part of an observer event that says what happened. */
+type Observation =
   /** The node is no longer running or no longer responds. */
-  (
-    | {
-        readonly type: "down";
-        readonly node: NodeId;
-        readonly cause: DownCause;
-      }
-    /** A node that was unreachable responds again, and its process is still the same. */
-    | { readonly type: "up"; readonly node: NodeId }
-    /** The node's buffer has overflowed, so `count` of its events are missing at this point. */
-    | { readonly type: "overflow"; readonly node: NodeId; readonly count: number }
-    /**
-     * The simulated network has changed. `cuts` lists every pair of nodes that cannot communicate
-     * from now on, and is empty if the partition has ended.
-     */
-    | {
-        readonly type: "partition";
-        readonly cuts: readonly (readonly [NodeId, NodeId])[];
-        /** The node whose partition from the other nodes begins or ends with this event. */
-        readonly change?: { readonly node: NodeId; readonly isIsolated: boolean };
-      }
-    /** The simulated network has dropped, duplicated or delayed a message. */
-    | {
-        readonly type: "fault";
-        readonly fault: "lost" | "partitioned" | "duplicated" | "delayed";
-        readonly from: NodeId;
-        readonly to: NodeId;
-        readonly message: TracedMessage;
-      }
-    /** A client has requested an append. */
-    | { readonly type: "request"; readonly text: string }
-    /** A client has learned the outcome of an append, or has stopped waiting (`index` is null). */
-    | {
-        readonly type: "response";
-        readonly text: string;
-        readonly index: LogIndex | null;
-        /** The rest of the acknowledgment, if the append succeeded. */
-        readonly result?: {
-          readonly term: Term;
-          /** The nodes that had synced the entry. Empty if an earlier leader committed it. */
-          readonly persistedOn: readonly NodeId[];
-          readonly tookMs: number;
-        };
-        /** The first line of the client's error, if it has stopped waiting. */
-        readonly error?: string;
-      }
-    /** A scenario's explanation of the present state, and of the phase that begins here. */
-    | {
-        readonly type: "note";
-        /** The name of the phase, such as "The vote splits". */
-        readonly title: string;
-        /** The main statement, as one sentence. It is the sentence of the note's own step. */
-        readonly headline: string;
-        /** The explanation, which stays visible until the next note. */
-        readonly text: string;
-      }
-  );
+  | {
+      readonly type: "down";
+      readonly node: NodeId;
+      readonly cause: DownCause;
+    }
+  /** A node that was unreachable responds again, and its process is still the same. */
+  | { readonly type: "up"; readonly node: NodeId }
+  /** The node's buffer has overflowed, so `count` of its events are missing at this point. */
+  | { readonly type: "overflow"; readonly node: NodeId; readonly count: number }
+  /**
+   * The simulated network has changed. `cuts` lists every pair of nodes that cannot communicate
+   * from now on, and is empty if the partition has ended.
+   */
+  | {
+      readonly type: "partition";
+      readonly cuts: readonly (readonly [NodeId, NodeId])[];
+      /** The node whose partition from the other nodes begins or ends with this event. */
+      readonly change?: { readonly node: NodeId; readonly isIsolated: boolean };
+    }
+  /** The simulated network has dropped, duplicated or delayed a message. */
+  | {
+      readonly type: "fault";
+      readonly fault: "lost" | "partitioned" | "duplicated" | "delayed";
+      readonly from: NodeId;
+      readonly to: NodeId;
+      readonly message: TracedMessage;
+    }
+  /** A client has requested an append. */
+  | { readonly type: "request"; readonly text: string }
+  /** A client has learned the outcome of an append, or has stopped waiting (`index` is null). */
+  | {
+      readonly type: "response";
+      readonly text: string;
+      readonly index: LogIndex | null;
+      /** The rest of the acknowledgment, if the append succeeded. */
+      readonly result?: {
+        readonly term: Term;
+        /** The nodes that had synced the entry. Empty if an earlier leader committed it. */
+        readonly persistedOn: readonly NodeId[];
+        readonly tookMs: number;
+      };
+      /** The first line of the client's error, if it has stopped waiting. */
+      readonly error?: string;
+    }
+  /** A scenario's explanation of the present state, and of the phase that begins here. */
+  | {
+      readonly type: "note";
+      /** The name of the phase, such as "The vote splits". */
+      readonly title: string;
+      /** The main statement, as one sentence. It is the sentence of the note's own step. */
+      readonly headline: string;
+      /** The explanation, which stays visible until the next note. */
+      readonly text: string;
+    };
 
 /** A node's response to a request for its recent events. */
 export interface TraceReport {

@@ -1,4 +1,4 @@
-/** Checks that the replay tells the truth about random runs, and survives events that are nonsense. */
+/** Checks that the replay is true for random runs, and tolerates invalid events. */
 
 import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";

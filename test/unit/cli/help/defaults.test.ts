@@ -17,6 +17,7 @@ import { outcomeOf, parseLine } from "../../../support/cli/run-command.ts";
 const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   up: ["--id", "1"],
   send: ["hello"],
+  simulate: ["--ui"],
   http: ["8080"],
   kv: ["get", "key", "--etcd", "1"],
   trim: ["--before", "5"],
@@ -44,7 +45,7 @@ async function effectOf(command: RaftCommand, option: string, argv: readonly str
     return read.mock.results[read.mock.calls.findIndex(([name]) => name === option)]
       ?.value as unknown;
   }
-  if (command.name === "ui") {
+  if (command.name === "ui" || (command.name === "simulate" && option === "port")) {
     const serve = vi.spyOn(Bun, "serve").mockImplementation(() => {
       throw new Error("no server");
     });
