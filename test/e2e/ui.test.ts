@@ -150,13 +150,23 @@ describe("raft ui", () => {
     expect(existsSync(record)).toBe(false);
   });
 
-  it("leaves a default port that is in use, but fails if the user has chosen that port", async () => {
+  it("has no default port, for which another user could plant a service worker", async () => {
     const fixture = createFixture();
-    const first = await UiFixture.start(fixture, ["ui"]);
-    const second = await UiFixture.start(fixture, ["ui"]);
-    expect(second.http.port).not.toBe(first.http.port);
-    expect(second.token).not.toBe(first.token);
-    await expectFailure(fixture, ["ui", `--port=${first.http.port}`], 8, /already in use/);
+    const runs = [];
+    // The operating system may choose the same port twice, but hardly three times.
+    for (let run = 0; run < 3; run++) {
+      const ui = await UiFixture.start(fixture, ["ui"]);
+      runs.push({ port: ui.http.port, token: ui.token });
+      await ui.process.stop();
+    }
+    expect(new Set(runs.map(({ port }) => port)).size).toBeGreaterThan(1);
+    expect(new Set(runs.map(({ token }) => token)).size).toBe(3);
+  });
+
+  it("fails if the port that the user has chosen is in use", async () => {
+    const fixture = createFixture();
+    const { http } = await UiFixture.start(fixture);
+    await expectFailure(fixture, ["ui", `--port=${http.port}`], 8, /already in use/);
   });
 
   it.runIf(isLinux)("makes the file private to which it prints the address", async () => {

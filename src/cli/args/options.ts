@@ -58,9 +58,6 @@ export const CLIENT_TIMEOUT_MS = 2_000;
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;
 
-/** The TCP port on which `raft ui` serves its page if that port is free. */
-export const DEFAULT_UI_PORT = 7_400;
-
 /** The defaults and limits of `raft simulate`. */
 export const SIMULATE = {
   maxSeed: 0xffff_ffff,

@@ -18,7 +18,7 @@ import { runScenario } from "../../sim/scenarios/run.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
 import type { Recording } from "../../trace/events.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, DEFAULT_UI_PORT, pickFlags, SIMULATE } from "../args/options.ts";
+import { customFlag, pickFlags, SIMULATE } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
 import { parseFraction } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
@@ -71,8 +71,8 @@ export const simulateCommand: RaftCommand = {
     ui: customFlag("ui", "After the run, serve its replay and open it in a browser, until Ctrl-C"),
     port: customFlag(
       "port",
-      "With --ui, the TCP port on which to serve the replay; 0 means any free port",
-      `${DEFAULT_UI_PORT}, or a free port if that one is in use`,
+      "With --ui, the TCP port on which to serve the replay",
+      "a free port, which changes with every start",
     ),
     "no-open": customFlag("no-open", "With --ui, print the address but do not open a browser"),
     ...pickFlags("json", "verbose"),

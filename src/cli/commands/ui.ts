@@ -5,7 +5,7 @@
 
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, DEFAULT_UI_PORT, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -27,8 +27,8 @@ export const uiCommand: RaftCommand = {
   args: {
     port: customFlag(
       "port",
-      "TCP port on which to serve the page; 0 means any free port",
-      `${DEFAULT_UI_PORT}, or a free port if that one is in use`,
+      "TCP port on which to serve the page",
+      "a free port, which changes with every start",
     ),
     "no-open": FLAGS["no-open"],
     json: customFlag("json", "Print the address, or the error, as one JSON object"),

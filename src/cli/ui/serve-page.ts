@@ -5,7 +5,6 @@ import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { Recording } from "../../trace/events.ts";
 import { openPageServer, type PageContent, type PageServer } from "../../ui/server.ts";
-import { DEFAULT_UI_PORT } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, openBrowser } from "./browser.ts";
@@ -20,7 +19,10 @@ const LISTEN_ERRORS: Readonly<Record<string, string>> = {
 
 /** The user's choices about how to serve the page. */
 export interface PageOptions {
-  /** The TCP port. If null, the server uses the default port, or a free one if that is in use. */
+  /**
+   * The TCP port, or null or 0 for a free one. There is no default port, because a browser trusts
+   * whatever has used a port before (see the threat model in ui/README.md).
+   */
   readonly port: number | null;
   /** False if the user does not want a browser to open. */
   readonly opensBrowser: boolean;
@@ -57,13 +59,12 @@ export function listen(
   context: CommandContext,
 ): PageServer {
   try {
-    return openPageServer(port ?? DEFAULT_UI_PORT, content, context.clock);
+    return openPageServer(port ?? 0, content, context.clock);
   } catch (error) {
     if (!(error instanceof Error && "code" in error)) throw error;
-    if (port === null) return listen(0, content, context);
     const code = String(error.code);
     const reason = LISTEN_ERRORS[code] ?? code;
-    throw new CommandError(`cannot serve the page on port ${port}: ${reason}`, 8);
+    throw new CommandError(`cannot serve the page on port ${port ?? 0}: ${reason}`, 8);
   }
 }
 

@@ -45,13 +45,6 @@ async function effectOf(command: RaftCommand, option: string, argv: readonly str
     return read.mock.results[read.mock.calls.findIndex(([name]) => name === option)]
       ?.value as unknown;
   }
-  if (command.name === "ui" || (command.name === "simulate" && option === "port")) {
-    const serve = vi.spyOn(Bun, "serve").mockImplementation(() => {
-      throw new Error("no server");
-    });
-    await outcomeOf(command.run(args, context));
-    return serve.mock.lastCall?.[0].port;
-  }
   if (command.name === "bench") return readBenchOptions(args);
   if (command.name === "simulate") return readSimulateOptions(args, 0);
   const [{ initialVoters, timings, mtuBytes }] = readUpSettings(
