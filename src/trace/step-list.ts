@@ -62,7 +62,8 @@ export class StepList {
     }
     const isComplete = typeof sentence === "string";
     this.#shared = isComplete ? null : { predicate: sentence.many, actors: [actor!] };
-    this.#scenes.beginStep();
+    // In a scenario, deleted entries stay visible to the end, because the last notes discuss them.
+    if (this.note === null) this.#scenes.beginStep();
     this.steps.push({
       // Positions change when old events are dropped, and corrected times when events are added.
       id: `${actor ?? "observer"}/${first.event.timeMs}/${first.ordinal}${prelude ? `/${prelude}` : ""}`,

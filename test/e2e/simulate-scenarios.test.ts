@@ -23,7 +23,7 @@ describe("raft simulate --scenario", () => {
   it("prints each note of Figure 8, the logs side by side, and the safety summary", async () => {
     const output = await simulate("--scenario figure-8");
     expect(output.match(/(?<=^== Figure 8 \()./gm)?.join("")).toBe("abbbcccdd");
-    expect(output).toContain("== The commit rule ==\nA leader counts copies only for an entry of");
+    expect(output).toContain("== The commit rule ==\nA leader commits an entry of its own term");
     expect(output).toContain(
       [
         "          node 1       node 2       node 3       node 4       node 5",

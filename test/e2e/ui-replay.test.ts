@@ -82,6 +82,9 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
 
     await page.keyboard.press("End");
     for (const cell of await columnOf(page, 3)) expect(cell).toMatch(/no-op term 3 committed$/);
+    const lost = (await columnOf(page, 3)).filter((cell) => /^ant .*overwritten/.test(cell));
+    expect(lost).toHaveLength(3);
+    expect(await sentenceOf(page)).toContain("commits an entry of its own term");
   });
 
   it("draws the same pictures backward as forward", async () => {

@@ -51,7 +51,7 @@ export const figure7: Scenario = {
     script.note(
       "The leader repairs the logs",
       "Node 1 leads term 8, and a leader makes every log match its own.",
-      "It sends an empty entry, a no-op, with the index and term of the entry before it. If a follower lacks that entry, node 1 tries further back. A follower deletes its entries from the first conflict on.",
+      "Node 1 sends an empty entry, a no-op, with the index and term of the entry before it. If a follower lacks that entry, node 1 goes back. A follower deletes its entries from the first conflict on.",
     );
     await script.untilCommitted(1);
     script.checkLogs(...LOGS.map(() => `${LOGS[0]} 8`));

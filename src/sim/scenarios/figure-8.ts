@@ -56,8 +56,8 @@ export const figure8: Scenario = {
     );
     script.note(
       "The commit rule",
-      "A leader counts copies only for an entry of its own term, and commits all earlier entries together with that one (§5.4.2).",
-      `Once such an entry is on a majority, no node without it can win. In the paper's figure, "ant" is the entry of term 2 at index 2. The scenario figure-8e plays the safe ending.`,
+      "A leader commits an entry of its own term once a majority has it, and older entries only together with such an entry (§5.4.2).",
+      `Once a majority has an entry of the current term, no node without it can win. In the paper's figure, "ant" is the entry of term 2 at index 2. The scenario figure-8e plays the safe ending.`,
     );
   },
 };

@@ -49,7 +49,7 @@ export const figure8e: Scenario = {
 
     script.note(
       "The commit rule",
-      "A leader counts copies only for an entry of its own term, and commits all earlier entries together with that one (§5.4.2).",
+      "A leader commits an entry of its own term once a majority has it, and older entries only together with such an entry (§5.4.2).",
       `Three copies of "ant" were not enough, because node 5 could still win. Three copies of the no-op of term 4 were. In the paper's figure, "ant" is the entry of term 2 at index 2.`,
     );
   },

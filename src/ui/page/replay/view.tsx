@@ -88,7 +88,7 @@ function withIntroduction(
     landmark: null,
     note: {
       title: "How to watch",
-      text: "Step forward and back with the buttons or the arrow keys, or press Space to play. Each circle is a node, and each row below is the log of one node. Press ? for a legend and the meaning of the words.",
+      text: "Step with the buttons or the arrow keys, and press ? for help. Each circle is a node, and each row is its log. A term is a numbered period with at most one leader. A committed entry is final: no later leader can overwrite it.",
     },
     scene: { ...first.scene, arrows: [] },
   };
