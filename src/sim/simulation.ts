@@ -171,9 +171,17 @@ export class Simulation {
       this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index, result });
     } catch (failure) {
       if (!(failure instanceof RaftError)) throw failure;
-      if (failure.code === "OUTCOME_UNKNOWN") this.#unknownCount += 1;
+      const hasFailed = failure.code !== "OUTCOME_UNKNOWN";
+      if (!hasFailed) this.#unknownCount += 1;
       const [error = ""] = failure.message.split("\n");
-      this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index: null, error });
+      this.#onEvent({
+        type: "response",
+        timeMs: cluster.nowMs,
+        text,
+        index: null,
+        hasFailed,
+        error,
+      });
     }
   }
 

@@ -198,11 +198,14 @@ type Observation =
     }
   /** A client has requested an append. */
   | { readonly type: "request"; readonly text: string }
-  /** A client has learned the outcome of an append, or has stopped waiting (`index` is null). */
+  /** A client has learned the outcome of an append, or has stopped waiting. */
   | {
       readonly type: "response";
       readonly text: string;
+      /** The index of the entry. Null if the append has failed or its outcome is unknown. */
       readonly index: LogIndex | null;
+      /** True if the client knows that the entry will never be committed. */
+      readonly hasFailed?: boolean;
       /** The rest of the acknowledgment, if the append succeeded. */
       readonly result?: {
         readonly term: Term;
@@ -210,7 +213,7 @@ type Observation =
         readonly persistedOn: readonly NodeId[];
         readonly tookMs: number;
       };
-      /** The first line of the client's error, if it has stopped waiting. */
+      /** The first line of the client's error, if `index` is null. */
       readonly error?: string;
     }
   /** A scenario's explanation of the present state, and of the phase that begins here. */

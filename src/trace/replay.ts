@@ -6,8 +6,8 @@ import { beginsPhase, groupEvents, type NodeGroup, type ObserverGroup } from "./
 import { orderEvents } from "./order/causal-order.ts";
 import { findPeriods } from "./periods.ts";
 import { SceneTracker } from "./scenes.ts";
-import { describeSilence } from "./sentences/election.ts";
-import { DESCRIBERS, describeSkipped } from "./sentences/node.ts";
+import { describeMissingMajority, describeSilence } from "./sentences/election.ts";
+import { DESCRIBERS, describeLostEvents, describeSkipped } from "./sentences/node.ts";
 import { describeObserved } from "./sentences/observer.ts";
 import type { SentenceContext } from "./sentences/phrases.ts";
 import { StepList } from "./step-list.ts";
@@ -45,6 +45,8 @@ class Narrator {
   readonly #context: SentenceContext;
   /** The term of the election that already has a landmark, or 0 if no election is in progress. */
   #electionTerm: Term = 0;
+  /** The sentence that has explained the present lack of a majority, if any. */
+  #missingMajority: string | null = null;
 
   constructor(labelOf: Replay["labelOf"]) {
     this.#context = { cluster: this.#scenes, labelOf };
@@ -60,6 +62,12 @@ class Narrator {
       const sentence = describeSkipped(first.event);
       this.list.add({ first, prelude: "skipped", sentence, shown: [], landmark: null });
     }
+    for (const { event } of events) {
+      if (event.type !== "receive" || !this.#scenes.applyToSender(event)) continue;
+      const prelude = `missing ${event.from}` as const;
+      const sentence = describeLostEvents(event.from);
+      this.list.add({ first, prelude, sentence, shown: [], landmark: null });
+    }
     let landmark = this.#landmarkOf(group);
     const isTimeout =
       topic === "pre-vote" || (topic === "candidacy" && first.before?.role !== "pre-candidate");
@@ -73,8 +81,18 @@ class Narrator {
     for (const linked of events) this.#scenes.applyNodeEvent(linked);
     if (type === "start" || hasChanged(before, events.at(-1)!.event.state)) this.list.forget(node);
     if (topic === null) return;
+    if (topic === "victory") this.#missingMajority = null;
     const sentence = DESCRIBERS[topic](group, this.#context);
     this.list.addUnlessRepeated(node, { first, sentence, shown, landmark });
+    if (topic === "pre-vote" || topic === "step down" || topic === "leader lost")
+      this.#maybeExplainMissingMajority(group);
+  }
+
+  #maybeExplainMissingMajority({ main }: NodeGroup): void {
+    const sentence = describeMissingMajority(main.event.state, this.#context);
+    if (sentence !== null && sentence !== this.#missingMajority)
+      this.list.add({ first: main, prelude: "no majority", sentence, shown: [], landmark: null });
+    this.#missingMajority = sentence;
   }
 
   addObserverGroup(group: ObserverGroup): void {

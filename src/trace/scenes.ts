@@ -3,7 +3,8 @@
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { NodeState, NodeTraceEvent, ObserverEvent } from "./events.ts";
 import { isOldLeader, latestLeaderTerm, quorumOf, termAt } from "./node-state.ts";
-import type { LinkedNodeEvent } from "./order/lanes.ts";
+import { isRealOutage, type LinkedNodeEvent } from "./order/lanes.ts";
+import { advanceState } from "./proven-state.ts";
 import type { Arrow, NodeView, Scene } from "./steps.ts";
 import { timerAt } from "./timers.ts";
 import { changeOf } from "./topics.ts";
@@ -17,6 +18,8 @@ interface TrackedNode {
   view: NodeView;
   /** The node's latest event. Null before its first. */
   last: LinkedNodeEvent | null;
+  /** The event after which the state was last derived from the messages of the node, if any. */
+  advancedFrom: LinkedNodeEvent | null;
   /** The number of further steps that show `view.overwritten`. */
   overwrittenSteps: number;
 }
@@ -78,6 +81,7 @@ export class SceneTracker {
       id: event.node,
       state: changeOf(event, "role")?.role === "leader" ? withoutNoop(state) : state,
       down: isUnreachable ? "unreachable" : null,
+      isLastKnown: false,
       isOldLeader: node.view.isOldLeader,
       overwritten: deleted ?? node.view.overwritten,
     };
@@ -87,14 +91,32 @@ export class SceneTracker {
       this.#leaderTerm = Math.max(this.#leaderTerm, latestLeaderTerm([state]));
   }
 
+  /**
+   * Advances the sender of a received message, if the sender's last events are missing.
+   *
+   * @returns True if the message is the first proof that they are missing.
+   */
+  applyToSender(receipt: Extract<NodeTraceEvent, { type: "receive" }>): boolean {
+    const node = this.#track(receipt.from);
+    const { view } = node;
+    if (node.last?.isLastFetched !== true || view.state === null) return false;
+    const state = advanceState(view.state, receipt);
+    if (state === view.state) return false;
+    node.view = { ...view, state, isLastKnown: true };
+    const isFirst = node.advancedFrom !== node.last;
+    node.advancedFrom = node.last;
+    return isFirst;
+  }
+
   /** Applies an event that the simulator or `raft ui` observed. */
   applyObserverEvent(event: ObserverEvent): void {
     if (event.type === "partition") this.#cuts = event.cuts;
     if (event.type === "fault") for (const id of [event.from, event.to]) this.#track(id);
     if (!("node" in event)) return;
     const node = this.#track(event.node);
-    if (event.type !== "overflow")
-      node.view = { ...node.view, down: event.type === "down" ? event.cause : null };
+    if (event.type === "overflow") return;
+    const down = event.type === "down" ? event.cause : null;
+    node.view = { ...node.view, down, isLastKnown: isRealOutage(event) };
   }
 
   /** Counts a new step toward the time for which deleted entries stay visible. */
@@ -122,8 +144,9 @@ export class SceneTracker {
 
   #track(id: NodeId): TrackedNode {
     for (const node of this.#nodes) if (node.view.id === id) return node;
-    const view = { id, state: null, down: null, isOldLeader: false, overwritten: null };
-    const node = { view, last: null, overwrittenSteps: 0 };
+    const flags = { isLastKnown: false, isOldLeader: false };
+    const view = { id, state: null, down: null, ...flags, overwritten: null };
+    const node = { view, last: null, advancedFrom: null, overwrittenSteps: 0 };
     this.#nodes.push(node);
     this.#nodes.sort((a, b) => a.view.id - b.view.id);
     return node;

@@ -15,8 +15,8 @@ const MAX_SHARED_STEP_MS = 100;
 export interface Draft {
   /** The first event of the step, which gives the step its ID, its time and its actor. */
   readonly first: LinkedEvent;
-  /** Set if the step shows the time before `first`, and not the event itself. */
-  readonly prelude?: "silence" | "skipped";
+  /** Set if the step shows the circumstances of `first`, and not the event itself. */
+  readonly prelude?: "silence" | "skipped" | "no majority" | `missing ${NodeId}`;
   readonly sentence: Sentence;
   /** The events whose messages the step draws. */
   readonly shown: readonly TraceEvent[];
@@ -40,7 +40,8 @@ export class StepList {
 
   /** Adds a step with the current scene, or extends the last step if it says the same. */
   add({ first, prelude, sentence, shown, landmark }: Draft): void {
-    const actor = laneOf(first);
+    const lane = laneOf(first);
+    const actor = prelude?.startsWith("missing") ? null : lane;
     const last = this.steps.at(-1);
     const timeMs = Math.max(first.timeMs, last?.timeMs ?? -Infinity);
     const arrows = arrowsOf(shown);
@@ -66,7 +67,7 @@ export class StepList {
     if (this.note === null) this.#scenes.beginStep();
     this.steps.push({
       // Positions change when old events are dropped, and corrected times when events are added.
-      id: `${actor ?? "observer"}/${first.event.timeMs}/${first.ordinal}${prelude ? `/${prelude}` : ""}`,
+      id: `${lane ?? "observer"}/${first.event.timeMs}/${first.ordinal}${prelude ? `/${prelude}` : ""}`,
       timeMs,
       actor,
       sentence: isComplete ? sentence : `Node ${actor} ${sentence.one}`,

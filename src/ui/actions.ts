@@ -80,7 +80,9 @@ async function append(
     collector.record({ ...response(), index, result: { term, persistedOn, tookMs } });
     return { outcome: "done", message: `Entry ${index} was committed in term ${term}.` };
   } catch (error) {
-    collector.record({ ...response(), index: null, error: messageOf(error).split("\n")[0] });
+    const hasFailed = error instanceof RaftError && error.code !== "OUTCOME_UNKNOWN";
+    const [reason] = messageOf(error).split("\n");
+    collector.record({ ...response(), index: null, hasFailed, error: reason });
     throw error;
   }
 }

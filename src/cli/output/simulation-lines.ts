@@ -94,6 +94,7 @@ export class SimulationLines {
 
 function formatResponse(event: Extract<ObserverEvent, { type: "response" }>): string {
   const { text, index, result, error } = event;
+  if (event.hasFailed === true) return `client fails to append "${text}": ${error}`;
   if (result === undefined) return `client stops waiting for "${text}": ${error}`;
   const { term, persistedOn, tookMs } = result;
   const nodes = persistedOn.length === 0 ? "a majority of the nodes" : formatNodes(persistedOn);

@@ -8,6 +8,7 @@
 import type { NodeId } from "../../base/types.ts";
 import type { TraceEvent } from "../events.ts";
 import { hasCertainCause, linkCauses } from "./causes.ts";
+import { linkClients } from "./clients.ts";
 import { type Lanes, type LinkedEvent, laneOf, splitIntoLanes } from "./lanes.ts";
 import { alignClocks, timeOutages } from "./times.ts";
 
@@ -17,6 +18,7 @@ export function orderEvents(events: readonly TraceEvent[]): readonly LinkedEvent
   linkCauses(lanes);
   alignClocks(lanes);
   timeOutages(lanes);
+  linkClients(lanes);
   const merge = new LaneMerge(lanes, events.length);
   return events.map(() => merge.takeNext());
 }

@@ -28,6 +28,8 @@ export interface LinkedEvent<Event extends TraceEvent = TraceEvent> {
   likelyCause: LinkedEvent | null;
   /** True for a send if the node has sent the same message to the same peer before. */
   isResend: boolean;
+  /** True for the last event that `raft ui` fetched from a process before it went down. */
+  isLastFetched: boolean;
 }
 
 /** An event that a node recorded, together with its links. */
@@ -39,6 +41,11 @@ export type Lanes = ReadonlyMap<NodeId | null, readonly LinkedEvent[]>;
 /** Checks whether a node recorded the event itself. */
 export function isNodeEvent(linked: LinkedEvent): linked is LinkedNodeEvent {
   return "state" in linked.event;
+}
+
+/** Checks whether an event says that a real node is down, whose last events may be missing. */
+export function isRealOutage(event: TraceEvent): boolean {
+  return event.type === "down" && event.cause !== "crashed";
 }
 
 /** Returns the key of the lane that an event belongs to. */
@@ -69,6 +76,7 @@ function createLinkedEvent(event: TraceEvent, position: number): LinkedEvent {
     cause: null,
     likelyCause: null,
     isResend: false,
+    isLastFetched: false,
   };
 }
 
@@ -113,8 +121,10 @@ function linkNeighbors(lane: readonly LinkedEvent[]): void {
     neighbor = linked;
     const { type } = linked.event;
     if (type === "start" || type === "overflow") previous = null;
+    if (previous !== null && isRealOutage(linked.event)) previous.isLastFetched = true;
     if (!isNodeEvent(linked)) continue;
     if (previous !== null) {
+      previous.isLastFetched = false;
       previous.next = linked;
       linked.previous = previous;
       if (linked.event.skipped === 0) linked.before = previous.event.state;

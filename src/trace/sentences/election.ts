@@ -3,7 +3,7 @@
 import { formatNumber } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { CoreEvent, LogComparison } from "../../raft/ready.ts";
-import type { NodeTraceEvent } from "../events.ts";
+import type { NodeState, NodeTraceEvent } from "../events.ts";
 import { MAX_GROUP_DURATION_MS, type NodeGroup } from "../groups.ts";
 import { quorumOf } from "../node-state.ts";
 import type { LinkedNodeEvent } from "../order/lanes.ts";
@@ -47,15 +47,34 @@ export function describeSilence(
 }
 
 /** Describes the start of a pre-vote. */
-export function describePreVote(group: NodeGroup): string {
+export function describePreVote(group: NodeGroup, context: SentenceContext): string {
   const { node, state } = group.main.event;
   const peers = recipientsOf(group, "preVote");
+  const unasked = findDownVoters(state, context).filter((id) => !peers.includes(id));
+  const but = unasked.length > 0 ? `, but has no connection to ${formatNodeSet(unasked)}` : "";
+  if (unasked.length > 0 && unasked.length === state.voters.length - 1)
+    return `Node ${node} starts a pre-vote for term ${state.term + 1}${but} (thesis §9.6).`;
   const asked = peers.length > 0 ? formatNodeSet(peers) : "the voters";
-  return `Node ${node} starts a pre-vote: it asks ${asked} whether it could win term ${state.term + 1} (thesis §9.6).`;
+  return `Node ${node} starts a pre-vote: it asks ${asked} whether it could win term ${state.term + 1}${but} (thesis §9.6).`;
+}
+
+/** Explains that too many voters are down for an election. Returns null if enough are running. */
+export function describeMissingMajority(state: NodeState, context: SentenceContext): string | null {
+  const down = findDownVoters(state, context);
+  if (down.length === 0 || state.voters.length - down.length >= quorumOf(state)) return null;
+  return `Without ${formatNodeSet(down)}, no majority of the ${state.voters.length} voters can answer, so no leader can be elected and nothing can be committed (§5.2).`;
+}
+
+function findDownVoters({ voters }: NodeState, { cluster }: SentenceContext): readonly NodeId[] {
+  return voters.filter((id) => (cluster.viewOf(id)?.down ?? null) !== null);
 }
 
 /** Describes requests for votes or pre-votes that do not directly follow a change of role. */
-export function describeVoteRequest(group: NodeGroup, type: "vote" | "preVote"): string {
+export function describeVoteRequest(
+  group: NodeGroup,
+  type: "vote" | "preVote",
+  context: SentenceContext,
+): string {
   const { event, isResend } = group.main;
   const { node, state } = event;
   const peers = formatNodeSet(recipientsOf(group, type));
@@ -69,7 +88,7 @@ export function describeVoteRequest(group: NodeGroup, type: "vote" | "preVote"):
   const cause = causeOfSend(group.main);
   if (cause === undefined || changeOf(cause, "role") === undefined)
     return `Node ${node} asks ${peers} whether it could win term ${state.term + 1} (thesis §9.6).`;
-  if (cause.type !== "receive") return describePreVote(group);
+  if (cause.type !== "receive") return describePreVote(group, context);
   return `Node ${node} has no leader either, and is better placed than node ${cause.from}, so it starts its own pre-vote for term ${state.term + 1} (thesis §9.6).`;
 }
 
@@ -160,7 +179,7 @@ export function describeDecision({ main }: NodeGroup): Sentence {
   }
   const declined = `the ${request} for node ${vote.candidate}`;
   if (vote.reason === "abstaining")
-    return `Node ${node} declines ${declined}: it must first rule out that a recovered cluster has replaced this one.`;
+    return `Node ${node} declines ${declined}: it was just offline, and briefly listens for a cluster restored from a backup (not in the paper).`;
   if (vote.leader === node)
     return `Node ${node} declines ${declined}: it is still the leader itself (thesis §4.2.3).`;
   const reason = `heard from leader ${vote.leader} too recently to give up on it (thesis §4.2.3).`;
@@ -238,8 +257,10 @@ export function describeStepDown({ main }: NodeGroup): string {
     return `Leader ${node} steps down, because its disk has stalled and another node may still be able to write.`;
   if (wasLeader && reason.includes("corrupt entries"))
     return `Leader ${node} steps down, because its log has corrupt entries.`;
+  if (reason.includes("restored or recovered"))
+    return `Node ${node} stops campaigning while it is alone, in case a cluster restored from a backup has replaced its own. This is not in the paper.`;
   if (event.type !== "receive")
-    return `Node ${node} may no longer campaign, so it becomes a follower again.`;
+    return `Node ${node} may no longer campaign, so it becomes a follower again: ${reason}.`;
   if (state.leader === event.from)
     return `Node ${node} hears from node ${event.from}, the leader of term ${state.term}, so it ${wasLeader ? "steps down and " : ""}follows that leader (§5.1).`;
   return `Node ${node} learns from node ${event.from} that term ${state.term} has begun, so it ${wasLeader ? "steps down as leader" : "ends its campaign"} (§5.1).`;

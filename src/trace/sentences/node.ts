@@ -1,6 +1,7 @@
 /** Chooses the sentence for a group of a node's events, and writes those that fit no other file. */
 
 import { formatNumber } from "../../base/text.ts";
+import type { NodeId } from "../../base/types.ts";
 import type { NodeTraceEvent } from "../events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { changeOf, type Topic } from "../topics.ts";
@@ -60,6 +61,11 @@ export function describeSkipped({ node, skipped }: NodeTraceEvent): string {
   return `Node ${node} was busy, so ${formatNumber(skipped)} of its events ${skipped === 1 ? "was" : "were"} not recorded.`;
 }
 
+/** Reports that the last events of a node were lost when it went down. */
+export function describeLostEvents(node: NodeId): string {
+  return `The last events of node ${node} are missing, because it went down before raft ui fetched them. Its state is now inferred from its messages.`;
+}
+
 function describeStart({ main }: NodeGroup): Sentence {
   const { node, state } = main.event;
   if (state.learners.includes(node))
@@ -115,7 +121,7 @@ function describeRequest(group: NodeGroup, context: SentenceContext): string {
   switch (message.type) {
     case "preVote":
     case "vote":
-      return describeVoteRequest(group, message.type);
+      return describeVoteRequest(group, message.type, context);
     case "append":
       return describeSend(group, message, context);
     case "installSnapshot":

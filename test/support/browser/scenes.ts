@@ -37,6 +37,7 @@ export function sceneOf(...states: Partial<NodeState>[]): Scene {
     state: nodeState(state),
     down: null,
     isOldLeader: false,
+    isLastKnown: false,
     overwritten: null,
   }));
   return { nodes, arrows: [], cuts: [] };

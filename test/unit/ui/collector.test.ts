@@ -234,7 +234,19 @@ describe("performAction", () => {
     const result = await page.perform({ type: "append", text: "hi" });
     expect(result).toEqual({ outcome: "unknown", message: "OUTCOME_UNKNOWN" });
     await page.poll();
-    expect(page.events.find(({ type }) => type === "response")).toMatchObject({ index: null });
+    expect(page.events.find(({ type }) => type === "response")).toMatchObject({
+      index: null,
+      hasFailed: false,
+    });
+  });
+
+  it("records a failure if no leader has received the entry", async () => {
+    const { scenario, page, leader, follower } = await watchCluster();
+    for (const machine of scenario.cluster.others(follower)) machine.kill();
+    await page.untilNode(leader.id, ({ down }) => down !== null);
+    expect(await page.perform({ type: "append", text: "hi" })).toMatchObject({ outcome: "failed" });
+    await page.poll();
+    expect(page.events.find(({ type }) => type === "response")).toMatchObject({ hasFailed: true });
   });
 
   it("stops no node if the confirmed leader has been replaced", async () => {

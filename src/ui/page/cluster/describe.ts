@@ -24,6 +24,7 @@ export function formatRole({ id, state, down, isOldLeader }: NodeView): string {
 /** Returns the most important fact about a node besides its role and term, or null. */
 export function formatBadge(node: NodeView, scene: Scene): string | null {
   const { id, state, down } = node;
+  if (node.isLastKnown && state !== null) return "last known";
   if (down !== null || state === null) return null;
   const tally = `${state.votes.length} of ${state.voters.length}`;
   if (state.role === "candidate") return `${tally} votes`;

@@ -67,6 +67,9 @@ export function LogTable(props: LogTableProps): VNode {
                     <span class="visually-hidden">Node </span>
                     {node.id}
                     <span class="visually-hidden">, {formatRole(node)}</span>
+                    {node.isLastKnown && node.state !== null && (
+                      <span class="log-last-known"> last known</span>
+                    )}
                   </span>
                 </th>
                 <Cells node={node} labelOf={labelOf} columns={columns} />

@@ -39,6 +39,7 @@ export function sceneOf(nodes: readonly LiveNode[]): Scene {
       id,
       state,
       down,
+      isLastKnown: down !== null,
       isOldLeader: isOldLeader(state, latestTerm),
       overwritten: null,
     })),

@@ -5,6 +5,7 @@ import type { EntryLabel, NodeState, TraceEvent } from "../../../../src/trace/ev
 import { findPeriods } from "../../../../src/trace/periods.ts";
 import type { Step } from "../../../../src/trace/steps.ts";
 import type { LiveNode } from "../../../../src/ui/portable/api.ts";
+import { formatBadge } from "../../../../src/ui/page/cluster/describe.ts";
 import { findLeader, sceneOf } from "../../../../src/ui/page/live/cluster.ts";
 import { latestElectionStart } from "../../../../src/ui/page/live/election.ts";
 import {
@@ -50,6 +51,13 @@ describe("findLeader", () => {
   it("counts neither stopped nodes nor learners among the other voters", () => {
     const leader = findLeader(nodesOf("killed", NEXT_LEADER, FOLLOWER, FOLLOWER));
     expect(leader?.otherVoters.map(({ id }) => id)).toEqual([3]);
+  });
+});
+
+describe("sceneOf", () => {
+  it("marks the state of a node that is down as last known", () => {
+    const scene = sceneOf(nodesOf("killed", FOLLOWER));
+    expect(scene.nodes.map((node) => formatBadge(node, scene))).toEqual(["last known", null]);
   });
 });
 
