@@ -28,7 +28,7 @@ import { EventSampler } from "./sampler.ts";
 /** The number of labels per event while the node is busy. Labels take most of an event's memory. */
 const MAX_SAMPLED_LABELS = 4;
 
-/** The time without a skipped event after which a node records the state in which a load left it. */
+/** The time since the last skipped event after which a node records its current state. */
 const LOAD_END_DELAY_MS = 250;
 
 /** The types of the messages that are never sampled. */
