@@ -6,7 +6,8 @@ import type { TraceEvent } from "./events.ts";
 import { type LinkedEvent, laneOf } from "./order/lanes.ts";
 import type { SceneTracker } from "./scenes.ts";
 import { formatSubject, type Sentence } from "./sentences/phrases.ts";
-import type { Step } from "./steps.ts";
+import type { LogPosition, Step } from "./steps.ts";
+import { changeOf } from "./topics.ts";
 
 /** The longest time between the actions of several nodes that share a step. */
 const MAX_SHARED_STEP_MS = 100;
@@ -46,6 +47,7 @@ export class StepList {
     const timeMs = Math.max(first.timeMs, last?.timeMs ?? -Infinity);
     const arrows = arrowsOf(shown);
     const details = detailsOf(shown);
+    const compared = shown.flatMap(comparedBy);
     const shared = this.#shared;
     if (typeof sentence !== "string" && actor !== null && last !== undefined && shared !== null) {
       const isSame = shared.predicate === sentence.many && !shared.actors.includes(actor);
@@ -56,6 +58,7 @@ export class StepList {
           actor: null,
           sentence: `${formatSubject(shared.actors)} ${sentence.many}`,
           details: [...last.details, ...details],
+          compared: [...last.compared, ...compared],
           scene: this.#scenes.takeScene(timeMs, [...last.scene.arrows, ...arrows]),
         };
         return;
@@ -74,6 +77,7 @@ export class StepList {
       details,
       landmark,
       note: this.note,
+      compared,
       scene: this.#scenes.takeScene(timeMs, arrows, prelude === "silence" ? actor : null),
     });
   }
@@ -95,4 +99,15 @@ export class StepList {
     if (node === undefined) this.#used.clear();
     else this.#used.delete(node);
   }
+}
+
+/** Returns the two last entries that a voter has compared in `event`, if it has done so. */
+function comparedBy(event: TraceEvent): LogPosition[] {
+  if (event.type !== "receive") return [];
+  const vote = changeOf(event, "vote");
+  if (vote === undefined || !("voterLastIndex" in vote)) return [];
+  return [
+    { node: vote.candidate, index: vote.candidateLastIndex },
+    { node: event.node, index: vote.voterLastIndex },
+  ];
 }

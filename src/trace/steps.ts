@@ -29,7 +29,15 @@ export interface Step {
   readonly landmark: "election" | "fault" | "note" | null;
   /** The scenario's explanation of the current phase. Null if there is none. */
   readonly note: { readonly title: string; readonly text: string } | null;
+  /** The last entries of the candidate and its voters, if the step compares their logs (§5.4.1). */
+  readonly compared: readonly LogPosition[];
   readonly scene: Scene;
+}
+
+/** An index in the log of one node. */
+export interface LogPosition {
+  readonly node: NodeId;
+  readonly index: LogIndex;
 }
 
 /** A picture of the cluster. The live view and the replay both draw one. */

@@ -77,6 +77,10 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     expect(await columnOf(page, 3)).toEqual([ant, ant, ant, "", "no-op term 3 on disk"]);
     expect(await page.locator('[data-node="5"]').getAttribute("data-role")).toBe("crashed");
 
+    await stepUntil(page, /^Nodes 3 and 4 vote for node 5/);
+    const compared = await page.locator('[data-compared="true"] .entry-term').allTextContents();
+    expect(compared).toEqual(["term 2", "term 2", "term 3"]);
+
     await stepUntil(page, /overwrite.*never committed/);
     expect((await columnOf(page, 3))[1]).toMatch(/^ant term 2 overwritten \/ no-op term 3/);
 

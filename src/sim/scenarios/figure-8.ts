@@ -33,7 +33,7 @@ export const figure8: Scenario = {
     script.note(
       "Figure 8 (d): node 5 returns",
       "Node 1 has crashed before its no-op reached a majority, and node 5 is back.",
-      "The last entry of node 5 has term 3. Nodes 3 and 4 end with term 2, so they can elect it. Node 2 ends with term 4 and would campaign itself, so the scenario again drops the pre-vote request to it.",
+      "The last entry of node 5 has term 3. Those of nodes 3 and 4 have term 2, so they can elect it. That of node 2 has term 4, so the scenario again keeps node 2 from campaigning itself.",
     );
     // As in (b), keep node 2 from campaigning.
     script.drop(({ type }, from, to) => type === "preVote" && from === 5 && to === 2);

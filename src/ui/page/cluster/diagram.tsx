@@ -23,7 +23,7 @@ import {
 /** A node is drawn with this radius, and then scaled to the radius of the layout. */
 const NODE_RADIUS = 60;
 const RING_RADIUS = 56.5;
-const BADGE = { y: 57, height: 24, fontSize: 16 };
+const BADGE = { y: 57, height: 23, fontSize: 15 };
 const HOST_FONT_SIZE = 13.5;
 /** The number of characters of a host name that fit on a node. */
 const MAX_HOST_LENGTH = 14;

@@ -7,7 +7,7 @@ import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { EntryLabel } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
-import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
+import type { LogPosition, NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
 import { formatRole, termColor } from "./describe.ts";
 import { chooseColumns, type EntryStatus, overwrittenTermAt, statusAt } from "./log-window.ts";
@@ -20,6 +20,8 @@ interface LogTableProps {
   readonly labelOf: Replay["labelOf"];
   /** The node to highlight, because it acts in the current step. */
   readonly actor?: NodeId | null;
+  /** The entries to frame, because a vote compares them. */
+  readonly compared?: readonly LogPosition[];
   /** An index that must be visible. By default, the columns follow the end of the leader's log. */
   readonly focus?: LogIndex | null;
   /** The highest index that any scene will have, so that the columns keep their width. */
@@ -33,7 +35,7 @@ interface RowProps {
 
 /** Shows as many columns as fit into the parent element, and a legend below them. */
 export function LogTable(props: LogTableProps): VNode {
-  const { scene, labelOf, actor = null, focus = null, highestIndex = 0 } = props;
+  const { scene, labelOf, actor = null, compared = [], focus = null, highestIndex = 0 } = props;
   const root = useRef<HTMLDivElement>(null);
   const widthRem = useWidthRem(root) - NODE_COLUMN_REM;
   const columns = chooseColumns(scene, { widthRem, highestIndex, focus });
@@ -72,7 +74,12 @@ export function LogTable(props: LogTableProps): VNode {
                     )}
                   </span>
                 </th>
-                <Cells node={node} labelOf={labelOf} columns={columns} />
+                <Cells
+                  node={node}
+                  labelOf={labelOf}
+                  columns={columns}
+                  comparedIndex={compared.find((entry) => entry.node === node.id)?.index}
+                />
               </tr>
             ))}
           </tbody>
@@ -83,7 +90,12 @@ export function LogTable(props: LogTableProps): VNode {
   );
 }
 
-function Cells({ node, labelOf, columns }: RowProps & { columns: LogIndex[] }): VNode {
+interface CellsProps extends RowProps {
+  readonly columns: readonly LogIndex[];
+  readonly comparedIndex: LogIndex | undefined;
+}
+
+function Cells({ node, labelOf, columns, comparedIndex }: CellsProps): VNode {
   const summary = summarizeHiddenLog(node, columns);
   if (summary !== null) {
     return (
@@ -96,7 +108,7 @@ function Cells({ node, labelOf, columns }: RowProps & { columns: LogIndex[] }): 
     <>
       {columns.map((index) => (
         <td key={index} data-index={index}>
-          <div class="cell">
+          <div class="cell" data-compared={index === comparedIndex}>
             <Cell node={node} labelOf={labelOf} index={index} />
           </div>
         </td>

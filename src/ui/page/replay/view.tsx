@@ -57,7 +57,7 @@ function Player({ replay: original, simulation, startOf }: ReplayViewProps): VNo
   const previous = (steps[position - 1] ?? step).scene;
   const scene = isArriving ? { ...step.scene, nodes: previous.nodes } : step.scene;
   const focus = focusOf(previous, step.scene);
-  const { actor } = step;
+  const { actor, compared } = step;
   return (
     <div class="replay">
       <Narration step={step} isPlaying={playback.isPlaying} />
@@ -66,7 +66,7 @@ function Player({ replay: original, simulation, startOf }: ReplayViewProps): VNo
       </section>
       <Context steps={steps} position={position} />
       <section class="panel replay-logs" aria-label="Logs">
-        <LogTable {...{ scene, labelOf, actor, highestIndex }} focus={focus} />
+        <LogTable {...{ scene, labelOf, actor, compared, highestIndex }} focus={focus} />
       </section>
       <Controls replay={replay} playback={playback} firstNumber={isSimulation ? 0 : 1} />
     </div>
@@ -90,6 +90,7 @@ function withIntroduction(
       title: "How to watch",
       text: "Step with the buttons or the arrow keys, and press ? for help. Each circle is a node, and each row is its log. A term is a numbered period with at most one leader. A committed entry is final: no later leader can overwrite it.",
     },
+    compared: [],
     scene: { ...first.scene, arrows: [] },
   };
   const periods = replay.periods.map((period, at) =>

@@ -27,6 +27,7 @@ const LEGEND: Definitions = [
     "Filled cell",
     "This node knows that the entry is committed. Followers learn that after the leader. Any node that restarts must learn it again.",
   ],
+  ["Framed cells", "The last entries that a voter compares: its own and the candidate's."],
   ["Timeline", "The steps, divided into terms. ● marks an election, ▼ a fault and ■ a note."],
 ];
 

@@ -64,7 +64,7 @@ describe("sceneOf", () => {
 describe("latestElectionStart", () => {
   function startOf(...rows: [Step["landmark"], ...Shorthand[]][]): number {
     const steps = rows.map(([landmark, ...states], at): Step => {
-      const text = { id: String(at), sentence: "", details: [], note: null };
+      const text = { id: String(at), sentence: "", details: [], compared: [], note: null };
       return { ...text, timeMs: at, actor: null, landmark, scene: sceneOf(nodesOf(...states)) };
     });
     return latestElectionStart({ steps, periods: findPeriods(steps) });
