@@ -48,13 +48,13 @@ export class TokenBucket {
     this.#tokens = burst;
   }
 
-  /** Removes one token and returns true, or returns false if the bucket is empty. */
-  tryConsume(nowMs: MonotonicMs): boolean {
+  /** Removes `count` tokens and returns true, or returns false if the bucket has too few. */
+  tryConsume(nowMs: MonotonicMs, count = 1): boolean {
     const elapsedMs = Math.max(0, nowMs - this.#lastRefillMs);
     this.#tokens = Math.min(this.#burst, this.#tokens + (elapsedMs * this.#perSecond) / 1_000);
     this.#lastRefillMs = nowMs;
-    if (this.#tokens < 1) return false;
-    this.#tokens -= 1;
+    if (this.#tokens < count) return false;
+    this.#tokens -= count;
     return true;
   }
 }

@@ -278,7 +278,10 @@ export class RequestRouter {
   #traceResponse(request: Extract<Request, { type: "trace" }>, nowMs: MonotonicMs): Response {
     const { id: node, bootId } = this.#deps.self;
     const fromSequence = request.bootId === bootId ? request.fromSequence : 0;
-    const recorded = this.#deps.replica()?.recorder.report(fromSequence);
+    const recorder = this.#deps.replica()?.recorder;
+    if (recorder?.admitReport(fromSequence, nowMs) === false)
+      return rejection("busy", "the node is serving too many requests for its events");
+    const recorded = recorder?.report(fromSequence);
     const empty = { nowMs, state: null, tail: [], firstSequence: 0, events: [], hasMore: false };
     return { type: "trace", report: { node, bootId, ...(recorded ?? empty) } };
   }

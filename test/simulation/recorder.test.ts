@@ -1,6 +1,6 @@
 /** Tests the events that nodes record, under random faults and in scripted situations. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import { decodeResponse, encodeResponse } from "../../src/protocol/request-codec.ts";
 import type { NodeTraceEvent, TracedMessage } from "../../src/trace/events.ts";
@@ -141,6 +141,18 @@ describe("the event buffer of a node", () => {
     await runForMs(fixture, MINUTE_MS);
     for (const id of fixture.cluster.machines.keys())
       expect(bufferOf(fixture, id).length).toBeLessThan(maxEvents);
+  });
+
+  it("serves a flood of requests over time, so that the event loop stays responsive", async () => {
+    const fixture = await ScenarioFixture.bootstrapped();
+    const client = await fixture.connectClient();
+    for (const text of numberedEntries(1, 20)) await fixture.send(client, text);
+    const { id } = fixture.leader()!;
+    const report = vi.spyOn(fixture.replica(id).recorder, "report");
+    const flood = Promise.all(Array.from({ length: 60 }, () => client.trace(id)));
+    await runForMs(fixture, 20);
+    expect(report.mock.calls.length).toBeLessThan(30);
+    expect(await fixture.waitFor("the reports", flood)).toHaveLength(60);
   });
 
   it("ends with the node's final state after a load that it has sampled", async () => {

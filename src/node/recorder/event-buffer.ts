@@ -28,6 +28,11 @@ export class EventBuffer {
     this.#nextSequence += 1;
   }
 
+  /** Returns the number of events that were added from `fromSequence` on. */
+  countFrom(fromSequence: number): number {
+    return Math.max(0, this.#nextSequence - fromSequence);
+  }
+
   /**
    * Returns a page that starts at `fromSequence`, or at the oldest event if that one is
    * overwritten. If `fromSequence` is past the newest event, the page is empty and starts at the

@@ -5,6 +5,7 @@
  */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
+import { TokenBucket } from "../../discovery/rate-limiter.ts";
 import type { Clock } from "../../os/clock.ts";
 import { withLastIndex } from "../../protocol/traced-message.ts";
 import type { Core } from "../../raft/core.ts";
@@ -40,6 +41,16 @@ const ELECTION_MESSAGE_TYPES: ReadonlySet<RaftMessage["type"]> = new Set([
   "timeoutNow",
 ]);
 
+/**
+ * The number of events that reports may contain at once, and per second. Encoding a flood of reports
+ * would otherwise block the event loop for longer than an election timeout.
+ */
+const REPORT_BURST_EVENTS = 2_000;
+const REPORT_EVENTS_PER_SECOND = 10_000;
+/** The cost of an empty report and of a full one, as a number of events. */
+const MIN_REPORT_COST = 4;
+const MAX_REPORT_COST = 128;
+
 const NONE: readonly never[] = Object.freeze([]);
 
 /** A function that receives every event as it happens, even while the buffer gets only a sample. */
@@ -66,6 +77,7 @@ export interface RecorderDependencies {
 export class Recorder {
   readonly #deps: RecorderDependencies;
   readonly #buffer = new EventBuffer();
+  readonly #reportLimit = new TokenBucket(REPORT_BURST_EVENTS, REPORT_EVENTS_PER_SECOND);
   readonly #sampler: EventSampler;
   readonly #sent = new RepeatFilter();
   readonly #received = new RepeatFilter();
@@ -165,6 +177,12 @@ export class Recorder {
   handleNewConnection(peer: NodeId): void {
     this.#sent.forget(peer);
     this.#received.forget(peer);
+  }
+
+  /** Checks whether the node has time for a report from `fromSequence` now, and counts it if so. */
+  admitReport(fromSequence: number, nowMs: MonotonicMs): boolean {
+    const cost = MIN_REPORT_COST + this.#buffer.countFrom(fromSequence);
+    return this.#reportLimit.tryConsume(nowMs, Math.min(cost, MAX_REPORT_COST));
   }
 
   /** Returns the current state, the newest entries and one page of events from `fromSequence`. */

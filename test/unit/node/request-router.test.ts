@@ -78,7 +78,10 @@ describe("RequestRouter", () => {
       events: [],
       firstSequence,
     });
-    const options = { replica: { recorder: { report } }, peers: { isAdmin: () => false } };
+    const options = {
+      replica: { recorder: { report, admitReport: () => true } },
+      peers: { isAdmin: () => false },
+    };
     expect(responseTo({ type: "trace", bootId, fromSequence: 7 }, options)).toMatchObject({
       type: "trace",
       report: { firstSequence: first },
