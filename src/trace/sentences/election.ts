@@ -179,7 +179,7 @@ export function describeDecision({ main }: NodeGroup): Sentence {
   }
   const declined = `the ${request} for node ${vote.candidate}`;
   if (vote.reason === "abstaining")
-    return `Node ${node} declines ${declined}: it was just offline, and briefly listens for a cluster restored from a backup (not in the paper).`;
+    return `Node ${node} declines ${declined}: it was just down or alone, so it briefly checks that no backup has replaced its cluster (not in the paper).`;
   if (vote.leader === node)
     return `Node ${node} declines ${declined}: it is still the leader itself (thesis §4.2.3).`;
   const reason = `heard from leader ${vote.leader} too recently to give up on it (thesis §4.2.3).`;
