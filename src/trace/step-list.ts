@@ -6,7 +6,7 @@ import type { TraceEvent } from "./events.ts";
 import { type LinkedEvent, laneOf } from "./order/lanes.ts";
 import type { SceneTracker } from "./scenes.ts";
 import { formatSubject, type Sentence } from "./sentences/phrases.ts";
-import type { LogPosition, Step } from "./steps.ts";
+import type { ComparedEntry, Step } from "./steps.ts";
 import { changeOf } from "./topics.ts";
 
 /** The longest time between the actions of several nodes that share a step. */
@@ -102,7 +102,7 @@ export class StepList {
 }
 
 /** Returns the two last entries that a voter has compared in `event`, if it has done so. */
-function comparedBy(event: TraceEvent): LogPosition[] {
+function comparedBy(event: TraceEvent): ComparedEntry[] {
   if (event.type !== "receive") return [];
   const vote = changeOf(event, "vote");
   if (vote === undefined || !("voterLastIndex" in vote)) return [];

@@ -30,12 +30,12 @@ export interface Step {
   /** The scenario's explanation of the current phase. Null if there is none. */
   readonly note: { readonly title: string; readonly text: string } | null;
   /** The last entries of the candidate and its voters, if the step compares their logs (§5.4.1). */
-  readonly compared: readonly LogPosition[];
+  readonly compared: readonly ComparedEntry[];
   readonly scene: Scene;
 }
 
 /** An index in the log of one node. */
-export interface LogPosition {
+export interface ComparedEntry {
   readonly node: NodeId;
   readonly index: LogIndex;
 }

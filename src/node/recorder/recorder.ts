@@ -42,8 +42,8 @@ const ELECTION_MESSAGE_TYPES: ReadonlySet<RaftMessage["type"]> = new Set([
 ]);
 
 /**
- * The number of events that reports may contain at once, and per second. Encoding a flood of reports
- * would otherwise block the event loop for longer than an election timeout.
+ * The number of events that reports may contain at once, and per second. Encoding a flood of
+ * reports would otherwise block the event loop for longer than an election timeout.
  */
 const REPORT_BURST_EVENTS = 2_000;
 const REPORT_EVENTS_PER_SECOND = 10_000;

@@ -50,9 +50,10 @@ export function describeSilence(
 export function describePreVote(group: NodeGroup, context: SentenceContext): string {
   const { node, state } = group.main.event;
   const peers = recipientsOf(group, "preVote");
-  const unasked = findDownVoters(state, context).filter((id) => !peers.includes(id));
-  const but = unasked.length > 0 ? `, but has no connection to ${formatNodeSet(unasked)}` : "";
-  if (unasked.length > 0 && unasked.length === state.voters.length - 1)
+  const unreachable = findDownVoters(state, context).filter((id) => !peers.includes(id));
+  const but =
+    unreachable.length > 0 ? `, but has no connection to ${formatNodeSet(unreachable)}` : "";
+  if (unreachable.length > 0 && unreachable.length === state.voters.length - 1)
     return `Node ${node} starts a pre-vote for term ${state.term + 1}${but} (thesis §9.6).`;
   const asked = peers.length > 0 ? formatNodeSet(peers) : "the voters";
   return `Node ${node} starts a pre-vote: it asks ${asked} whether it could win term ${state.term + 1}${but} (thesis §9.6).`;

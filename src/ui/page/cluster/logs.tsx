@@ -7,7 +7,7 @@ import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { EntryLabel } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
-import type { LogPosition, NodeView, Replay, Scene } from "../../../trace/steps.ts";
+import type { ComparedEntry, NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
 import { formatRole, termColor } from "./describe.ts";
 import { chooseColumns, type EntryStatus, overwrittenTermAt, statusAt } from "./log-window.ts";
@@ -21,7 +21,7 @@ interface LogTableProps {
   /** The node to highlight, because it acts in the current step. */
   readonly actor?: NodeId | null;
   /** The entries to frame, because a vote compares them. */
-  readonly compared?: readonly LogPosition[];
+  readonly compared?: readonly ComparedEntry[];
   /** An index that must be visible. By default, the columns follow the end of the leader's log. */
   readonly focus?: LogIndex | null;
   /** The highest index that any scene will have, so that the columns keep their width. */
