@@ -56,7 +56,7 @@ import { hasKeyValueStore } from "../output/stored-state-machines.ts";
 import { protectOutput } from "../ui/secret-output.ts";
 import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
-import { type Servers, startServers, withPageAddress } from "../up/server-process.ts";
+import { logPageEnd, type Servers, startServers, withPageAddress } from "../up/server-process.ts";
 import { printUnit } from "../up/service-setup.ts";
 
 /** The declaration of `raft up`. */
@@ -280,6 +280,8 @@ async function runNode(
   if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
   const end = await node.ended;
   if (end.type !== "killed") await servers?.stop();
+  if (!signal.aborted && settings.servers.some(({ command }) => command === "ui"))
+    logPageEnd(log, suggestions);
   return exitCodeAfterShutdown(end);
 }
 

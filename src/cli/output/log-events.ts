@@ -138,6 +138,8 @@ export const EVENT_LEVELS = {
   "etcd.restarting": "warn",
 
   "ui.listening": "info",
+  "ui.continuing": "info",
+  "ui.stopped": "info",
   "ui.log_readable": "warn",
   "ui.failed": "error",
   "ui.restarting": "warn",

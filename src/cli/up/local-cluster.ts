@@ -10,13 +10,13 @@ import { createInterface } from "node:readline";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
-import type { Clock } from "../../os/clock.ts";
+import { type Clock, sleep } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters, readLockState } from "../host/local-nodes.ts";
 import { type Logger, parseChildLine } from "../output/logger.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
-import { startServers } from "./server-process.ts";
+import { logPageEnd, startServers } from "./server-process.ts";
 
 /** The time within which identical log messages from different nodes are printed only once. */
 const DUPLICATE_WINDOW_MS = 5_000;
@@ -24,9 +24,12 @@ const DUPLICATE_WINDOW_MS = 5_000;
 const MAX_REMEMBERED_MESSAGES = 1_000;
 /** The time that stopping nodes get to transfer leadership and sync, before they are killed. */
 const STOP_TIMEOUT_MS = 5_000;
+/** The interval at which a process that only serves the page checks whether a node still runs. */
+const NODE_CHECK_INTERVAL_MS = 200;
 
 /**
- * Starts the nodes of the local cluster that are not running yet, and waits until they exit.
+ * Starts the nodes of the local cluster that are not running yet, and waits until they exit. With
+ * `--ui`, also waits for the nodes that other processes have started, so that the page stays.
  *
  * @throws {CommandError} If a node fails, or the existing data belongs to a cluster of another
  *   size.
@@ -72,11 +75,31 @@ export async function runLocalCluster(
   if (signal.aborted) void stop();
   signal.addEventListener("abort", () => void stop(), { once: true });
   const codes = await exits;
-  await servers.stop();
   const failureCode = codes.find((code) => code !== 0);
+  const hasPage = settings.servers.some(({ command }) => command === "ui");
+  if (hasPage && failureCode === undefined) await waitForOtherNodes(settings, log, context);
+  await servers.stop();
+  if (hasPage && !signal.aborted) logPageEnd(log, suggestions);
   if (failureCode === undefined || signal.aborted) return 0;
   // The error message is empty because the failed node has already logged the cause.
   throw new CommandError("", failureCode);
+}
+
+/** Waits until no node of the local cluster is running, or until the user presses Ctrl-C. */
+async function waitForOtherNodes(
+  { nodes }: UpSettings,
+  log: Logger,
+  { signal, clock }: CommandContext,
+): Promise<void> {
+  const isNeeded = (): boolean =>
+    !signal.aborted && nodes.some(({ dataDir }) => readLockState(dataDir) !== null);
+  if (!isNeeded()) return;
+  log({
+    event: "ui.continuing",
+    message:
+      "the nodes that this command started have stopped, but others are running; serving the page until you press Ctrl-C or stop all nodes",
+  });
+  while (isNeeded()) await sleep(clock, NODE_CHECK_INTERVAL_MS, signal);
 }
 
 /**

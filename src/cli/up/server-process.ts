@@ -15,6 +15,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { ClusterId, NodeId } from "../../base/types.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus, SnapshotKind } from "../../http/parent-node.ts";
 import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
@@ -127,6 +128,15 @@ export function withPageAddress(log: Logger): Logger {
     const message = `${record.message}\n${advice("Watch the cluster in your browser:", url)}`;
     log({ ...record, message });
   };
+}
+
+/** Logs that the page ends together with the nodes, and names the command that outlives them. */
+export function logPageEnd(log: Logger, suggestions: CommandSuggestions): void {
+  const message = advice(
+    "no longer serving the page, because this command is exiting\nFor a page that does not depend on any node, run:",
+    suggestions.command("ui"),
+  );
+  log({ event: "ui.stopped", message });
 }
 
 /** Supervises the child process of one server. */
