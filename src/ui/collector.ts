@@ -6,15 +6,15 @@
  * that waits for a dead node or a missing leader delays nothing else.
  */
 
-import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
-import { ignoreRaftError, RaftError } from "../client/errors.ts";
+import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { Lease } from "../protocol/leases.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { ObserverEvent } from "../trace/events.ts";
-import type { Health, LiveUpdate, LockRow } from "./portable/api.ts";
+import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";
 import { EventHistory } from "./portable/event-history.ts";
 import { NewestEntries } from "./newest-entries.ts";
 import { NodeTracker } from "./node-tracker.ts";
@@ -49,7 +49,7 @@ const MAX_LOCK_ROWS = 100;
 export type HealthFormatter = (status: ClusterStatus | RaftError) => Promise<Health>;
 
 /** The client operations that the collector uses. None of them changes the cluster. */
-type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases" | "trace">;
+type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases" | "trace" | "clusterId">;
 
 /** A node and the state of the loop that polls its events. */
 interface PolledNode {
@@ -78,11 +78,19 @@ export class Collector {
   /** The latest verdict. Null before `start`, and pending until the first status call has ended. */
   #health: Promise<Health> | null = null;
   #status: ClusterStatus | null = null;
+  /** The cluster whose events the history has. Null until a member has sent a status report. */
+  #clusterId: ClusterId | null = null;
   #statusPause = new AbortController();
   #locks: readonly LockRow[] | null = null;
   #rejectFailed: (error: unknown) => void = () => undefined;
   /** A promise that rejects if a loop ends because of a bug. It never resolves. */
   readonly failed = new Promise<never>((_, reject) => (this.#rejectFailed = reject));
+  #resolveReplaced: () => void = () => undefined;
+  /**
+   * A promise that resolves if the cluster no longer responds, and other nodes respond under its
+   * name. They may not have bootstrapped yet. The collector never shows such nodes.
+   */
+  readonly replaced = new Promise<void>((resolve) => (this.#resolveReplaced = resolve));
 
   constructor(
     cluster: string,
@@ -97,7 +105,7 @@ export class Collector {
     this.#newest = new NewestEntries(client);
   }
 
-  /** The result of the latest status call. Null if it failed or none has ended yet. */
+  /** The result of the latest status call. Null unless a node of this cluster responded to it. */
   get status(): ClusterStatus | null {
     return this.#status;
   }
@@ -120,7 +128,7 @@ export class Collector {
   }
 
   /** Returns the current view with the events since `cursor`. Starts polling if necessary. */
-  async update(cursor: number): Promise<LiveUpdate> {
+  async update(cursor: number): Promise<ClusterUpdate> {
     const health = await this.start();
     const nowMs = this.#clock.monotonicMs();
     const trackers = [...this.#nodes.values()].flatMap((node) =>
@@ -137,7 +145,7 @@ export class Collector {
       health,
       samples: this.#charts.samples,
       entries: this.#newest.entries,
-      locks: this.#locks,
+      locks: this.#hasLeader ? this.#locks : null,
       stateMachines:
         newest?.stateMachines?.map(({ name, snapshot }) => ({
           name,
@@ -182,6 +190,10 @@ export class Collector {
     return !this.#closing.signal.aborted;
   }
 
+  get #hasLeader(): boolean {
+    return (this.#status?.leader ?? null) !== null;
+  }
+
   async #pollStatus(): Promise<void> {
     for (let startedMs = this.#clock.monotonicMs(); this.#isOpen;) {
       const remainingMs = (intervalMs: number) =>
@@ -199,7 +211,8 @@ export class Collector {
     const startedMs = this.#clock.monotonicMs();
     const result = await this.#client.status({ timeoutMs: STATUS_TIMEOUT_MS }).catch(asResult);
     const nowMs = this.#clock.monotonicMs();
-    const status = result instanceof RaftError ? null : result;
+    const isForeign = !(result instanceof RaftError) && this.#isForeign(result);
+    const status = result instanceof RaftError || isForeign ? null : result;
     this.#status = status;
     this.#charts.handleReports(status?.reports ?? [], startedMs);
     if (status !== null) this.#updateNodeList(status);
@@ -210,7 +223,23 @@ export class Collector {
       tracker.handleStatus(row, reportOf(row, status?.reports ?? []), startedMs, nowMs);
       if (tracker.isTraceable && !wasTraceable) pause.abort();
     }
+    // A wiped node may only have been quicker to respond than the members.
+    const isGone = [...this.#nodes.values()].every(({ tracker }) => tracker.view(nowMs).down);
+    if (isClusterReplaced(result) || (isForeign && isGone)) this.#resolveReplaced();
     return this.#formatHealth(result);
+  }
+
+  /**
+   * Reports whether a status is not that of the first cluster that has responded. The client does
+   * not reject all of those, because it accepts nodes without a cluster ID, and commits to a cluster
+   * only once that has a leader.
+   */
+  #isForeign({ reports }: ClusterStatus): boolean {
+    const boundId = this.#client.clusterId;
+    const ownId = (this.#clusterId ??=
+      boundId ?? reports.find(({ state }) => state === "member")?.clusterId ?? null);
+    if (ownId === null) return false;
+    return (boundId ?? ownId) !== ownId || !reports.some(({ clusterId }) => clusterId === ownId);
   }
 
   /**
@@ -256,6 +285,8 @@ export class Collector {
         .catch(asResult);
       if (report instanceof RaftError) return;
       if (report === null) return tracker.handleTraceUnsupported(position.bootId);
+      // Only a status report tells a restarted member from a wiped node with the same ID.
+      if (report.bootId !== position.bootId) return this.refresh();
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();
       if (!report.hasMore) return;
     }
@@ -272,11 +303,16 @@ export class Collector {
 
   async #pollLocks(): Promise<void> {
     while (this.#isOpen) {
-      const hasLeader = (this.#status?.leader ?? null) !== null;
-      const leases = hasLeader ? await this.#client.leases().catch(ignoreRaftError) : null;
+      if (!this.#hasLeader) {
+        await sleep(this.#clock, MIN_STATUS_INTERVAL_MS, this.#closing.signal);
+        continue;
+      }
+      const leases = await this.#client.leases().catch(ignoreRaftError);
       // Held leases come first, because finished jobs can fill the list.
       const rows = leases?.map(toLockRow).sort((a, b) => Number(!a.holder) - Number(!b.holder));
       this.#locks = rows?.slice(0, MAX_LOCK_ROWS) ?? null;
+      // If the leader was lost during the call, read the locks as soon as there is a new one.
+      if (!this.#hasLeader) continue;
       const pauseMs = LOCKS_INTERVAL_MS + (leases?.length ?? 0) * PAUSE_PER_LEASE_MS;
       await sleep(this.#clock, pauseMs, this.#closing.signal);
     }

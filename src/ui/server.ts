@@ -37,8 +37,12 @@ const TOKEN_REQUIRED =
 export interface LiveSource {
   /** Returns the current view of the cluster, with the events since `cursor`. */
   update(cursor: number): Promise<LiveUpdate>;
-  /** Performs an action. A failure of the cluster is a result, and not an error. */
-  perform(action: Action): Promise<ActionResult>;
+  /**
+   * Performs an action. A failure of the cluster is a result, and not an error.
+   *
+   * @param generation - The generation for which the action is meant, or null for the current one.
+   */
+  perform(action: Action, generation: number | null): Promise<ActionResult>;
 }
 
 /** What the page shows: a running cluster, or the recording of a simulation. */
@@ -151,7 +155,10 @@ function createRouter(
   router.post("/api/action", async (c) => {
     const action = parseAction(await c.req.json<unknown>().catch(() => null));
     if (action === null) return c.text("The body is not a valid action.", 400);
-    return Response.json(await content.live.perform(action));
+    const generation = c.req.query("generation");
+    return Response.json(
+      await content.live.perform(action, generation === undefined ? null : Number(generation)),
+    );
   });
   return router;
 }

@@ -80,7 +80,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
         "Cluster",
         new RegExp(`Node ${id}: follower, term \\d+, election timer at \\d+ of \\d+ ms, host `),
       );
-    await waitForRegion(page, "Newest entries", "raft send hello");
+    await waitForRegion(page, "Newest entries", `raft send hello --cluster ${fixture.cluster}`);
     await waitForRegion(page, "Locks", "raft lock");
     await waitForRegion(page, "State machines", "raft help state-machines");
     await waitForRegion(page, "Commit rate", /\d entries\/s/);
@@ -258,6 +258,44 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await page.goto(restarted.url);
     await waitForVerdict(page, "Healthy");
     expect(await page.getByRole("textbox").inputValue()).toBe("maybe");
+  });
+
+  it("can be driven by keys alone, starts afresh with a new cluster, and closes stale dialogs", async () => {
+    const fixture = await startCluster(1);
+    const { page, server } = await openPage(fixture, [], { expectedErrors: FAILED_REQUEST });
+    await page.clock.install();
+    await waitForRole(page, 1, "leader");
+    await page.keyboard.type("astale\n");
+    await waitForRegion(page, "Actions", "Done: Entry");
+    await page.keyboard.press("t");
+    await page.getByRole("dialog").waitFor();
+    await page.keyboard.press("1");
+    const result = page.getByText("Done: Node 1 is already the leader");
+    await result.waitFor();
+    await waitForRegion(page, "Logs", "stale");
+    await page.clock.fastForward(10_000);
+    await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
+    await waitForVerdict(page, "Healthy");
+
+    await pressKeyOf(page, "Stop the leader");
+    await page.getByRole("dialog").waitFor();
+    await fixture.mustRun(["stop", "all"]);
+    await fixture.mustRun(["wipe", "all", "--yes"]);
+    fixture.up(1, "--size", "1");
+    await waitForRegion(page, "Actions", "the page has started afresh");
+    await waitForRole(page, 1, "leader");
+    expect(await page.getByRole("dialog").count()).toBe(0);
+    await pressKeyOf(page, "Replay the election");
+    await page.keyboard.press("End");
+    await page.locator(".sentence").waitFor();
+    expect(await page.locator("main").innerText()).not.toContain("stale");
+    await page.keyboard.press("v");
+
+    await pressKeyOf(page, "Transfer leadership");
+    await page.getByRole("dialog").waitFor();
+    await server.kill();
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    await waitForRegion(page, "Problems and remedies", `raft ui --cluster ${fixture.cluster}`);
   });
 
   it("lets a client key append, but not stop the leader", async () => {

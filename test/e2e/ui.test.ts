@@ -196,6 +196,39 @@ describe("raft ui", () => {
     expect((await ui.untilHealth("healthy")).cluster).toBe("local");
   });
 
+  it("starts afresh with each new cluster of the same name, and spares it old actions", async () => {
+    const fixture = createFixture();
+    const ui = await UiFixture.start(fixture);
+    const reset = async () => {
+      await fixture.mustRun(["stop", "all"]);
+      await fixture.mustRun(["wipe", "all", "--yes"]);
+    };
+    fixture.up(1, "--size", "1");
+    await ui.untilHealth("healthy");
+    await ui.perform({ type: "append", text: "stale" });
+    const old = await ui.until("the entry", ({ entries }) => entries.length > 0);
+    await reset();
+    fixture.up(1, "--size", "1");
+    await ui.until("the next cluster", ({ generation }) => generation > old.generation);
+    const next = await ui.untilHealth("healthy");
+    expect(JSON.stringify(next)).not.toContain("stale");
+    const stop = { type: "stop", id: 1, term: 1, kill: true } as const;
+    expect(await ui.perform(stop, old.generation)).toMatchObject({ outcome: "failed" });
+    const append = { type: "append", text: "stale" } as const;
+    expect(await ui.perform(append, next.generation)).toMatchObject({ outcome: "done" });
+
+    // A node that waits for the other initial members has no cluster ID yet.
+    await reset();
+    fixture.up(1, "--size", "2");
+    const waiting = await ui.until(
+      "the waiting node",
+      ({ generation, nodes }) => generation > next.generation && nodes.length === 2,
+    );
+    expect(JSON.stringify(waiting)).not.toContain("stale");
+    fixture.up(2, "--size", "2");
+    expect((await ui.untilHealth("healthy")).generation).toBe(waiting.generation);
+  });
+
   it("lets a client key append but not stop, and explains a wrong key", async () => {
     const fixture = createFixture();
     await fixture.mustRun(["key", "new", "--key-file", "cluster.key"]);
@@ -264,12 +297,31 @@ describe("raft up --ui", () => {
     expect(await ui.http.status("/")).toBe(0);
   });
 
+  it("keeps the page after its own nodes have stopped, until no node runs", async () => {
+    const fixture = createFixture();
+    const ui = await UiFixture.start(fixture, ["up", "--local", "2", "--ui"]);
+    await ui.untilHealth("healthy");
+    for (const id of ["1", "2"]) {
+      await fixture.mustRun(["stop", id, "--kill"]);
+      if (id === "2") await ui.process.waitForLine(/ui\.continuing.*until you press Ctrl-C/);
+      await fixture.start(["up", "--local", "2"]).ready();
+    }
+    expect(await ui.perform({ type: "append", text: "hi" })).toMatchObject({ outcome: "done" });
+    await fixture.mustRun(["stop", "all"]);
+    expect((await ui.process.exited).code).toBe(0);
+    await ui.process.waitForLine(/ui\.stopped.*raft ui --cluster /);
+  });
+
   it("responds to the request that stops its own node", async () => {
     const fixture = createFixture();
     const ui = await UiFixture.start(fixture, ["up", "--id", "1", "--size", "1", "--ui"]);
-    const result = await ui.stopLeader(await ui.untilHealth("healthy"), false);
+    const update = await ui.untilHealth("healthy");
+    expect(update.servingNode).toBe(1);
+    expect(update.commands.ui).toMatch(new RegExp(`raft ui --cluster ${fixture.cluster}$`));
+    const result = await ui.stopLeader(update, false);
     expect(result).toMatchObject({ outcome: "done", message: expect.stringMatching(/up --id 1/) });
     expect((await ui.process.exited).code).toBe(0);
+    await ui.process.waitForLine(/ui\.stopped.*raft ui --cluster /);
   });
 
   it.each([["--print-systemd-unit"], ["--log-level=warn"]])("rejects %s", async (flag) => {

@@ -59,7 +59,12 @@ export const uiCommand: RaftCommand = {
       opensBrowser: !args.isEnabled("no-open"),
       asJson: args.isEnabled("json"),
     };
-    const running = live.run({ clusterId: undefined, isOnDemand: false, signal: context.signal });
+    const running = live.run({
+      clusterId: undefined,
+      servingNode: null,
+      isOnDemand: false,
+      signal: context.signal,
+    });
     await presentPage(server, "the page", options, context, running);
     return 0;
   },
@@ -91,7 +96,12 @@ async function runAsChild(
   // Close the server before the client, so that the request that stopped this node gets a response.
   void parent.closed.then(() => server.close()).then(() => stopping.abort());
   const signal = AbortSignal.any([context.signal, stopping.signal]);
-  await live.run({ clusterId: parent.clusterId ?? undefined, isOnDemand: true, signal });
+  await live.run({
+    clusterId: parent.clusterId ?? undefined,
+    servingNode: parent.nodeId,
+    isOnDemand: true,
+    signal,
+  });
   await server.close();
   return 0;
 }

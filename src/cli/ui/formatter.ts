@@ -3,17 +3,30 @@
 import { stripVTControlCharacters } from "node:util";
 import { RaftError } from "../../client/errors.ts";
 import { peerNameOfRow } from "../../client/status-rows.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
 import type { ActionFormatter } from "../../ui/actions.ts";
 import type { HealthFormatter } from "../../ui/collector.ts";
+import type { LiveUpdate } from "../../ui/portable/api.ts";
 import { toLines } from "../../ui/portable/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
+import { formatClientError } from "../output/client-errors.ts";
 import { formatHealthReport } from "../output/status-report.ts";
 import { healthOf, suggestionsFor } from "../output/status-table.ts";
+
+/** Returns the commands that the page suggests by itself. */
+export function formatPageCommands(suggestions: CommandSuggestions): LiveUpdate["commands"] {
+  return {
+    ui: suggestions.command("ui"),
+    send: suggestions.command("send hello"),
+    lock: suggestions.command("lock a", " -- sleep 60"),
+    stateMachineHelp: `${suggestions.executable} help state-machines`,
+  };
+}
 
 /** Returns the functions with which the server of `raft ui` formats its messages. */
 export function createPageFormatter(
@@ -37,7 +50,8 @@ export function createPageFormatter(
       const level = health === "healthy" || health === "degraded" ? health : "unavailable";
       return { level, summary, details, problems: problems.map(toLines) };
     },
-    formatError: (error) => asParagraph(messageOf(explain(error))),
+    // `explain` would add the state of the nodes, which the page already shows with the verdict.
+    formatError: (error) => asParagraph(formatClientError(error, suggestions)),
     formatRestartAdvice(id, status) {
       const row = status.nodes.find((candidate) => candidate.id === id)!;
       return restartAdvice(peerNameOfRow(row), true, suggestionsFor(status, suggestions));

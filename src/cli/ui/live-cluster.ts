@@ -1,9 +1,10 @@
 /** Connects the page of `raft ui` to the cluster that the command's options select. */
 
+import type { NodeId } from "../../base/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { type ActionDependencies, performAction } from "../../ui/actions.ts";
-import type { Action, ActionResult, LiveUpdate } from "../../ui/portable/api.ts";
+import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../../ui/portable/api.ts";
 import { Collector } from "../../ui/collector.ts";
 import type { LiveSource } from "../../ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -11,29 +12,40 @@ import { readTarget } from "../cluster/target.ts";
 import { type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import { createPageFormatter } from "./formatter.ts";
+import { createPageFormatter, formatPageCommands } from "./formatter.ts";
 
 /** The interval at which the default cluster is chosen again, until a cluster has responded. */
 const CLUSTER_CHOICE_INTERVAL_MS = 1_000;
 
 /** The settings of {@link LiveCluster.run}. */
 interface WatchOptions {
-  /** The ID of the only cluster to show. By default, the first one that responds. */
+  /** The ID of the only cluster to show. By default, the page follows the cluster's name. */
   readonly clusterId: string | undefined;
+  /** See {@link LiveUpdate.servingNode}. */
+  readonly servingNode: NodeId | null;
   /** True to poll the cluster only after a page has connected. */
   readonly isOnDemand: boolean;
   /** Ends the run. */
   readonly signal: AbortSignal;
 }
 
+/** The objects that belong to one cluster, and the fields that every update about it repeats. */
+interface Connection extends ActionDependencies {
+  readonly constants: Omit<LiveUpdate, keyof ClusterUpdate>;
+}
+
 /**
  * The data and actions of the selected cluster. The selection can change until a node responds,
- * because the user may start `raft ui` first and `raft up --local` second.
+ * because the user may start `raft ui` first and `raft up --local` second. After that, the name is
+ * fixed, and each new cluster with that name gets a new client and a new collector.
  */
 export class LiveCluster implements LiveSource {
   readonly #args: ArgumentReader;
   readonly #context: CommandContext;
-  #connection = Promise.withResolvers<ActionDependencies>();
+  #connection = Promise.withResolvers<Connection>();
+  #generation = 0;
+  /** The name of the cluster, once a cluster of that name has been replaced. */
+  #fixedName: string | null = null;
 
   constructor(args: ArgumentReader, context: CommandContext) {
     this.#args = args;
@@ -41,11 +53,16 @@ export class LiveCluster implements LiveSource {
   }
 
   async update(cursor: number): Promise<LiveUpdate> {
-    return (await this.#connection.promise).collector.update(cursor);
+    const { collector, constants } = await this.#connection.promise;
+    return { ...(await collector.update(cursor)), ...constants };
   }
 
-  async perform(action: Action): Promise<ActionResult> {
-    return performAction(action, await this.#connection.promise);
+  async perform(action: Action, generation: number | null): Promise<ActionResult> {
+    const connection = await this.#connection.promise;
+    if (generation === null || generation === connection.constants.generation)
+      return performAction(action, connection);
+    const message = "Nothing was changed, because the page was showing a previous cluster.";
+    return { outcome: "failed", message };
   }
 
   /**
@@ -60,29 +77,37 @@ export class LiveCluster implements LiveSource {
       clusterId: options.clusterId,
     };
     const collect = (commandClient: CommandClient) => this.#collect(commandClient, options);
-    while (!options.signal.aborted)
-      await withClient(this.#args, this.#context, collect, clientOptions);
+    while (!options.signal.aborted) {
+      const candidateClusters = this.#fixedName === null ? undefined : [this.#fixedName];
+      await withClient(this.#args, this.#context, collect, { ...clientOptions, candidateClusters });
+    }
   }
 
-  /** Runs a collector until the signal is aborted or another cluster becomes the default. */
-  async #collect(commandClient: CommandClient, { isOnDemand, signal }: WatchOptions): Promise<0> {
-    const { client, cluster } = commandClient;
+  /** Runs a collector until the signal is aborted or the page must show another cluster. */
+  async #collect(commandClient: CommandClient, options: WatchOptions): Promise<0> {
+    const { client, cluster, suggestions } = commandClient;
+    const { isOnDemand, servingNode } = options;
     const { clock } = this.#context;
     const formatter = createPageFormatter(commandClient, this.#context);
     const collector = new Collector(cluster, client, formatter.formatHealth, clock);
-    this.#connection.resolve({ client, collector, formatter, clock });
+    const commands = formatPageCommands(suggestions);
+    const constants = { generation: this.#generation++, servingNode, commands };
+    this.#connection.resolve({ client, collector, formatter, clock, constants });
+    const replaced = new AbortController();
+    // If the client was given a cluster ID, the next client would get the same one.
+    if (client.clusterId === null) void collector.replaced.then(() => replaced.abort());
     if (!isOnDemand) void collector.start();
+    const signal = AbortSignal.any([options.signal, replaced.signal]);
     const waitForEnd = async (): Promise<void> => {
       while (!signal.aborted) {
-        const isFinal = isOnDemand || client.clusterId !== null;
-        if (!isFinal && collector.status === null && this.#isAnotherSelected(cluster)) {
-          this.#connection = Promise.withResolvers();
-          return;
-        }
+        const isFinal = isOnDemand || this.#fixedName !== null || client.clusterId !== null;
+        if (!isFinal && collector.status === null && this.#isAnotherSelected(cluster)) return;
         await sleep(clock, isFinal ? Infinity : CLUSTER_CHOICE_INTERVAL_MS, signal);
       }
     };
     await Promise.race([waitForEnd(), collector.failed]).finally(() => collector.close());
+    if (replaced.signal.aborted) this.#fixedName = cluster;
+    if (!options.signal.aborted) this.#connection = Promise.withResolvers();
     return 0;
   }
 

@@ -16,7 +16,20 @@ import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/e
 export const RECORDING_ELEMENT_ID = "recording";
 
 /** The response to `GET /api/live?cursor=N`. The first request of a page has the cursor 0. */
-export interface LiveUpdate {
+export interface LiveUpdate extends ClusterUpdate {
+  /**
+   * The number of clusters that the server has watched before this one. If it changes, the page
+   * must discard its events and start again with the cursor 0.
+   */
+  readonly generation: number;
+  /** The node whose process serves the page and takes the page with it, or null if there is none. */
+  readonly servingNode: NodeId | null;
+  /** The commands that the page suggests, with the user's program name and cluster options. */
+  readonly commands: Readonly<Record<"ui" | "send" | "lock" | "stateMachineHelp", string>>;
+}
+
+/** The state of one cluster, and its events since a cursor. */
+export interface ClusterUpdate {
   readonly cluster: string;
   /** The time on the clock of `events` and `samples`, in milliseconds. */
   readonly nowMs: number;
@@ -103,7 +116,10 @@ export interface StateMachineSummary {
   readonly snapshotBytes: number | null;
 }
 
-/** The body of `POST /api/action`. */
+/**
+ * The body of `POST /api/action?generation=N`. The server refuses the action if it has moved on from
+ * that {@link LiveUpdate.generation}. Without the parameter, it uses the current cluster.
+ */
 export type Action =
   | { readonly type: "append"; readonly text: string }
   /** Transfers leadership to node `to`, or to a voter that the leader chooses. */

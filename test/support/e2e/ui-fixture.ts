@@ -58,10 +58,11 @@ export class UiFixture {
     );
   }
 
-  /** Performs an action. */
-  async perform(action: Action): Promise<ActionResult> {
+  /** Performs an action, on any cluster or only on that of the given `LiveUpdate.generation`. */
+  async perform(action: Action, generation?: number): Promise<ActionResult> {
+    const path = `/api/action${generation === undefined ? "" : `?generation=${generation}`}`;
     const request = { method: "POST", headers: this.authorization, body: JSON.stringify(action) };
-    return (await (await this.http.fetch("/api/action", request)).json()) as ActionResult;
+    return (await (await this.http.fetch(path, request)).json()) as ActionResult;
   }
 
   /** Stops the leader that `update` shows. */

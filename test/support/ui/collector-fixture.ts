@@ -6,7 +6,12 @@ import { RaftError } from "../../../src/client/errors.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import type { TraceEvent } from "../../../src/trace/events.ts";
 import { performAction } from "../../../src/ui/actions.ts";
-import type { Action, ActionResult, LiveNode, LiveUpdate } from "../../../src/ui/portable/api.ts";
+import type {
+  Action,
+  ActionResult,
+  ClusterUpdate,
+  LiveNode,
+} from "../../../src/ui/portable/api.ts";
 import { Collector } from "../../../src/ui/collector.ts";
 import type { ScenarioFixture } from "../simulator/scenario-fixture.ts";
 
@@ -58,7 +63,7 @@ export class CollectorFixture {
   }
 
   /** Fetches one update, and adds its events to `events`. */
-  async poll(): Promise<LiveUpdate> {
+  async poll(): Promise<ClusterUpdate> {
     const update = await this.scenario.waitFor("an update", this.collector.update(this.#cursor));
     this.#cursor = update.cursor;
     this.events.push(...update.events);
@@ -66,7 +71,10 @@ export class CollectorFixture {
   }
 
   /** Polls until an update satisfies `isDone`, and returns that update. */
-  async until(description: string, isDone: (update: LiveUpdate) => boolean): Promise<LiveUpdate> {
+  async until(
+    description: string,
+    isDone: (update: ClusterUpdate) => boolean,
+  ): Promise<ClusterUpdate> {
     for (const deadlineMs = this.nowMs + WAIT_TIMEOUT_MS; this.nowMs < deadlineMs;) {
       const update = await this.poll();
       if (isDone(update)) return update;
@@ -77,14 +85,14 @@ export class CollectorFixture {
 
   /** Polls until node `id` satisfies `isDone`, and returns that node. */
   async untilNode(id: NodeId, isDone: (node: LiveNode) => boolean): Promise<LiveNode> {
-    const find = ({ nodes }: LiveUpdate) => nodes.find((node) => node.id === id && isDone(node));
+    const find = ({ nodes }: ClusterUpdate) => nodes.find((node) => node.id === id && isDone(node));
     return find(
       await this.until(`node ${id}: ${String(isDone)}`, (update) => find(update) !== undefined),
     )!;
   }
 
   /** Keeps polling for `durationMs`, and returns the last update. */
-  runFor(durationMs: number): Promise<LiveUpdate> {
+  runFor(durationMs: number): Promise<ClusterUpdate> {
     const endMs = this.nowMs + durationMs;
     return this.until("the time to pass", () => this.nowMs >= endMs);
   }

@@ -176,6 +176,18 @@ describe("Collector", () => {
     expect(page.lifeOf(follower.id)).toEqual(["start", "unreachable", "start"]);
   });
 
+  it("takes no events from a wiped node if the cluster is gone, and reports that", async () => {
+    const { scenario, page, follower } = await watchCluster();
+    const handleReplaced = vi.fn();
+    void page.collector.replaced.then(handleReplaced);
+    for (const id of [1, 2, 3]) scenario.machine(id).kill();
+    follower.wipe();
+    follower.start();
+    await page.runFor(6_000);
+    expect(page.lifeOf(follower.id)).toEqual(["start", "unreachable"]);
+    expect(handleReplaced).toHaveBeenCalled();
+  });
+
   it("measures the commit rate and the latency, and appends nothing itself", async () => {
     const { scenario, page, leader } = await watchCluster();
     const { lastIndex } = scenario.replica(leader.id).log;
@@ -213,7 +225,11 @@ describe("Collector", () => {
     });
     leader.kill();
     follower.kill();
-    await page.until("unknown locks", ({ locks }) => locks === null);
+    await page.until("no leader", () => (page.collector.status?.leader ?? null) === null);
+    expect((await page.poll()).locks).toBeNull();
+    follower.start();
+    await page.until("a leader", () => (page.collector.status?.leader ?? null) !== null);
+    expect((await page.runFor(300)).locks).not.toBeNull();
   });
 });
 

@@ -1,8 +1,9 @@
 /** Offers the actions of the live view, and reports their results. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
+import type { NodeId } from "../../../base/types.ts";
 import type { Action, ActionResult, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
@@ -12,6 +13,9 @@ import { requestAction } from "./requests.ts";
 
 /** The length limit of the text field, in UTF-16 code units. The server accepts more. */
 const MAX_ENTRY_LENGTH = 1_000;
+
+/** The time for which the page shows a success. A failure stays until the user dismisses it. */
+const SUCCESS_SHOWN_MS = 10_000;
 
 const PENDING_MESSAGES = {
   append: "Appending the entry…",
@@ -37,18 +41,28 @@ export interface Actions {
   readonly dismiss: () => void;
 }
 
-/** Returns the state of the actions. Only a successful append clears the text field. */
-export function useActions(token: string | null): Actions {
+/**
+ * Returns the state of the actions. Only a successful append clears the text field.
+ *
+ * @param generation - The generation of the cluster that the page shows.
+ */
+export function useActions(token: string | null, generation: number): Actions {
   const [draft, setDraft] = useState("");
   const [pending, setPending] = useState<Action | null>(null);
   const [result, setResult] = useState<Actions["result"]>(null);
   const isRunning = useRef(false);
+  useEffect(() => setResult(null), [generation]);
+  useEffect(() => {
+    if (result?.outcome !== "done") return;
+    const timer = setTimeout(() => setResult(null), SUCCESS_SHOWN_MS);
+    return () => clearTimeout(timer);
+  }, [result]);
   const run = async (action: Action) => {
     if (token === null || isRunning.current) return;
     isRunning.current = true;
     setPending(action);
     setResult(null);
-    const response = await requestAction(token, action);
+    const response = await requestAction(token, action, generation);
     if (action.type === "append" && response.outcome === "done")
       setDraft((text) => (text === action.text ? "" : text));
     setResult({ ...response, type: action.type });
@@ -76,6 +90,8 @@ interface ActionBarProps {
   readonly actions: Actions;
   readonly isConnected: boolean;
   readonly leader: Leader | null;
+  /** The node that serves the page, or null. */
+  readonly servingNode: NodeId | null;
   /** Called when the user starts an action. */
   readonly onAction: () => void;
   /** Opens the replay at the latest election. Null if the page has no events of an election. */
@@ -90,6 +106,21 @@ export function ActionBar(props: ActionBarProps): VNode {
   const field = useRef<HTMLInputElement>(null);
   // A dialog keeps the leader that it has named. The server refuses to stop any other.
   const [dialog, setDialog] = useState<{ type: "transfer" | "stop"; leader: Leader } | null>(null);
+  useEffect(() => {
+    if (!isConnected) setDialog(null);
+  }, [isConnected]);
+  // A user who has reached the field with its shortcut expects the next key to be a shortcut too.
+  const submitButton = useRef<HTMLButtonElement>(null);
+  const isFocusedByShortcut = useRef(false);
+  useLayoutEffect(() => {
+    const isAppended = actions.result?.type === "append" && actions.result.outcome === "done";
+    if (isAppended && isFocusedByShortcut.current && actions.draft === "")
+      submitButton.current?.focus();
+  }, [actions.result]);
+  const focusByShortcut = () => {
+    field.current?.focus();
+    isFocusedByShortcut.current = true;
+  };
   const isIdle = isConnected && actions.pending === null;
   const hasTarget = isIdle && leader !== null;
   const open = (type: "transfer" | "stop") => () => {
@@ -109,7 +140,7 @@ export function ActionBar(props: ActionBarProps): VNode {
     else if (isIdle) perform({ type: "append", text: actions.draft });
   };
 
-  const append = { keys: ["a"], label: "Append an entry", run: () => field.current?.focus() };
+  const append = { keys: ["a"], label: "Append an entry", run: focusByShortcut };
   const transfer = { keys: ["t"], label: "Transfer leadership", run: open("transfer") };
   const stop = { keys: ["s"], label: "Stop the leader", run: open("stop") };
   const replay = { keys: ["e"], label: "Replay the election", run: () => onReplay?.() };
@@ -127,10 +158,11 @@ export function ActionBar(props: ActionBarProps): VNode {
           maxLength={MAX_ENTRY_LENGTH}
           value={actions.draft}
           onInput={(event) => actions.setDraft(event.currentTarget.value)}
+          onBlur={() => (isFocusedByShortcut.current = false)}
           // The other shortcuts work again once the field has lost the focus.
           onKeyDown={(event) => event.key === "Escape" && event.currentTarget.blur()}
         />
-        <button type="submit" aria-disabled={!isIdle}>
+        <button ref={submitButton} type="submit" aria-disabled={!isIdle}>
           Append <kbd aria-hidden="true">A</kbd>
         </button>
       </form>
@@ -144,7 +176,13 @@ export function ActionBar(props: ActionBarProps): VNode {
       {dialog?.type === "transfer" && (
         <TransferDialog leader={dialog.leader} onClose={handleClose} />
       )}
-      {dialog?.type === "stop" && <StopDialog leader={dialog.leader} onClose={handleClose} />}
+      {dialog?.type === "stop" && (
+        <StopDialog
+          leader={dialog.leader}
+          servesPage={dialog.leader.id === props.servingNode}
+          onClose={handleClose}
+        />
+      )}
     </section>
   );
 }

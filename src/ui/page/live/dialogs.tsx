@@ -30,6 +30,8 @@ export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
     <ChoiceDialog
       title={`Transfer leadership from node ${leader.id}`}
       choices={choices}
+      // The result tells the user that this node is already the leader.
+      unlisted={{ key: String(leader.id), action: { type: "transfer", to: leader.id } }}
       onClose={onClose}
     >
       <p>
@@ -42,7 +44,11 @@ export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
 }
 
 /** Names the node that would stop, warns of the consequences, and offers two ways to stop it. */
-export function StopDialog({ leader, onClose }: LeaderDialogProps) {
+export function StopDialog({
+  leader,
+  servesPage,
+  onClose,
+}: LeaderDialogProps & { readonly servesPage: boolean }) {
   const { id, term, host, voterCount, quorum, otherVoters } = leader;
   const keepsQuorum = otherVoters.length >= quorum;
   const choices: Choice[] = [
@@ -70,6 +76,12 @@ export function StopDialog({ leader, onClose }: LeaderDialogProps) {
         Node {id} is the leader in term {term}. This page cannot start it again. To do that, repeat
         the <code>raft up</code> command on its machine.
       </p>
+      {servesPage && (
+        <p class="live-dialog-warning">
+          <strong>This page will be disconnected,</strong> because node {id} serves it. To watch the
+          election, use the page of <code>raft ui</code> instead.
+        </p>
+      )}
       {!keepsQuorum && (
         <p class="live-dialog-warning">
           <strong>The cluster will lose its quorum.</strong> It needs {quorum} of {voterCount}{" "}
@@ -93,14 +105,16 @@ interface Choice {
 interface ChoiceDialogProps extends Pick<LeaderDialogProps, "onClose"> {
   readonly title: string;
   readonly choices: readonly Choice[];
+  /** A further choice that has a key but no button. */
+  readonly unlisted?: Pick<Choice, "key" | "action">;
   readonly children: ComponentChildren;
 }
 
 /** Shows a dialog with one button per choice. The focus starts on the harmless Close button. */
-function ChoiceDialog({ title, choices, children, onClose }: ChoiceDialogProps) {
+function ChoiceDialog({ title, choices, unlisted, children, onClose }: ChoiceDialogProps) {
   const handleKeyDown = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
-    const choice = choices.find(({ key }) => key === event.key.toLowerCase());
+    const choice = [...choices, unlisted].find((other) => other?.key === event.key.toLowerCase());
     if (choice === undefined) return;
     event.preventDefault();
     onClose(choice.action);

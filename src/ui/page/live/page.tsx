@@ -19,14 +19,17 @@ const MIN_REBUILD_INTERVAL_MS = 1_000;
 /** The time between two builds as a multiple of a build's duration, for slow machines. */
 const REBUILD_INTERVAL_FACTOR = 20;
 
+/** The time for which the page says that it has moved on to a new cluster. */
+const RESTART_NOTICE_MS = 60_000;
+
 /** Shows the live view of the cluster that `raft ui` watches, or the replay of its events. */
 export function LivePage(): VNode {
   const token = useToken();
   const state = useLiveUpdates(token);
-  const actions = useActions(token);
+  const actions = useActions(token, state.update?.generation ?? 0);
   // The recording exists only while the replay is shown.
   const [opened, setOpened] = useState<{ history: PageHistory; recording: GrowingRecording }>();
-  const { history, update } = state;
+  const { history, update, replacedAtMs, receivedAtMs } = state;
   const recording = opened?.history === history ? opened.recording : undefined;
   const view = recording === undefined ? "live" : "replay";
   const showView = (next: View) => {
@@ -46,7 +49,12 @@ export function LivePage(): VNode {
   ].filter((notice) => typeof notice === "string");
   // The header of the replay has room for two lines. Its steps also mark each gap and sample.
   const current = verdict.tone === "bad" ? [`Now: ${verdict.title}.`] : [];
-  const notices = recording === undefined ? caveats : [...current, ...caveats].slice(0, 2);
+  const restart =
+    replacedAtMs !== null && receivedAtMs - replacedAtMs < RESTART_NOTICE_MS
+      ? ["The previous cluster is gone, so the page has started afresh."]
+      : [];
+  const notices =
+    recording === undefined ? [...restart, ...caveats] : [...current, ...caveats].slice(0, 2);
   const status = (
     <p class="live-notices" role="status">
       {notices.map((notice) => (
@@ -57,7 +65,9 @@ export function LivePage(): VNode {
   return (
     <App title={title} views={{ current: view, onChange: showView }} status={recording && status}>
       {recording === undefined ? (
+        // A new cluster ends a pause, and closes any dialog about the previous one.
         <LiveView
+          key={update?.generation}
           state={state}
           actions={actions}
           notices={status}

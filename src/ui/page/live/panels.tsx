@@ -7,15 +7,15 @@ import { formatMeasurement } from "./numbers.ts";
 
 /** Lists the newest committed client entries, newest first. */
 export function EntriesPanel(
-  props: Pick<LiveUpdate, "entries"> & { readonly isReachable: boolean },
+  props: Pick<LiveUpdate, "entries" | "commands"> & { readonly isReachable: boolean },
 ) {
-  const { entries } = props;
+  const { entries, commands } = props;
   return (
     <Panel title="Newest entries">
       {entries.length === 0 && !props.isReachable ? (
         <p class="muted">Unknown until a node responds.</p>
       ) : entries.length === 0 ? (
-        <Empty text="No recent entries. Try:" command="raft send hello" />
+        <Empty text="No recent entries. Try:" command={commands.send} />
       ) : (
         <ul>
           {entries.map(({ index, text }) => (
@@ -31,13 +31,13 @@ export function EntriesPanel(
 }
 
 /** Lists the locks, consumers and run-once jobs with their holders. */
-export function LocksPanel({ locks }: Pick<LiveUpdate, "locks">) {
+export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "commands">) {
   return (
     <Panel title="Locks">
       {locks === null ? (
         <p class="muted">Unknown until a leader responds.</p>
       ) : locks.length === 0 ? (
-        <Empty text="No locks. Try:" command="raft lock a -- sleep 60" />
+        <Empty text="No locks. Try:" command={commands.lock} />
       ) : (
         <NameList rows={locks.map((lock) => [lock.name, describeLock(lock)])} />
       )}
@@ -46,13 +46,16 @@ export function LocksPanel({ locks }: Pick<LiveUpdate, "locks">) {
 }
 
 /** Lists the state machines with their latest snapshots. */
-export function StateMachinesPanel({ stateMachines }: Pick<LiveUpdate, "stateMachines">) {
+export function StateMachinesPanel({
+  stateMachines,
+  commands,
+}: Pick<LiveUpdate, "stateMachines" | "commands">) {
   return (
     <Panel title="State machines">
       {stateMachines === null ? (
         <p class="muted">No node has reported them.</p>
       ) : stateMachines.length === 0 ? (
-        <Empty text="None. To write one, see:" command="raft help state-machines" />
+        <Empty text="None. To write one, see:" command={commands.stateMachineHelp} />
       ) : (
         <NameList rows={stateMachines.map((row) => [row.name, describeSnapshot(row)])} />
       )}

@@ -30,10 +30,18 @@ export async function requestUpdate(
   }
 }
 
-/** Asks the server to perform an action, and returns the result for the user. Never throws. */
-export async function requestAction(token: string, action: Action): Promise<ActionResult> {
+/**
+ * Asks the server to perform an action, and returns the result for the user. Never throws.
+ *
+ * @param generation - The generation of the cluster that the page shows.
+ */
+export async function requestAction(
+  token: string,
+  action: Action,
+  generation: number,
+): Promise<ActionResult> {
   try {
-    const response = await fetch("/api/action", {
+    const response = await fetch(`/api/action?generation=${generation}`, {
       method: "POST",
       headers: { Authorization: `Bearer ${token}`, "Content-Type": "application/json" },
       body: JSON.stringify(action),

@@ -22,8 +22,10 @@ export interface LiveState {
   readonly update: LiveUpdate | null;
   /** The browser's wall-clock time when `update` arrived, in milliseconds since 1970. */
   readonly receivedAtMs: number;
-  /** The events up to `update`. The object changes in place, until the token changes. */
+  /** The events up to `update`. The object changes in place, until the token or the cluster changes. */
   readonly history: PageHistory;
+  /** The wall-clock time at which another cluster replaced the one on the page, or null. */
+  readonly replacedAtMs: number | null;
 }
 
 /**
@@ -37,24 +39,39 @@ export function useLiveUpdates(token: string | null): LiveState {
     update: null,
     receivedAtMs: 0,
     history: new PageHistory(),
+    replacedAtMs: null,
   }));
 
   useEffect(() => {
     if (token === null) return;
-    const history = new PageHistory();
-    let cursor = 0;
+    let history = new PageHistory();
+    let latest: LiveUpdate | null = null;
+    let replacedAtMs: number | null = null;
     let isActive = true;
     let timer: number | undefined;
 
-    const poll = async () => {
-      const response = await requestUpdate(token, cursor);
+    const poll = async (): Promise<void> => {
+      const response = await requestUpdate(token, latest?.cursor ?? 0);
       if (!isActive) return;
       if (typeof response === "string") {
         setState((previous) => ({ ...previous, connection: response }));
+      } else if (latest !== null && response.generation !== latest.generation) {
+        if (latest.nodes.length > 0) replacedAtMs = Date.now();
+        // The response is incomplete, because the cursor was that of the previous cluster.
+        history = new PageHistory();
+        latest = null;
+        return poll();
       } else {
-        history.add(response, cursor === 0);
-        cursor = response.cursor;
-        setState({ connection: "connected", update: response, receivedAtMs: Date.now(), history });
+        history.add(response, (latest?.cursor ?? 0) === 0);
+        latest = response;
+        const receivedAtMs = Date.now();
+        setState({
+          connection: "connected",
+          update: response,
+          receivedAtMs,
+          history,
+          replacedAtMs,
+        });
       }
       if (response === "rejected") return;
       const isSlow = document.hidden || response === "disconnected";

@@ -27,12 +27,10 @@ const TONES = {
 } as const;
 
 const text = (line: string) => ({ text: line, isCommand: false });
-const RAFT_UI = { text: "raft ui", isCommand: true };
 
 const OPEN_ADDRESS = [
   text('Open the whole address that raft ui printed, including the part after "#".'),
   text("If you no longer have it, this command prints a new one:"),
-  RAFT_UI,
 ];
 
 const TOKEN_EXPIRED = [
@@ -46,8 +44,7 @@ const SERVER_GONE = [
   text(
     "raft ui has stopped, or the SSH connection to it has ended. The page keeps trying, and you can still replay the events so far.",
   ),
-  text("If it has stopped, start it again and open the new address:"),
-  RAFT_UI,
+  text("If it has stopped, run this command and open the new address:"),
 ];
 
 /** Returns the verdict for the state that is on the screen. */
@@ -71,15 +68,24 @@ export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
     problems: [remedy],
   });
 
+  // Without an update, the page knows neither the name of the program nor the cluster.
+  const raftUi = { text: update?.commands.ui ?? "raft ui", isCommand: true };
+
   if (isPaused) return waiting("Paused", "Only the picture is paused, not the cluster.");
   if (connection === "no token")
-    return failure("No token", "This page needs a token to read the cluster.", OPEN_ADDRESS);
+    return failure("No token", "This page needs a token to read the cluster.", [
+      ...OPEN_ADDRESS,
+      raftUi,
+    ]);
   if (connection === "rejected" && update === null)
-    return failure("Wrong token", "raft ui has a new token after every start.", OPEN_ADDRESS);
+    return failure("Wrong token", "raft ui has a new token after every start.", [
+      ...OPEN_ADDRESS,
+      raftUi,
+    ]);
   if (connection === "rejected")
     return failure("Token expired", "raft ui no longer accepts this page's token.", TOKEN_EXPIRED);
   if (connection === "disconnected")
-    return failure("Disconnected", "raft ui does not respond.", SERVER_GONE);
+    return failure("Disconnected", "raft ui does not respond.", [...SERVER_GONE, raftUi]);
   return update === null
     ? waiting("Connecting", "Waiting for raft ui to respond.")
     : verdictOnCluster(update);

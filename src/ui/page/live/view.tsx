@@ -61,6 +61,7 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         actions={actions}
         isConnected={isConnected}
         leader={isConnected ? findLeader(latest.update?.nodes ?? []) : null}
+        servingNode={update.servingNode}
         onAction={() => setPaused(null)}
         onReplay={history.hasElection ? onReplay : null}
       >
@@ -80,14 +81,18 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
 }
 
 function Panels({ update }: { readonly update: LiveUpdate }): VNode {
-  const { samples, nowMs } = update;
+  const { samples, nowMs, commands } = update;
   return (
     <div class="live-panels">
       <Chart title="Commit rate" unit="entries/s" field="commitRate" {...{ samples, nowMs }} />
       <Chart title="Commit latency" unit="ms" field="latencyMs" {...{ samples, nowMs }} />
-      <EntriesPanel entries={update.entries} isReachable={update.health.level !== "unreachable"} />
-      <LocksPanel locks={update.locks} />
-      <StateMachinesPanel stateMachines={update.stateMachines} />
+      <EntriesPanel
+        commands={commands}
+        entries={update.entries}
+        isReachable={update.health.level !== "unreachable"}
+      />
+      <LocksPanel commands={commands} locks={update.locks} />
+      <StateMachinesPanel commands={commands} stateMachines={update.stateMachines} />
     </div>
   );
 }
