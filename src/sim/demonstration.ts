@@ -52,6 +52,11 @@ const CONVERGENCE_TIMEOUT_MS = 60_000;
 const FLUSH_INTERVAL_MS = 20;
 /** The delay before a crash or partition is tried again if no node was available as its target. */
 const FAULT_RETRY_DELAY_MS = 250;
+/** The number of times that the first crash is postponed because there is no leader. */
+const MAX_LEADER_RETRIES = 20;
+/** The texts of the entries. They fit into a cell of the page, and do not look like indexes. */
+const WORDS = "ant bee cat dog eel fox gnu hen jay koi owl pig ram yak".split(" ");
+const LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
 /**
  * Runs a simulated cluster with the requested faults, and checks its safety after every event. The
@@ -87,7 +92,7 @@ export async function demonstrate(
 }
 
 /**
- * Appends "entry 1", "entry 2" and so on at fixed intervals, without waiting for earlier appends to
+ * Appends "ant", "bee" and so on at fixed intervals, without waiting for earlier appends to
  * be acknowledged.
  *
  * @returns A function that reports whether the client has stopped waiting for every entry.
@@ -99,10 +104,19 @@ function sendEntries(simulation: Simulation, entries: number): () => boolean {
     const client = await simClient.connect();
     for (let number = 1; number <= entries; number++) {
       await simClient.sleep(number === 1 ? FIRST_ENTRY_MS : ENTRY_INTERVAL_MS);
-      void simulation.append(client, `entry ${number}`).then(() => (settled += 1));
+      void simulation.append(client, textOf(number - 1)).then(() => (settled += 1));
     }
   })();
   return () => settled === entries;
+}
+
+/** Returns a distinct text for each position from 0: "ant" to "yak", "antA" to "yakZ", "antAA". */
+function textOf(position: number): string {
+  let suffix = "";
+  let rest = Math.floor(position / WORDS.length);
+  for (; rest > 0; rest = Math.floor((rest - 1) / LETTERS.length))
+    suffix = LETTERS[(rest - 1) % LETTERS.length]! + suffix;
+  return WORDS[position % WORDS.length]! + suffix;
 }
 
 /** Injects node crashes and network partitions, and undoes each fault after a random delay. */
@@ -111,6 +125,8 @@ class FaultInjector {
   pendingCount = 0;
   readonly #simulation: Simulation;
   readonly #random: Random;
+  /** The number of further attempts that may crash only a leader. It is 0 after the first crash. */
+  #leaderRetries = MAX_LEADER_RETRIES;
 
   constructor(simulation: Simulation, random: Random) {
     this.#simulation = simulation;
@@ -132,10 +148,16 @@ class FaultInjector {
       scheduler.at(FIRST_ENTRY_MS + this.#random() * (untilMs - FIRST_ENTRY_MS), attempt);
   }
 
-  /** Kills a node and restarts it later. Returns false if no node is running. */
+  /**
+   * Kills a node and restarts it later. The first crash hits the leader, so that the run shows an
+   * election. Returns false if there is no such node.
+   */
   crash(): boolean {
-    const machine = this.#pickTarget((candidate) => candidate.running);
+    const needsLeader = this.#leaderRetries > 0;
+    if (needsLeader) this.#leaderRetries -= 1;
+    const machine = this.#pickTarget((each) => each.running && (!needsLeader || isLeader(each)));
     if (machine === null) return false;
+    this.#leaderRetries = 0;
     this.#simulation.crash(machine);
     this.#undoAfter(MAX_FAULT_DURATION_MS * this.#random(), () => this.#simulation.start(machine));
     return true;

@@ -14,7 +14,7 @@ describe("raft simulate", () => {
     expect(output).toMatch(
       /node \d becomes leader in term 1: received votes from nodes \d and \d$/m,
     );
-    expect(output).toMatch(/acknowledgment for "entry 10" .*: index 11, term 1, stored on nodes /);
+    expect(output).toMatch(/acknowledgment for "koi" .*: index 11, term 1, stored on nodes /);
     expect(output).not.toMatch(/node (\d) recognizes node \1 /);
     expect(output).toContain("Entries acknowledged: 10 of 10\n");
     expect(output).toContain("All nodes have the same log, committed up to index 11.");

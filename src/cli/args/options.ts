@@ -299,7 +299,7 @@ export const FLAGS = {
   ),
   crash: valueFlag(
     "N",
-    `Number of times to crash and restart a node, at most ${SIMULATE.maxFaults}`,
+    `Number of times to crash and restart a node (the leader first), at most ${SIMULATE.maxFaults}`,
     0,
   ),
   partition: valueFlag(

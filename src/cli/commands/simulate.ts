@@ -108,7 +108,7 @@ export const simulateCommand: RaftCommand = {
     ["simulate --nodes 5 --seed 4711", "Repeat exactly the same run each time"],
     ["simulate --scenario figure-8", "Print the logs in each phase of Figure 8 of the Raft paper"],
     ["simulate --scenario election --ui", "Step through an election in the browser"],
-    ["simulate --seed 7 --crash 1 --ui", "Step through a run with a random crash"],
+    ["simulate --seed 7 --crash 1 --ui", "Step through a run in which the leader crashes"],
     ["simulate --scenario figure-7 --html repair.html", "Write a replay to hand out"],
   ],
   list: { title: "Scenarios (--scenario NAME)", items: Object.entries(SCENARIO_SUMMARIES) },
