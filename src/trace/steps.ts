@@ -34,7 +34,7 @@ export interface Step {
   readonly scene: Scene;
 }
 
-/** An index in the log of one node. */
+/** The last entry in the log of a candidate or a voter. */
 export interface ComparedEntry {
   readonly node: NodeId;
   readonly index: LogIndex;
