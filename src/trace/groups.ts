@@ -8,7 +8,7 @@
 
 import type { NodeTraceEvent, ObserverEvent, TracedMessage, TraceEvent } from "./events.ts";
 import { isNodeEvent, type LinkedEvent, type LinkedNodeEvent } from "./order/lanes.ts";
-import { type Topic, topicOf } from "./topics.ts";
+import { changeOf, type Topic, topicOf } from "./topics.ts";
 
 /** The longest time between the first and the last event of a group. */
 export const MAX_GROUP_DURATION_MS = 100;
@@ -164,8 +164,11 @@ function completes(
   const { to, message } = next;
   const isToSender = main.type === "receive" && main.from === to;
   switch (topic) {
-    case "decision":
-      return isToSender && isReplyTo(main.message, message);
+    case "decision": {
+      // A repeated request has the same round, but can get a different reply.
+      const isDecided = "result" in message && message.result === changeOf(main, "vote")?.result;
+      return isToSender && isDecided && isReplyTo(main.message, message);
+    }
     case "pre-vote":
       return message.type === "preVote";
     case "candidacy":

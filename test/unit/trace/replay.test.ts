@@ -301,13 +301,13 @@ describe("buildReplay, if a node's state changes before its message is sent", ()
     ]);
   });
 
-  it("does not draw the reply to an earlier request next to a decision", () => {
+  it.each([1, 2])("does not draw an earlier reply next to a decision (round %i)", (round) => {
     const reason = { result: "deferred", reason: "abstaining" } as const;
     const changes = [{ type: "vote", isPreVote: true, candidate: 2, term: 2, ...reason }] as const;
     const reply = { type: "preVoteReply", term: 2, requestTerm: 2, result: "granted" } as const;
     const [step] = stepsOf(
       receiveEvent([2, 3], 0, { ...preVote, round: 2 }, { changes }),
-      sendEvent([3, 2], 0, { ...reply, round: 1 }),
+      sendEvent([3, 2], 0, { ...reply, round }),
     );
     expect(step!.scene.arrows).toMatchObject([{ label: "pre-vote?" }]);
   });
