@@ -43,12 +43,15 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["move-leader 2", "raft transfer-leader"],
   ["dashboard", "raft ui"],
   ["web", "raft ui"],
+  ["iu", "raft ui"],
+  ["ui --scenario election", "raft simulate --scenario NAME --ui"],
   ["reset", "raft wipe ID"],
   ["status --endpoints=10.0.0.7", "--peers"],
   ["up -dev", "--local"],
   ["help put", "raft help send", "raft help kv"],
   // A value without its option.
   ["trim 20", "--before 20"],
+  ["ui teach2", "--cluster teach2"],
   // Names that get no suggestion, because a wrong suggestion would be worse than none.
   ["banana"],
   ["help banana"],

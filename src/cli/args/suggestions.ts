@@ -60,7 +60,8 @@ export const COMMAND_GUESSES: Guesses = {
     "state-machines, statemachine, statemachines, sm, fsm, replicas, state-machine ls, state-machine show",
   "state-machine delete NAME":
     "state-machines delete, state-machine rm, state-machine remove, state-machine del, state-machine drop",
-  ui: "dashboard, web, gui, console, visualize",
+  ui: "dashboard, web, gui, console, visualize, iu",
+  "simulate --scenario NAME --ui": "ui --scenario",
   "http PORT": "gateway, proxy, api, serve",
   bench: "benchmark, perf, check perf",
   "help operations": "running",

@@ -6,6 +6,7 @@
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
+import { parseClusterName } from "../args/values.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -23,7 +24,8 @@ export const uiCommand: RaftCommand = {
     "The address contains a secret token, which changes with every start. A user of this machine who has the address can read the log, append entries, transfer leadership and stop the leader, as far as your key permits.",
     "For the parts of the page, its keys and its limits, see `raft help ui`.",
   ],
-  positionals: { usage: "", min: 0, max: 0 },
+  positionals: {
+ usage: "", min: 0, max: 0, suggestFor: (argument) => (parseClusterName(argument).ok ? `--cluster ${argument}` : null) },
   args: {
     port: customFlag(
       "port",
