@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import type { Recording } from "../trace/events.ts";
-import { RECORDING_ELEMENT_ID } from "./portable/api.ts";
+import { PAGE_SIGNATURE, RECORDING_ELEMENT_ID } from "./portable/api.ts";
 import { bundle, readPreactLicense } from "./bundle.ts" with { type: "macro" };
 
 const SCRIPT = bundle("main.tsx");
@@ -52,6 +52,7 @@ export function renderPage(recording: Recording | null): string {
     `<script type="module">${SCRIPT}</script>`,
     "</body>",
     "</html>",
+    PAGE_SIGNATURE,
     "",
   ].join("\n");
 }

@@ -1,7 +1,7 @@
 /** Tests the scenarios of `raft simulate`, and the replays that `--html` and `--ui` provide. */
 
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
@@ -120,6 +120,20 @@ describe("raft simulate --html", () => {
     expect(readFileSync(path, "utf8")).toMatch(
       /<!-- .*Preact[^>]*Copyright[^>]*Permission[^>]*-->/,
     );
+  });
+
+  it("replaces an empty file and its own page, but no other file", async () => {
+    const fixture = createFixture();
+    const path = join(fixture.directory, "notes.txt");
+    const args = [...argsOf("--scenario election --html"), path];
+    writeFileSync(path, "");
+    await fixture.mustRun(args);
+    await fixture.mustRun(args);
+    writeFileSync(path, "notes");
+    const result = await fixture.run(args);
+    expect(result).toMatchObject({ code: 2, stdout: "" });
+    expect(result.stderr).toMatch(/is not a replay that raft wrote\n.*another name/);
+    expect(readFileSync(path, "utf8")).toBe("notes");
   });
 
   it("rejects a path that cannot be written before it runs anything", async () => {

@@ -17,12 +17,14 @@ import {
 import { runScenario } from "../../sim/scenarios/run.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
 import type { Recording } from "../../trace/events.ts";
+import { PAGE_SIGNATURE } from "../../ui/portable/api.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SIMULATE } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
 import { parseFraction } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
-import { checkOutputFile, writeOutputFile } from "../host/user-file.ts";
+import { UsageError } from "../exit-codes.ts";
+import { checkOutputFile, hasOtherContents, writeOutputFile } from "../host/user-file.ts";
 import { formatScenario } from "../output/scenario-text.ts";
 import { SimulationLines } from "../output/simulation-lines.ts";
 import type { PageOptions } from "../ui/serve-page.ts";
@@ -138,7 +140,7 @@ export const simulateCommand: RaftCommand = {
     if (htmlPath === "")
       args.problems.push("option --html requires a file, but its value is empty");
     args.throwIfInvalid();
-    if (htmlPath !== null) checkOutputFile("the HTML file", htmlPath);
+    if (htmlPath !== null) checkHtmlPath(htmlPath);
 
     const { recording, exitCode } =
       scenario === null
@@ -157,6 +159,20 @@ export const simulateCommand: RaftCommand = {
     return exitCode;
   },
 };
+
+/**
+ * Checks that the replay can be written to `path` without destroying another kind of file.
+ *
+ * @throws {UsageError} If it cannot.
+ */
+function checkHtmlPath(path: string): void {
+  checkOutputFile("the HTML file", path);
+  if (!hasOtherContents(path, PAGE_SIGNATURE)) return;
+  throw new UsageError(
+    `cannot write the HTML file: ${path} exists and is not a replay that raft wrote\nChoose another name, or delete that file first.`,
+    false,
+  );
+}
 
 /** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
 export function readSimulateOptions(args: ArgumentReader, wallMs: number): DemonstrationOptions {

@@ -1,7 +1,7 @@
 /** Reads or writes a file that an option names. */
 
 import { messageOf } from "../../base/text.ts";
-import { checkWritableFile, readSmallFile, writeTextFile } from "../../os/file-system.ts";
+import { checkWritableFile, fileSize, readSmallFile, readTail, writeTextFile } from "../../os/file-system.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**
@@ -33,6 +33,21 @@ export function checkOutputFile(description: string, path: string): void {
     checkWritableFile(path);
   } catch (error) {
     throw new UsageError(`cannot write ${description}: ${messageOf(error)}`, false);
+  }
+}
+
+/**
+ * Reports whether writing to `path` would destroy contents that do not end with the line
+ * `signature`. A missing file, an empty file and a pipe have no contents.
+ */
+export function hasOtherContents(path: string, signature: string): boolean {
+  const ending = `${signature}\n`;
+  try {
+    if (fileSize(path) === 0) return false;
+    return new TextDecoder().decode(readTail(path, 0, Buffer.byteLength(ending))) !== ending;
+  } catch {
+    // The contents of an unreadable file are unknown.
+    return true;
   }
 }
 

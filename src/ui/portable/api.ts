@@ -15,6 +15,9 @@ import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/e
  */
 export const RECORDING_ELEMENT_ID = "recording";
 
+/** The last line of every page, by which `raft simulate --html` knows a file that it may replace. */
+export const PAGE_SIGNATURE = "<!-- Written by raft. -->";
+
 /** The response to `GET /api/live?cursor=N`. The first request of a page has the cursor 0. */
 export interface LiveUpdate extends ClusterUpdate {
   /**
