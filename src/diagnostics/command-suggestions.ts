@@ -98,8 +98,11 @@ export class CommandSuggestions {
     this.#settings = settings;
   }
 
-  /** Returns a copy whose `up` commands start `count` nodes together with `raft up --local`. */
-  forLocal(count: number): CommandSuggestions {
+  /**
+   * Returns a copy whose `up` commands start `count` nodes together with `raft up --local`, or each
+   * node separately if `count` is null.
+   */
+  forLocal(count: number | null): CommandSuggestions {
     return new CommandSuggestions(this.executable, this.clusterFlag, count, this.#settings);
   }
 

@@ -23,8 +23,11 @@ export function restartAdvice(
   stopped: boolean,
   suggestions: CommandSuggestions,
 ): string {
-  const start = suggestions.up(peer);
-  if (suggestions.localSize !== null) return advice(START_LOCAL_SENTENCE, start);
+  const { localSize } = suggestions;
+  if (localSize !== null && peer.id <= localSize)
+    return advice(START_LOCAL_SENTENCE, suggestions.up(peer));
+  // `up --local` starts only the initial members.
+  const start = suggestions.forLocal(null).up(peer);
   if (stopped) return advice(`To start node ${peer.id} again, run this ${onHost(peer)}:`, start);
   const isRemote = peer.address === null || !isLoopback(peer.address.host);
   return lines(

@@ -176,9 +176,14 @@ export const DEFAULT_TIMINGS: RaftTimings = {
   electionMaxMs: 400,
 };
 
-/** Formats timings as flags, such as "--heartbeat-interval 500ms --election-timeout 1500ms". */
+/** Formats timings as flags, such as "--heartbeat-interval 500ms --election-timeout 2s". */
 export function formatTimings({ heartbeatMs, electionMinMs }: RaftTimings): string {
-  return `--heartbeat-interval ${heartbeatMs}ms --election-timeout ${electionMinMs}ms`;
+  return `--heartbeat-interval ${formatTimingValue(heartbeatMs)} --election-timeout ${formatTimingValue(electionMinMs)}`;
+}
+
+/** Formats milliseconds as the exact value of a timing flag, such as "1500ms" or "60s". */
+export function formatTimingValue(ms: number): string {
+  return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
 }
 
 /**

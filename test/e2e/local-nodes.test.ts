@@ -14,6 +14,7 @@ import {
   type RunOptions,
   type ProcessFixture,
   createFixture,
+  until,
 } from "../support/e2e/cluster-fixture.ts";
 import { boundSocket } from "../support/sockets.ts";
 
@@ -75,6 +76,31 @@ describe("a client command on a machine with several clusters", () => {
 });
 
 describe("local node management (raft stop, wipe and status)", () => {
+  it("gives each command that restarts a local cluster once, also for an added member", async () => {
+    const fixture = createFixture();
+    await fixture.start(["up", "--local", "2"]).ready();
+    fixture.up(3);
+    await fixture.runUntil(["members", "add", "3"], 0);
+    await fixture.runUntil(["status", "--check"], 0);
+    const { stderr } = await fixture.run(["stop", "all", "--kill"]);
+    expect(stderr.match(/Node \d was killed at/g)).toHaveLength(3);
+    const commands = stderr.match(/(?<=raft )up .*/g) ?? [];
+    const flag = `--cluster ${fixture.cluster}`;
+    expect(commands).toEqual([`up --local 2 ${flag}`, `up --id 3 ${flag}`]);
+    for (const command of commands) fixture.start(command.split(" "));
+    await fixture.runUntil(["status", "--check"], 0);
+  });
+
+  it("explains that a long election timeout delays the first election", async () => {
+    const fixture = createFixture();
+    fixture.start(["up", "--local", "2", "--election-timeout", "60s"]);
+    await until("the explanation", async () =>
+      /is electing a leader[^]*runs with --election-timeout 60s/.test(
+        (await fixture.run(["status"])).stdout,
+      ),
+    );
+  });
+
   it("stops and wipes all nodes of one cluster, without affecting another cluster", async () => {
     const fixture = createFixture();
     await startSingleNode(fixture, "other");

@@ -136,7 +136,9 @@ export function summarizeLocalNodes(
       entries === null
         ? ""
         : `\nIts data directory${where} has ${formatEntryCount(entries)}${used}.`;
-    const startCommand = (localSuggestions ?? suggestions).up(node);
+    // `up --local` starts only the initial members.
+    const isInitial = initialVoters?.includes(id) === true;
+    const startCommand = ((isInitial ? localSuggestions : null) ?? suggestions).up(node);
     return {
       text: `${name} on this machine, but is not running${contents}`,
       startCommand,

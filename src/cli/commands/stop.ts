@@ -159,7 +159,7 @@ async function stopNodes(
       terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
     if (before !== null && quorumLost === true)
       terminal.printMessage(
-        labeled("warning", formatQuorumLost(before, stopped, suggestions, clock.wallMs())),
+        labeled("warning", formatQuorumLost(before, stopped, kill, suggestions, clock.wallMs())),
       );
   }
   const [failure, ...others] = failures;
@@ -311,6 +311,7 @@ export function computeQuorumImpact(
 function formatQuorumLost(
   before: ClusterStatus,
   ids: readonly NodeId[],
+  wasKilled: boolean,
   suggestions: CommandSuggestions,
   nowMs: WallMs,
 ): string {
@@ -318,6 +319,7 @@ function formatQuorumLost(
     sinceMs: nowMs,
     unresponsiveMs: 0,
     stopped: true,
+    wasKilled,
     suspended: null,
     voterCounts: null,
   };

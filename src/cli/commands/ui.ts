@@ -25,7 +25,11 @@ export const uiCommand: RaftCommand = {
     "For the parts of the page, its keys and its limits, see `raft help ui`.",
   ],
   positionals: {
- usage: "", min: 0, max: 0, suggestFor: (argument) => (parseClusterName(argument).ok ? `--cluster ${argument}` : null) },
+    usage: "",
+    min: 0,
+    max: 0,
+    suggestFor: (argument) => (parseClusterName(argument).ok ? `--cluster ${argument}` : null),
+  },
   args: {
     port: customFlag(
       "port",

@@ -1,7 +1,13 @@
 /** Reads or writes a file that an option names. */
 
 import { messageOf } from "../../base/text.ts";
-import { checkWritableFile, fileSize, readSmallFile, readTail, writeTextFile } from "../../os/file-system.ts";
+import {
+  checkWritableFile,
+  fileSize,
+  readSmallFile,
+  readTail,
+  writeTextFile,
+} from "../../os/file-system.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**

@@ -9,6 +9,7 @@ import { statusJson } from "../../client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
+import { formatTimingValue } from "../../node/types.ts";
 import { connectedInterfaces, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -19,7 +20,7 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import { formatHealth, formatStatus } from "./status-table.ts";
+import { formatHealth, formatStatus, isElecting } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 
 /**
@@ -29,13 +30,13 @@ import { terminalColumns } from "./terminal.ts";
  */
 export function formatStatusReport(
   status: ClusterStatus,
-  { suggestions }: CommandClient,
+  { client, suggestions }: CommandClient,
   { machine }: CommandContext,
   asJson = false,
   removed: NodeId | null = null,
 ): string {
   if (asJson) return JSON.stringify(statusJson(status));
-  const { shown, suspended, warnings } = addLocalKnowledge(status, machine);
+  const { shown, suspended, warnings } = addLocalKnowledge(status, client.timings, machine);
   const columns = terminalColumns();
   const text = formatStatus(shown, suggestions, columns, suspended, removed);
   return wrapAtWords([text, ...warnings].join("\n\n"), columns);
@@ -44,14 +45,18 @@ export function formatStatusReport(
 /** Returns the paragraphs of `raft status` that follow the table, starting with the summary. */
 export function formatHealthReport(
   status: ClusterStatus,
-  { suggestions }: CommandClient,
+  { client, suggestions }: CommandClient,
   { machine }: CommandContext,
 ): readonly string[] {
-  const { shown, suspended, warnings } = addLocalKnowledge(status, machine);
+  const { shown, suspended, warnings } = addLocalKnowledge(status, client.timings, machine);
   return [...formatHealth(shown, suggestions, suspended), ...warnings];
 }
 
-function addLocalKnowledge(status: ClusterStatus, machine: CommandContext["machine"]) {
+function addLocalKnowledge(
+  status: ClusterStatus,
+  timings: CommandClient["client"]["timings"],
+  machine: CommandContext["machine"],
+) {
   const localNodes = status.healthy ? [] : findLocalNodes(machine);
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
@@ -59,8 +64,22 @@ function addLocalKnowledge(status: ClusterStatus, machine: CommandContext["machi
   return {
     shown: withLocalSuccessors(status, localNodes),
     suspended: describeSuspendedNodes(localNodes, status.cluster),
-    warnings: isOffline ? [NO_NETWORK_WARNING] : [],
+    warnings: [
+      ...(isOffline ? [NO_NETWORK_WARNING] : []),
+      ...explainSlowElection(status, timings?.electionMinMs ?? 0),
+    ],
   };
+}
+
+/** The election timeout from which a wait for an election needs an explanation. */
+const LONG_ELECTION_TIMEOUT_MS = 5_000;
+
+/** Returns a paragraph if the cluster is electing a leader and a node has a long timeout. */
+function explainSlowElection(status: ClusterStatus, timeoutMs: number): readonly string[] {
+  if (!isElecting(status) || timeoutMs < LONG_ELECTION_TIMEOUT_MS) return [];
+  return [
+    `At least one node runs with --election-timeout ${formatTimingValue(timeoutMs)}, so the election can take that long or longer.`,
+  ];
 }
 
 const NO_NETWORK_WARNING = labeled(

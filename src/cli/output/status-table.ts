@@ -15,6 +15,7 @@ import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics
 import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
 import { advice, asParagraph, formatCount, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
+import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -124,7 +125,14 @@ export function formatDiagnosticParagraphs(
   suggestions: CommandSuggestions,
 ): readonly string[] {
   const context = commandMessageContext(status.cluster, suggestionsFor(status, suggestions));
-  return diagnostics.map((diagnostic) => asParagraph(formatDiagnostic(diagnostic, context)));
+  const messages = diagnostics.map((diagnostic) => formatDiagnostic(diagnostic, context));
+  if (context.suggestions.localSize === null) return messages.map(asParagraph);
+  // One command starts all initial members of a local cluster, so only the last message keeps it.
+  const startAll = `\n${advice(START_LOCAL_SENTENCE, context.suggestions.up(1))}`;
+  const last = messages.findLastIndex((message) => message.endsWith(startAll));
+  return messages.map((message, position) =>
+    asParagraph(position < last ? message.replace(startAll, "") : message),
+  );
 }
 
 const COLUMNS: readonly Column<NodeStatus>[] = [
@@ -211,16 +219,18 @@ export function suggestionsFor(
 export function suggestionsForLocalCluster(
   cluster: string,
   initialVoters: readonly NodeId[],
-  nodes: readonly Pick<NodeStatus, "dataDir">[],
+  nodes: readonly Pick<NodeStatus, "id" | "dataDir">[],
   suggestions: CommandSuggestions,
   isReportedLocal = false,
 ): CommandSuggestions | null {
   const together = initialVoters.length > 0 && initialVoters.every((id, index) => id === index + 1);
   if (!together || (cluster !== LOCAL_CLUSTER && !isReportedLocal)) return null;
-  // The data directories of a local cluster differ only in the node ID at the end of the path.
-  const [knownDirectory = null] = nodes.flatMap(({ dataDir }) => dataDir ?? []);
+  // The data directories of the initial members differ only in the node ID at the end of the path.
+  const [knownDirectory = null] = nodes.flatMap(({ id, dataDir }) =>
+    initialVoters.includes(id) ? (dataDir ?? []) : [],
+  );
   const directoryOf = (id: NodeId): string | null =>
-    knownDirectory?.replace(/\d+$/, String(id)) ?? null;
+    initialVoters.includes(id) ? (knownDirectory?.replace(/\d+$/, String(id)) ?? null) : null;
   return suggestions.forLocal(initialVoters.length).with({ directoryOf });
 }
 
@@ -264,6 +274,14 @@ function mayHaveQuorumElsewhere({ nodes: rows, voters }: ClusterStatus): boolean
     ({ member, role, stopped }) => member === "voter" && role === "unreachable" && !stopped,
   );
   return unreachable.length >= majorityOf(voters);
+}
+
+/** Reports whether the cluster has no leader although enough voters are available to elect one. */
+export function isElecting(status: ClusterStatus): boolean {
+  const canElect = status.reachableVoters >= majorityOf(status.voters);
+  return (
+    status.bootstrapped && status.leader === null && canElect && awaitedSuccessor(status) === null
+  );
 }
 
 function formatLeaderless(status: ClusterStatus): string {

@@ -51,6 +51,8 @@ export interface UnreachableDiagnostic {
   readonly unresponsiveMs: number;
   /** True if the member announced a graceful shutdown. */
   readonly stopped: boolean;
+  /** True if the current command has just killed the member, which then also counts as stopped. */
+  readonly wasKilled?: boolean;
   /**
    * A text that explains how to resume the member, if it is a suspended process on this machine.
    * Null otherwise.
@@ -193,9 +195,14 @@ export function formatUnreachableSince({
   sinceMs,
   unresponsiveMs,
   stopped,
-}: Pick<UnreachableDiagnostic, "peer" | "sinceMs" | "unresponsiveMs" | "stopped">): string {
+  wasKilled = false,
+}: Pick<
+  UnreachableDiagnostic,
+  "peer" | "sinceMs" | "unresponsiveMs" | "stopped" | "wasKilled"
+>): string {
   if (sinceMs === null) return `node ${id} has not responded yet`;
   const time = formatPastTime(sinceMs, sinceMs + unresponsiveMs);
+  if (wasKilled) return `node ${id} was killed at ${time}`;
   return `node ${id} ${stopped ? "was shut down at" : "has not responded since"} ${time}`;
 }
 
