@@ -249,6 +249,17 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     expect((await measureOverflow(page)).right).toBe(0);
   });
 
+  it("shows a new note above the controls on a phone", async () => {
+    const page = await openSimulation("--scenario election");
+    await page.setViewportSize(VIEWPORTS.phone);
+    await page.keyboard.press("End");
+    const note = (await page.locator(".context").boundingBox())!;
+    const controls = (await page.locator(".controls").boundingBox())!;
+    const logs = (await page.locator(".logs").boundingBox())!;
+    expect(note.y + note.height).toBeLessThan(Math.min(logs.y, controls.y));
+    expect((await measureOverflow(page)).right).toBe(0);
+  });
+
   it.each([1, 9])("fits a cluster of %i on a projector", async (count) => {
     const page = await openSimulation(`--seed 1 --nodes ${count} --entries 3`);
     await page.keyboard.press("End");

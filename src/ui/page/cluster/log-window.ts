@@ -7,6 +7,10 @@ import type { NodeView, Scene } from "../../../trace/steps.ts";
 
 /** The narrowest legible column, in rem. It is used if the whole logs then fit. */
 const NARROW_COLUMN_REM = 3.1;
+/** The narrowest column that still shows the term of each entry, as in Figure 7, in rem. */
+const TERM_COLUMN_REM = 1.3;
+/** The width below which a replay gives up the texts of entries to show the whole logs, in rem. */
+const PHONE_WIDTH_REM = 24;
 /** The width of a column if only a part of the logs fits, in rem. */
 const WIDE_COLUMN_REM = 5.5;
 
@@ -32,7 +36,9 @@ export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] 
   const highest = Math.max(0, ...ends);
   const wideCount = Math.max(3, Math.floor(widthRem / WIDE_COLUMN_REM));
   const total = Math.max(highest, options.highestIndex);
-  if (total <= widthRem / NARROW_COLUMN_REM) return range(1, Math.max(total, wideCount - 2, 3));
+  const isPhoneReplay = widthRem < PHONE_WIDTH_REM && options.highestIndex > 0;
+  const minColumnRem = isPhoneReplay ? TERM_COLUMN_REM : NARROW_COLUMN_REM;
+  if (total <= widthRem / minColumnRem) return range(1, Math.max(total, wideCount - 2, 3));
 
   // An old leader can have many more entries than the leader, but they must not hide the action.
   const half = Math.floor(wideCount / 2);

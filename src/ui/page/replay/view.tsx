@@ -59,7 +59,10 @@ function Player({ replay: original, simulation, startOf }: ReplayViewProps): VNo
   const focus = focusOf(previous, step.scene);
   const { actor, compared } = step;
   return (
-    <div class="replay">
+    <div
+      class="replay"
+      data-begins-note={step.note !== null && step.note !== steps[position - 1]?.note}
+    >
       <Narration step={step} isPlaying={playback.isPlaying} />
       <section class="panel replay-diagram" aria-label="Cluster">
         <ClusterDiagram scene={scene} actor={actor} stepId={step.id} />

@@ -28,6 +28,12 @@ describe("chooseColumns", () => {
     expect(windowOf(sceneOf({ lastIndex: 2 }), { highestIndex: 11 })).toEqual([1, 11]);
   });
 
+  it("shows the whole logs of a replay on a phone if their terms fit", () => {
+    const scene = sceneOf({ lastIndex: 12 });
+    expect(windowOf(scene, { widthRem: 18.5, highestIndex: 12 })).toEqual([1, 12]);
+    expect(windowOf(scene, { widthRem: 18.5 })).toEqual([10, 12]);
+  });
+
   it("shows the end of long logs, even if a follower is far behind", () => {
     const scene = sceneOf({ role: "leader", lastIndex: 1_234_567 }, { lastIndex: 9 });
     expect(windowOf(scene)).toEqual([1_234_561, 1_234_567]);
