@@ -231,7 +231,7 @@ export class Collector {
 
   /**
    * Reports whether a status is not that of the first cluster that has responded. The client does
-   * not reject all of those, because it accepts nodes without a cluster ID, and commits to a cluster
+   * not reject all of those, because it accepts nodes without a cluster ID, and binds to a cluster
    * only once that has a leader.
    */
   #isForeign({ reports }: ClusterStatus): boolean {

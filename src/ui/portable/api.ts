@@ -15,7 +15,7 @@ import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/e
  */
 export const RECORDING_ELEMENT_ID = "recording";
 
-/** The last line of every page, by which `raft simulate --html` knows a file that it may replace. */
+/** The last line of every page, by which `raft simulate --html` recognizes its own files. */
 export const PAGE_SIGNATURE = "<!-- Written by raft. -->";
 
 /** The response to `GET /api/live?cursor=N`. The first request of a page has the cursor 0. */
@@ -25,7 +25,7 @@ export interface LiveUpdate extends ClusterUpdate {
    * must discard its events and start again with the cursor 0.
    */
   readonly generation: number;
-  /** The node whose process serves the page and takes the page with it, or null if there is none. */
+  /** The node whose process serves the page and takes the page with it, or null. */
   readonly servingNode: NodeId | null;
   /** The commands that the page suggests, with the user's program name and cluster options. */
   readonly commands: Readonly<Record<"ui" | "send" | "lock" | "stateMachineHelp", string>>;
@@ -120,7 +120,7 @@ export interface StateMachineSummary {
 }
 
 /**
- * The body of `POST /api/action?generation=N`. The server refuses the action if it has moved on from
+ * The body of `POST /api/action?generation=N`. The server refuses the action if it is no longer at
  * that {@link LiveUpdate.generation}. Without the parameter, it uses the current cluster.
  */
 export type Action =

@@ -22,7 +22,7 @@ export interface LiveState {
   readonly update: LiveUpdate | null;
   /** The browser's wall-clock time when `update` arrived, in milliseconds since 1970. */
   readonly receivedAtMs: number;
-  /** The events up to `update`. The object changes in place, until the token or the cluster changes. */
+  /** The events up to `update`. It changes in place, until the token or the cluster changes. */
   readonly history: PageHistory;
   /** The wall-clock time at which another cluster replaced the one on the page, or null. */
   readonly replacedAtMs: number | null;
