@@ -26,13 +26,22 @@ export function formatBadge(node: NodeView, scene: Scene): string | null {
   const { id, state, down } = node;
   if (node.isLastKnown && state !== null) return "last known";
   if (down !== null || state === null) return null;
-  const tally = `${state.votes.length} of ${state.voters.length}`;
+  // The core counts a candidate's own vote only once it is on disk, but the vote is already cast.
+  const tally = `${new Set([id, ...state.votes]).size} of ${state.voters.length}`;
   if (state.role === "candidate") return `${tally} votes`;
   if (state.role === "pre-candidate") return `${tally} pre-votes`;
   const cutCount = scene.cuts.filter((pair) => pair.includes(id)).length;
   if (cutCount > 0 && cutCount >= scene.nodes.length - 1) return "cut off";
-  const hasVotedForOther = state.votedFor !== null && state.votedFor !== id;
-  return hasVotedForOther && state.leader === null ? `voted for ${state.votedFor}` : null;
+  // A node retains its vote for the whole term, but the vote is of interest only in its election.
+  const isElectionOpen = scene.nodes.some(
+    (other) =>
+      other.id === state.votedFor &&
+      other.id !== id &&
+      other.down === null &&
+      other.state?.term === state.term &&
+      (other.state.role === "candidate" || other.state.role === "leader"),
+  );
+  return isElectionOpen && state.leader === null ? `voted for ${state.votedFor}` : null;
 }
 
 /** Returns everything that the diagram shows about a node, as one line. */

@@ -25,9 +25,21 @@ describe("describeNode", () => {
     expect(describeFirst({ role: "pre-candidate", votes: [1] })).toContain("1 of 3 pre-votes");
   });
 
+  it("counts a candidate's own vote while that vote is being written to disk", () => {
+    expect(describeFirst({ role: "candidate", votedFor: 1, votes: [] })).toContain("1 of 3 votes");
+  });
+
   it("names a follower's vote only until it knows the leader", () => {
-    expect(describeFirst({ votedFor: 2, leader: null })).toContain("voted for 2");
-    expect(describeFirst({ votedFor: 2, leader: 2 })).toBe(`Node 1: follower, term 1, ${TIMER}`);
+    const describeVoter = (leader: number | null) => {
+      const scene = sceneOf({ votedFor: 2, leader }, { role: "leader" }, {});
+      return describeNode(scene.nodes[0]!, scene);
+    };
+    expect(describeVoter(null)).toContain("voted for 2");
+    expect(describeVoter(2)).toBe(`Node 1: follower, term 1, ${TIMER}`);
+  });
+
+  it("does not name a vote from an election that is over", () => {
+    expect(describeFirst({ votedFor: 2, leader: null })).not.toContain("voted");
   });
 
   it("distinguishes learners and non-members from followers", () => {
