@@ -54,6 +54,16 @@ export function Remedies({ problems }: Pick<Verdict, "problems">) {
   );
 }
 
+/** Shows a command whose lines break only between words, and not at the hyphens of an option. */
+export function CommandText({ command }: { readonly command: string }) {
+  const words = command.split(" ");
+  return (
+    <code class="command-text">
+      {words.flatMap((word, at) => [at === 0 ? "" : " ", <span key={at}>{word}</span>])}
+    </code>
+  );
+}
+
 function Command({ text }: { readonly text: string }) {
   const [label, setLabel] = useState<"Copy" | "Copied" | "Failed">("Copy");
   useEffect(() => {
@@ -73,12 +83,7 @@ function Command({ text }: { readonly text: string }) {
   };
   return (
     <div class="live-command">
-      <code>
-        {/* A line must not break at the hyphens of an option. */}
-        {command
-          .split(" ")
-          .flatMap((word, at) => [at === 0 ? "" : " ", <span key={at}>{word}</span>])}
-      </code>
+      <CommandText command={command} />
       <button type="button" aria-label={`${label}: ${command}`} onClick={() => void copy()}>
         {label}
       </button>

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { printable } from "../../../base/text.ts";
 import type { LiveUpdate, LockRow, StateMachineSummary } from "../../portable/api.ts";
+import { CommandText } from "./health.tsx";
 import { formatMeasurement } from "./numbers.ts";
 
 /** Lists the newest committed client entries, newest first. */
@@ -87,7 +88,7 @@ function Panel(props: { readonly title: string; readonly children: ComponentChil
 function Empty({ text, command }: { readonly text: string; readonly command: string }) {
   return (
     <p class="muted">
-      {text} <code>{command}</code>
+      {text} <CommandText command={command} />
     </p>
   );
 }
