@@ -96,11 +96,9 @@ export class EventSampler {
     this.#tokens = Math.min(MAX_TOKENS, this.#tokens + refill);
     // Any event ends an expired window, so a window of double length contains a silent second.
     if (this.#windowEvents <= refill || windows >= 2) this.#isSampling = false;
-    const minStride = Math.max(
-      BURST_ROUNDS,
-      (MIN_WINDOWS_PER_BURST * this.#windowRounds) / windows,
-    );
-    this.#stride = 2 ** Math.ceil(Math.log2(minStride));
+    const minStride = (MIN_WINDOWS_PER_BURST * this.#windowRounds) / windows;
+    this.#stride = BURST_ROUNDS;
+    while (this.#stride < minStride) this.#stride *= 2;
     this.#windowStartMs = nowMs;
     this.#windowEvents = 0;
     this.#windowRounds = 0;
