@@ -28,11 +28,12 @@ const MAX_CUT_DELAY_MS = 120;
 const EXIT_TIMEOUT_MS = 20_000;
 /**
  * A wrapper command that delays every sync, so that power cuts hit partly written batches. Half of
- * the clusters use it.
+ * the clusters use it. The delay of 60 ms must exceed the time that it takes to cut the power of
+ * three disks, or else the pending syncs complete and hide an acknowledgment that came too early.
  */
 const SLOW_SYNC_WRAPPER = [
   ...["strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", "/dev/null"],
-  ...["-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=20000"],
+  ...["-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=60000"],
 ];
 /**
  * The probability that the node dies at the same instant as its disk, which then keeps a random
