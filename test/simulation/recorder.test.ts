@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import { decodeResponse, encodeResponse } from "../../src/protocol/request-codec.ts";
 import type { NodeTraceEvent, TracedMessage } from "../../src/trace/events.ts";
+import { RETAINED_EVENTS } from "../../src/ui/page/live/history.ts";
 import { TRACE_REPORT } from "../support/fuzz/sample-trace.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
@@ -166,6 +167,14 @@ describe("the event buffer of a node", () => {
       expect(last.skipped).toBeGreaterThan(0);
       expect(last.state).toMatchObject({ lastIndex: index, commitIndex: index });
     }
+  });
+
+  it("gains too few events from the start of a load to displace an election from the page", async () => {
+    const fixture = await ScenarioFixture.bootstrapped({ nodes: 5 });
+    const client = await fixture.connectClient();
+    for (let i = 0; i < 900; i++) await fixture.send(client, "load");
+    const events = [1, 2, 3, 4, 5].flatMap((id) => bufferOf(fixture, id));
+    expect(events.length).toBeLessThan(RETAINED_EVENTS / 2);
   });
 
   it("still has an election after a minute of load, and samples the same messages on both ends", async () => {

@@ -3,8 +3,8 @@
 import type { NodeTraceEvent, TraceReport } from "../../trace/events.ts";
 
 /**
- * The number of events that a node retains. The sampler admits at most 5,000 replication events in
- * any minute, so the events of an election stay in the buffer for longer than that.
+ * The number of events that a node retains. The sampler admits fewer than 7,000 replication events
+ * in the minute after an election, so the election stays in the buffer for longer than that.
  */
 export const MAX_BUFFERED_EVENTS = 8_192;
 

@@ -251,6 +251,7 @@ export class Recorder {
     const timeMs = clock.monotonicMs();
     const state = captureState(core, timeMs, this.#state);
     this.#state = state;
+    this.#sampler.setPeerCount(replicationPeerCount(state));
     const isBusy = this.#sampler.isSampling && listener === undefined;
     const minLabelIndex = log.lastIndex - (isBusy ? MAX_SAMPLED_LABELS : MAX_LABELS) + 1;
     const entries =
@@ -264,6 +265,11 @@ export class Recorder {
     listener?.({ ...event, folded: this.#foldedForListener, skipped: 0 });
     this.#foldedForListener = 0;
   }
+}
+
+/** Returns the number of followers of a leader, but at least 1. Other roles have only one peer. */
+function replicationPeerCount({ role, voters, learners }: NodeState): number {
+  return role === "leader" ? Math.max(1, voters.length + learners.length - 1) : 1;
 }
 
 /** Returns the reason for the vote decision among `changes`, or null if there is no decision. */

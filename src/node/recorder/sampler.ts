@@ -17,8 +17,12 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 
-/** The size of the token bucket. It covers 20 appends in a row in a cluster of the largest size. */
-export const MAX_TOKENS = 2_000;
+/**
+ * The size of the token bucket for each peer with which the node exchanges entries. It covers at
+ * least 20 appends in a row. A larger bucket would let the start of a load displace the latest
+ * election from the page of `raft ui`.
+ */
+export const TOKENS_PER_PEER = 250;
 
 /** The rate of replication events that a node can record indefinitely. */
 export const TOKENS_PER_SECOND = 50;
@@ -35,7 +39,8 @@ const MIN_WINDOWS_PER_BURST = 2;
 /** Limits the rate at which replication events are recorded. It allocates no memory per event. */
 export class EventSampler {
   #isSampling = false;
-  #tokens = MAX_TOKENS;
+  #capacity = TOKENS_PER_PEER;
+  #tokens = TOKENS_PER_PEER;
   #freeEvents = 0;
   #stride = BURST_ROUNDS;
   /** The highest round of the current leader. Null until its first message. */
@@ -89,11 +94,21 @@ export class EventSampler {
     this.#round = null;
   }
 
+  /**
+   * Resizes the bucket for the number of peers with which the node exchanges entries, which is at
+   * least 1. The capacity that this adds is available immediately.
+   */
+  setPeerCount(count: number): void {
+    const capacity = count * TOKENS_PER_PEER;
+    this.#tokens = Math.min(capacity, this.#tokens + Math.max(0, capacity - this.#capacity));
+    this.#capacity = capacity;
+  }
+
   /** Refills the bucket, and adapts to the load of the window that has ended. */
   #endWindow(nowMs: MonotonicMs): void {
     const windows = (nowMs - this.#windowStartMs) / WINDOW_MS;
     const refill = windows * TOKENS_PER_SECOND;
-    this.#tokens = Math.min(MAX_TOKENS, this.#tokens + refill);
+    this.#tokens = Math.min(this.#capacity, this.#tokens + refill);
     // Any event ends an expired window, so a window of double length contains a silent second.
     if (this.#windowEvents <= refill || windows >= 2) this.#isSampling = false;
     const minStride = (MIN_WINDOWS_PER_BURST * this.#windowRounds) / windows;

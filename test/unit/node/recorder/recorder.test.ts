@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { Recorder } from "../../../../src/node/recorder/recorder.ts";
 import { MAX_RECORDED_REPEATS } from "../../../../src/node/recorder/repeat-filter.ts";
-import { MAX_TOKENS } from "../../../../src/node/recorder/sampler.ts";
+import { TOKENS_PER_PEER } from "../../../../src/node/recorder/sampler.ts";
 import { encodePayloads, NO_CLIENT, RECORD_KIND } from "../../../../src/protocol/record.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import { LogCache } from "../../../../src/storage/log/cache.ts";
@@ -134,21 +134,21 @@ describe("Recorder", () => {
 
   it("buffers election events but not replication events under load, and tells the listener both", () => {
     const { recorder, events, receive } = createRecorder();
-    for (let i = 0; i < MAX_TOKENS + 500; i++) recorder.recordSync("log");
+    for (let i = 0; i < TOKENS_PER_PEER + 500; i++) recorder.recordSync("log");
     receive(2, vote(1, 0, 0));
-    expect(recorder.report(1 + MAX_TOKENS).events).toMatchObject([{ from: 2, skipped: 500 }]);
-    expect(events).toHaveLength(1 + MAX_TOKENS + 500 + 1);
+    expect(recorder.report(1 + TOKENS_PER_PEER).events).toMatchObject([{ from: 2, skipped: 500 }]);
+    expect(events).toHaveLength(1 + TOKENS_PER_PEER + 500 + 1);
     expect(events.at(-1)).toMatchObject({ from: 2, skipped: 0 });
   });
 
   it("buffers the election messages that it sends and receives under load", () => {
     const { recorder, receive } = createRecorder();
-    for (let i = 0; i < MAX_TOKENS; i++) recorder.recordSync("log");
+    for (let i = 0; i < TOKENS_PER_PEER; i++) recorder.recordSync("log");
     const lateReply = { type: "voteReply", term: 0, round: 0, result: "granted" } as const;
     recorder.recordSend(2, heartbeat(1, 0));
     recorder.recordSend(2, vote(1, 0, 0));
     receive(2, lateReply);
-    expect(recorder.report(1 + MAX_TOKENS).events).toMatchObject([
+    expect(recorder.report(1 + TOKENS_PER_PEER).events).toMatchObject([
       { type: "send", message: { type: "vote" }, skipped: 1 },
       { type: "receive", message: lateReply, changes: [] },
     ]);

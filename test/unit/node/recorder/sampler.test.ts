@@ -1,11 +1,12 @@
 /** Tests which replication events a node records under load. */
 
 import { describe, expect, it } from "vitest";
+import { MAX_MEMBERS } from "../../../../src/base/limits.ts";
 import { MAX_BUFFERED_EVENTS } from "../../../../src/node/recorder/event-buffer.ts";
 import {
   BURST_ROUNDS,
   EVENTS_AFTER_ELECTION,
-  MAX_TOKENS,
+  TOKENS_PER_PEER,
   EventSampler,
   TOKENS_PER_SECOND,
 } from "../../../../src/node/recorder/sampler.ts";
@@ -32,13 +33,25 @@ describe("EventSampler", () => {
   });
 
   it.each([30, 1_000, 20_000])(
-    "admits far fewer events in a minute than the buffer holds (%i rounds per second)",
+    "admits fewer events in a minute than the buffer holds (%i rounds per second)",
     (rate) => {
-      const { length } = offer(new EventSampler(0), rate, 60, 6);
-      expect(length).toBeGreaterThan(MAX_TOKENS);
-      expect(length).toBeLessThan(MAX_BUFFERED_EVENTS * 0.7);
+      const sampler = new EventSampler(0);
+      sampler.setPeerCount(MAX_MEMBERS - 1);
+      const { length } = offer(sampler, rate, 60, 6);
+      expect(length).toBeGreaterThan((MAX_MEMBERS - 1) * TOKENS_PER_PEER);
+      expect(length).toBeLessThan(MAX_BUFFERED_EVENTS * 0.85);
     },
   );
+
+  it.each([
+    [[4], 4],
+    [[4, 4], 4],
+    [[4, 1], 1],
+  ])("sizes the first burst by the latest of the peer counts %j", (counts, peers) => {
+    const sampler = new EventSampler(0);
+    for (const count of counts) sampler.setPeerCount(count);
+    expect(offer(sampler, 10_000, 0.5)).toHaveLength(peers * TOKENS_PER_PEER);
+  });
 
   it("admits whole bursts of rounds, and the same ones on a leader and a follower", () => {
     const [leader, follower] = [4, 1].map((eventsPerRound) => {
