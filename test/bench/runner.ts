@@ -94,6 +94,7 @@ export async function runAll(options: RunnerOptions): Promise<BenchResults> {
         seconds,
         directory,
         before,
+        isBefore,
         signal,
         reportProgress,
         startCluster,

@@ -55,6 +55,8 @@ export interface ScenarioContext {
   readonly directory: string;
   /** The path of the executable given with `--before`, if any. */
   readonly before: string | undefined;
+  /** True if this run repeats the scenario with that executable instead of this build. */
+  readonly isBefore: boolean;
   /** A signal that is aborted when the user interrupts the benchmark. */
   readonly signal: AbortSignal;
   /** Prints a line of progress to standard error. */

@@ -118,7 +118,8 @@ function alternatingScenario(name: string, args: readonly string[], hasUi = fals
     if (round % 2 === 1) pair.reverse();
     let verified = 0;
     for (const cluster of pair) verified += (await runRaftBench(cluster, WARM_UP_LOAD)).verified;
-    const ui = hasUi ? await startPolledUi(current, context) : null;
+    // The run that compares the other build with itself shows the noise, so it has no page.
+    const ui = hasUi && !context.isBefore ? await startPolledUi(current, context) : null;
     const measurements = [];
     for (const outstanding of [64, 1, 1_000]) {
       const load = { outstanding, size: 100, seconds: Math.ceil(2 * context.seconds) };
