@@ -218,6 +218,24 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.getByRole("textbox").inputValue()).toBe("patient");
   });
 
+  it("shows an entry without a quorum as uncommitted, and explains its unknown outcome", async () => {
+    // The leader must not notice the loss of its follower before the append arrives.
+    const fixture = await startCluster(2, "--election-timeout", "3s");
+    const { page } = await openPage(fixture, ["--timeout", "2s"]);
+    const [leader, follower = 0] = await fixture.roles();
+    await waitForVerdict(page, "Healthy");
+    await fixture.node(follower).pause();
+    await typeEntry(page, "maybe");
+    await waitForRegion(page, "Problems and remedies", "Outcome unknown: The entry was sent");
+    const advice = await region(page, "Problems and remedies").innerText();
+    expect(advice.match(/outcome unknown/gi)).toHaveLength(1);
+    expect(advice).toContain("may contain it twice");
+    expect(advice).not.toContain("request ID");
+    const entry = page.locator(`[data-log="${leader}"] [data-status]`, { hasText: "maybe" });
+    expect(await entry.getAttribute("data-status")).not.toBe("committed");
+    await expectPresentable(page);
+  });
+
   it("needs the token, hides it, and survives a restart of raft ui", async () => {
     const fixture = await startCluster(1);
     await fixture.mustRun(["send", "secret"]);

@@ -14,7 +14,7 @@ import { toLines } from "../../ui/portable/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
-import { formatClientError } from "../output/client-errors.ts";
+import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import { formatHealthReport } from "../output/status-report.ts";
 import { healthOf, suggestionsFor } from "../output/status-table.ts";
 
@@ -51,10 +51,20 @@ export function createPageFormatter(
       return { level, summary, details, problems: problems.map(toLines) };
     },
     // `explain` would add the state of the nodes, which the page already shows with the verdict.
-    formatError: (error) => asParagraph(formatClientError(error, suggestions)),
+    formatError: (error) => formatActionError(error, suggestions),
     formatRestartAdvice(id, status) {
       const row = status.nodes.find((candidate) => candidate.id === id)!;
       return restartAdvice(peerNameOfRow(row), true, suggestionsFor(status, suggestions));
     },
   };
+}
+
+/**
+ * Formats the error of an action. The page labels an unknown outcome itself, and has its own advice
+ * for an append, because it cannot retry with a request ID.
+ */
+function formatActionError(error: RaftError, suggestions: CommandSuggestions): string {
+  const isUnknownAppend = error.code === "OUTCOME_UNKNOWN" && error.requestId !== null;
+  const format = isUnknownAppend ? formatErrorSummary : formatClientError;
+  return asParagraph(format(error, suggestions).replace(/^outcome unknown: /, ""));
 }
