@@ -15,7 +15,7 @@ export function termColor(term: Term): number {
 /** Returns the role of a node in one or two words, or the reason why it is down. */
 export function formatRole({ id, state, down, isOldLeader }: NodeView): string {
   if (down !== null) return down;
-  if (state === null) return "starting";
+  if (state === null) return "unknown";
   if (isOldLeader) return "old leader";
   if (state.role !== "follower" || state.voters.includes(id)) return state.role;
   return state.learners.includes(id) ? "learner" : "non-member";

@@ -42,6 +42,10 @@ describe("describeNode", () => {
     expect(describeFirst({ votedFor: 2, leader: null })).not.toContain("voted");
   });
 
+  it("does not guess the role of a node whose events are missing", () => {
+    expect(describeFirst({}, { state: null })).toBe("Node 1: unknown");
+  });
+
   it("distinguishes learners and non-members from followers", () => {
     expect(describeFirst({ voters: [2, 3], learners: [1] })).toContain("learner");
     expect(describeFirst({ voters: [2, 3] })).toContain("non-member");
