@@ -33,7 +33,7 @@ export const figure8: Scenario = {
     script.note(
       "Figure 8 (d): node 5 returns",
       "Node 1 has crashed before its no-op reached a majority, and node 5 is back.",
-      "The last entry of node 5 has term 3. Those of nodes 3 and 4 have term 2, so they can elect it. That of node 2 has term 4, so the scenario again keeps node 2 from campaigning itself.",
+      `The log of node 5 ends with term 3, so nodes 3 and 4, whose logs end with term 2, can elect it. Node 2 could win too and keep "ant", so the scenario again keeps it from campaigning.`,
     );
     // As in (b), keep node 2 from campaigning.
     script.drop(({ type }, from, to) => type === "preVote" && from === 5 && to === 2);
@@ -42,7 +42,7 @@ export const figure8: Scenario = {
     script.note(
       `Figure 8 (d): "ant" is overwritten`,
       `Node 5 leads term 5 without "ant", and a leader makes every log match its own.`,
-      `Next, the no-op of term 3 replaces "ant" at index 3. The entries after "ant", including "bee", are deleted with it. Node 1 restarts last, and loses its copies too.`,
+      `A follower accepts an entry only if the entry before it matches the leader's. The leader thus goes back to index 3, where its no-op replaces "ant" and all later entries.`,
     );
     await script.untilCommitted(5);
     script.restart(1);
@@ -57,7 +57,7 @@ export const figure8: Scenario = {
     script.note(
       "The commit rule",
       "A leader commits an entry of its own term once a majority has it, and older entries only together with such an entry (§5.4.2).",
-      `Once a majority has an entry of the current term, no node without it can win. In the paper's figure, "ant" is the entry of term 2 at index 2. The scenario figure-8e plays the safe ending.`,
+      `Once a majority has an entry of the current term, no node without it can win. The paper's figure omits the no-ops, so its indexes differ. The scenario figure-8e plays the safe ending.`,
     );
   },
 };
@@ -146,7 +146,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
   script.note(
     `Figure 8 (c): a third copy of "ant"`,
     "Node 1 leads term 4, and will now copy its log to the other nodes.",
-    `"ant" is so large that it fills a message, so node 3 will get it without the later entries. The paper's case needs that. The scenario also drops all entries on their way to nodes 4 and 5.`,
+    `"ant" carries 1,000 bytes and fills a message, so node 3 gets it alone. The leader will not commit it, because node 5 could still win and replace it. Nodes 4 and 5 get no entries.`,
   );
   await script.until('node 1 knows that nodes 2 and 3 have "ant"', () =>
     [2, 3].every((id) => script.matchIndex(1, id) >= 3),

@@ -55,7 +55,7 @@ export function describeObserved(
       if (event.hasFailed === true)
         return `The append fails: the client knows that ${quote(event.text)} will never be committed, so it is safe to retry.`;
       return event.index === null
-        ? `The client stops waiting, and the outcome is unknown: ${quote(event.text)} may or may not be committed (§8).`
+        ? `The client stops waiting, and the outcome is unknown: ${quote(event.text)} may be committed or lost (§8).`
         : `The client learns that ${quote(event.text)} is committed as entry ${event.index}.`;
     case "note":
       return event.headline;

@@ -73,7 +73,7 @@ describe("the steps of a client", () => {
     const response = { type: "response", timeMs: 0, text, index: null } as const;
     expect(sentencesOf({ ...response, hasFailed: true }, response)).toEqual([
       `The append fails: the client knows that "${text}" will never be committed, so it is safe to retry.`,
-      `The client stops waiting, and the outcome is unknown: "${text}" may or may not be committed (§8).`,
+      `The client stops waiting, and the outcome is unknown: "${text}" may be committed or lost (§8).`,
     ]);
   });
 });
