@@ -81,7 +81,7 @@ export class SceneTracker {
       id: event.node,
       state: changeOf(event, "role")?.role === "leader" ? withoutNoop(state) : state,
       down: isUnreachable ? "unreachable" : null,
-      isLastKnown: false,
+      isLastKnown: (linked.next?.event.skipped ?? 0) > 0,
       isOldLeader: node.view.isOldLeader,
       overwritten: deleted ?? node.view.overwritten,
     };

@@ -57,7 +57,10 @@ export interface NodeView {
   readonly state: NodeState | null;
   /** The reason why the node is not taking part, or null if it is running. */
   readonly down: DownCause | null;
-  /** True if `state` may be outdated, because `raft ui` could not fetch the node's last events. */
+  /**
+   * True if `state` may be outdated, because `raft ui` could not fetch the node's last events, or
+   * because the node was too busy to record its next ones.
+   */
   readonly isLastKnown: boolean;
   /** True if the node still acts as leader, although another node leads a later term. */
   readonly isOldLeader: boolean;

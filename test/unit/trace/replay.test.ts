@@ -37,6 +37,11 @@ describe("the scenes of buildReplay", () => {
     expect(steps).toMatchObject([{ scene: { nodes: [{ state: { term: 2 } }, {}, {}] } }]);
   });
 
+  it("marks a state as last known while the node leaves out the events that change it", () => {
+    const steps = stepsOf(stateEvent(1, 0), request(5, "a"), stateEvent(1, 9, { skipped: 5 }));
+    expect(steps.map(({ scene }) => scene.nodes[0]!.isLastKnown)).toEqual([true, false]);
+  });
+
   it("has no steps and no periods if there are no events", () => {
     expect(buildReplay(recordingOf([]))).toMatchObject({ steps: [], periods: [] });
   });

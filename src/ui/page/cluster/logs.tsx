@@ -126,7 +126,8 @@ function summarizeHiddenLog(node: NodeView, columns: readonly LogIndex[]): strin
     return null;
   }
   if (state.lastIndex === 0) return "The log is empty.";
-  return `← The log ends at index ${formatNumber(state.lastIndex)}.`;
+  const subject = node.isLastKnown ? "The recorded log" : "The log";
+  return `← ${subject} ends at index ${formatNumber(state.lastIndex)}.`;
 }
 
 function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {

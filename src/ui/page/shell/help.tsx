@@ -15,6 +15,7 @@ const LEGEND: Definitions = [
   ],
   ["Halo", "The node that acts in this step."],
   ["Dashed node", "A node that is down. Its last known log stays visible."],
+  ["Last known", "The node may have advanced, but the page lacks those events."],
   [
     "Arrow",
     "A message. Its label is outlined when sent, filled when received, and crossed out if lost.",
