@@ -161,7 +161,7 @@ export function describeTally(group: NodeGroup): string {
 type VoteEvent = Extract<CoreEvent, { type: "vote" }>;
 
 /** Describes a voter's decision and the rule behind it. */
-export function describeDecision({ main }: NodeGroup): Sentence {
+export function describeDecision({ main }: NodeGroup, { cluster }: SentenceContext): Sentence {
   const { event, previous } = main;
   const { node } = event;
   const vote = changeOf(event, "vote")!;
@@ -178,11 +178,16 @@ export function describeDecision({ main }: NodeGroup): Sentence {
     if (many === null) return `Node ${node} rejects the ${request}: ${one}.`;
     return { one: `rejects the ${request}: ${one}.`, many: `reject the ${request}: ${many}.` };
   }
-  const declined = `the ${request} for node ${vote.candidate}`;
+  // A node that has been suspended receives the requests of elections that are long over.
+  const sender = cluster.viewOf(vote.candidate)?.state;
+  const isDelayed = sender && sender.term >= vote.term && sender.leader !== null;
+  const declined = isDelayed
+    ? `a delayed ${request} request from node ${vote.candidate}`
+    : `the ${request} for node ${vote.candidate}`;
   if (vote.reason === "abstaining")
     return `Node ${node} declines ${declined}: it was just down or alone, so it briefly checks that no backup has replaced its cluster (not in the paper).`;
   if (vote.leader === node)
-    return `Node ${node} declines ${declined}: it is still the leader itself (thesis §4.2.3).`;
+    return `Node ${node} declines ${declined}: it believes that it is still the leader (thesis §4.2.3).`;
   const reason = `heard from leader ${vote.leader} too recently to give up on it (thesis §4.2.3).`;
   return { one: `declines ${declined}: it ${reason}`, many: `decline ${declined}: they ${reason}` };
 }

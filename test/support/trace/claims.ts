@@ -49,7 +49,7 @@ function hasArrow({ step }: Evidence, labels: RegExp): boolean {
 
 const CLAIMS: readonly Claim[] = [
   [
-    /^Leader \d+ (?!.*steps down)|so leader \d+ |but leader \d+ does not|still the leader itself/,
+    /^Leader \d+ (?!.*steps down)|so leader \d+ |but leader \d+ does not|is still the leader/,
     ({ state }) => state.role === "leader",
   ],
   [/^Candidate \d+ /, ({ state }) => state.role === "candidate"],
@@ -88,7 +88,10 @@ const CLAIMS: readonly Claim[] = [
   ],
   [/^Node \d+ votes for node (\d+)/, ({ state }, id) => state.votedFor === id],
   [/^Node \d+ (?:votes|would vote) for/, (evidence) => !hasArrow(evidence, /^(no|not now)$/)],
-  [/^Node \d+ (?:rejects|declines) the (?:pre-)?vote/, (evidence) => !hasArrow(evidence, /^yes$/)],
+  [
+    /^Node \d+ (?:rejects|declines) (?:the|a delayed) (?:pre-)?vote/,
+    (evidence) => !hasArrow(evidence, /^yes$/),
+  ],
   [/^Node \d+ rejects (?:entr|the log)/, (evidence) => !hasArrow(evidence, /^ok/)],
   [/^Node \d+ (?:appends|finds that its log already)/, (evidence) => !hasArrow(evidence, /^no$/)],
   [

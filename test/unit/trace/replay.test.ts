@@ -214,6 +214,23 @@ describe("the sentences of buildReplay", () => {
   });
 
   const vote = { type: "vote", isPreVote: false, candidate: 3, term: 2 } as const;
+  it("calls a vote request late if its candidate has won in the meantime", () => {
+    const change = { ...vote, result: "deferred", reason: "live leader", leader: 1 } as const;
+    const message = { type: "vote", term: 2, round: 1, lastLogIndex: 1, lastLogTerm: 1 } as const;
+    const sentences = sentencesOf(
+      stateEvent(3, 0, { state: { role: "leader", leader: 3, term: 2 } }),
+      receiveEvent(
+        [3, 1],
+        3_000,
+        { ...message, isLeadershipTransfer: false },
+        { changes: [change] },
+      ),
+    );
+    expect(sentences.at(-1)).toBe(
+      "Node 1 declines a delayed vote request from node 3: it believes that it is still the leader (thesis §4.2.3).",
+    );
+  });
+
   const stepDown = { type: "role", role: "follower", term: 1, votes: [] } as const;
   const lostLeader = { type: "leader", leader: null, term: 1, reason: "" } as const;
   const loss = { type: "lostData", peer: 2, matchIndex: 9, durableIndex: 4 } as const;
@@ -224,7 +241,7 @@ describe("the sentences of buildReplay", () => {
       { ...vote, result: "deferred", reason: "live leader", leader: 1 },
     ],
     [
-      "Node 1 declines the vote for node 3: it is still the leader itself (thesis §4.2.3).",
+      "Node 1 declines the vote for node 3: it believes that it is still the leader (thesis §4.2.3).",
       1,
       { ...vote, result: "deferred", reason: "live leader", leader: 1 },
     ],
