@@ -225,15 +225,20 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const [leader, follower = 0] = await fixture.roles();
     await waitForVerdict(page, "Healthy");
     await fixture.node(follower).pause();
-    await typeEntry(page, "maybe");
-    await waitForRegion(page, "Problems and remedies", "Outcome unknown: The entry was sent");
+    await page.keyboard.type("amaybe\n");
+    await waitForRegion(page, "Problems and remedies", "may contain it twice");
     const advice = await region(page, "Problems and remedies").innerText();
     expect(advice.match(/outcome unknown/gi)).toHaveLength(1);
-    expect(advice).toContain("may contain it twice");
     expect(advice).not.toContain("request ID");
     const entry = page.locator(`[data-log="${leader}"] [data-status]`, { hasText: "maybe" });
     expect(await entry.getAttribute("data-status")).not.toBe("committed");
     await expectPresentable(page);
+
+    // The keys are shortcuts again, and new text replaces the text that has not been appended.
+    await page.keyboard.type("x");
+    await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
+    await page.keyboard.type("anext");
+    expect(await page.getByRole("textbox").inputValue()).toBe("next");
   });
 
   it("needs the token, hides it, and survives a restart of raft ui", async () => {

@@ -1,7 +1,7 @@
 /** Offers the actions of the live view, and reports their results. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { Action, ActionResult, MessageLines } from "../../portable/api.ts";
@@ -112,13 +112,9 @@ export function ActionBar(props: ActionBarProps): VNode {
   // A user who has reached the field with its shortcut expects the next key to be a shortcut too.
   const submitButton = useRef<HTMLButtonElement>(null);
   const isFocusedByShortcut = useRef(false);
-  useLayoutEffect(() => {
-    const isAppended = actions.result?.type === "append" && actions.result.outcome === "done";
-    if (isAppended && isFocusedByShortcut.current && actions.draft === "")
-      submitButton.current?.focus();
-  }, [actions.result]);
   const focusByShortcut = () => {
     field.current?.focus();
+    field.current?.select();
     isFocusedByShortcut.current = true;
   };
   const isIdle = isConnected && actions.pending === null;
@@ -137,7 +133,10 @@ export function ActionBar(props: ActionBarProps): VNode {
   const handleSubmit = (event: Event) => {
     event.preventDefault();
     if (actions.draft === "") field.current?.focus();
-    else if (isIdle) perform({ type: "append", text: actions.draft });
+    else if (isIdle) {
+      if (isFocusedByShortcut.current) submitButton.current?.focus();
+      perform({ type: "append", text: actions.draft });
+    }
   };
 
   const append = { keys: ["a"], label: "Append an entry", run: focusByShortcut };
