@@ -229,6 +229,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRegion(page, "Problems and remedies", "may contain it twice");
     const advice = await region(page, "Problems and remedies").innerText();
     expect(advice.match(/outcome unknown/gi)).toHaveLength(1);
+    expect(advice).toMatch(/^Outcome unknown at \d\d:\d\d:\d\d: The entry was sent/m);
     expect(advice).not.toContain("request ID");
     const entry = page.locator(`[data-log="${leader}"] [data-status]`, { hasText: "maybe" });
     expect(await entry.getAttribute("data-status")).not.toBe("committed");
@@ -329,7 +330,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const { page } = await openPage(fixture, ["--key-file", "client.key"]);
     await pressKeyOf(page, "Stop the leader");
     await pressKeyOf(page, "Kill, like a power failure");
-    await waitForRegion(page, "Problems and remedies", /Failed:.*client key/);
+    await waitForRegion(page, "Problems and remedies", /Failed at .*client key/);
     await typeEntry(page, "allowed");
     await waitForRegion(page, "Newest entries", "allowed");
     expect(fixture.node(1).isRunning).toBe(true);

@@ -23,7 +23,7 @@ const PENDING_MESSAGES = {
   stop: "Stopping the leader…",
 };
 
-const OUTCOME_LABELS = { done: "Done:", failed: "Failed:", unknown: "Outcome unknown:" };
+const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
 
 const UNKNOWN_APPEND_ADVICE =
   "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it under “Newest entries”.";
@@ -35,8 +35,11 @@ export interface Actions {
   readonly setDraft: (text: string) => void;
   /** The action that is in progress, or null. Only one runs at a time. */
   readonly pending: Action | null;
-  /** The result of the latest action, or null if there is none or the user has dismissed it. */
-  readonly result: (ActionResult & Pick<Action, "type">) | null;
+  /**
+   * The result of the latest action, with its local time of day. Null if there is none or the user
+   * has dismissed it.
+   */
+  readonly result: (ActionResult & Pick<Action, "type"> & { readonly time: string }) | null;
   readonly perform: (action: Action) => void;
   readonly dismiss: () => void;
 }
@@ -65,7 +68,7 @@ export function useActions(token: string | null, generation: number): Actions {
     const response = await requestAction(token, action, generation);
     if (action.type === "append" && response.outcome === "done")
       setDraft((text) => (text === action.text ? "" : text));
-    setResult({ ...response, type: action.type });
+    setResult({ ...response, type: action.type, time: new Date().toLocaleTimeString("en-GB") });
     setPending(null);
     isRunning.current = false;
   };
@@ -79,7 +82,8 @@ export function adviceOf(result: Actions["result"]): readonly MessageLines[] {
   const [summary = "", ...rest] = result.message.split("\n");
   const isUnknownAppend = result.type === "append" && result.outcome === "unknown";
   const lines = [
-    `${OUTCOME_LABELS[result.outcome]} ${summary}`,
+    // The explanation describes the cluster as it was then, which the verdict may now contradict.
+    `${OUTCOME_LABELS[result.outcome]} at ${result.time}: ${summary}`,
     ...(isUnknownAppend ? [UNKNOWN_APPEND_ADVICE] : []),
     ...rest,
   ];
@@ -216,7 +220,7 @@ function Result({ actions }: { readonly actions: Actions }): VNode {
         {pending !== null && PENDING_MESSAGES[pending.type]}
         {result !== null && (
           <>
-            <strong>{OUTCOME_LABELS[result.outcome]}</strong>{" "}
+            <strong>{OUTCOME_LABELS[result.outcome]}:</strong>{" "}
             {printable(result.message.split("\n")[0]!)}
           </>
         )}
