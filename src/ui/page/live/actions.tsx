@@ -9,6 +9,7 @@ import { toLines } from "../../portable/message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import type { Leader } from "./cluster.ts";
 import { StopDialog, TransferDialog } from "./dialogs.tsx";
+import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
 
 /** The length limit of the text field, in UTF-16 code units. The server accepts more. */
@@ -68,7 +69,7 @@ export function useActions(token: string | null, generation: number): Actions {
     const response = await requestAction(token, action, generation);
     if (action.type === "append" && response.outcome === "done")
       setDraft((text) => (text === action.text ? "" : text));
-    setResult({ ...response, type: action.type, time: new Date().toLocaleTimeString("en-GB") });
+    setResult({ ...response, type: action.type, time: formatTimeOfDay(Date.now()) });
     setPending(null);
     isRunning.current = false;
   };
