@@ -45,12 +45,19 @@ describe("EventSampler", () => {
 
   it.each([
     [[4], 4],
-    [[4, 4], 4],
     [[4, 1], 1],
   ])("sizes the first burst by the latest of the peer counts %j", (counts, peers) => {
     const sampler = new EventSampler(0);
     for (const count of counts) sampler.setPeerCount(count);
     expect(offer(sampler, 10_000, 0.5)).toHaveLength(peers * TOKENS_PER_PEER);
+  });
+
+  it("gains no tokens from a peer count that has not changed", () => {
+    const sampler = new EventSampler(0);
+    sampler.setPeerCount(4);
+    offer(sampler, 10_000, 0.5);
+    sampler.setPeerCount(4);
+    expect(sampler.admit(0, 500)).toBe(false);
   });
 
   it("admits whole bursts of rounds, and the same ones on a leader and a follower", () => {
