@@ -50,7 +50,7 @@ export interface Scene {
   readonly cuts: readonly (readonly [NodeId, NodeId])[];
 }
 
-/** One node in a scene. */
+/** One node as the page draws it, in the live view or at one step of a replay. */
 export interface NodeView {
   readonly id: NodeId;
   /** The latest known state, also if the node is down. Null if no state is known. */

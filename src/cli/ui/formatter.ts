@@ -18,7 +18,7 @@ import { formatClientError, formatErrorSummary } from "../output/client-errors.t
 import { formatHealthReport } from "../output/status-report.ts";
 import { healthOf, suggestionsFor } from "../output/status-table.ts";
 
-/** Returns the commands that the page suggests by itself. */
+/** Returns the commands that the page shows as hints, for example in an empty panel. */
 export function formatPageCommands(suggestions: CommandSuggestions): LiveUpdate["commands"] {
   return {
     ui: suggestions.command("ui"),

@@ -179,7 +179,10 @@ export class Recorder {
     this.#received.forget(peer);
   }
 
-  /** Checks whether the node has time for a report from `fromSequence` now, and counts it if so. */
+  /**
+   * Applies the rate limit for trace requests. Returns true if the node may send the report that
+   * starts at `fromSequence` now, and then deducts the report's cost from the limit.
+   */
   admitReport(fromSequence: number, nowMs: MonotonicMs): boolean {
     const cost = MIN_REPORT_COST + this.#buffer.countFrom(fromSequence);
     return this.#reportLimit.tryConsume(nowMs, Math.min(cost, MAX_REPORT_COST));

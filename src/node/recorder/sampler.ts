@@ -109,7 +109,8 @@ export class EventSampler {
     const windows = (nowMs - this.#windowStartMs) / WINDOW_MS;
     const refill = windows * TOKENS_PER_SECOND;
     this.#tokens = Math.min(this.#capacity, this.#tokens + refill);
-    // Any event ends an expired window, so a window of double length contains a silent second.
+    // Stop sampling if the load has ended. The first event after `WINDOW_MS` ends a window, so a
+    // window that has lasted twice as long had no events for at least a second.
     if (this.#windowEvents <= refill || windows >= 2) this.#isSampling = false;
     const minStride = (MIN_WINDOWS_PER_BURST * this.#windowRounds) / windows;
     this.#stride = BURST_ROUNDS;
