@@ -42,7 +42,7 @@ export const figure8: Scenario = {
     script.note(
       `Figure 8 (d): "ant" is overwritten`,
       `Node 5 leads term 5 without "ant", and a leader makes every log match its own.`,
-      `A follower accepts an entry only if the entry before it matches the leader's. The leader thus goes back to index 3, where its no-op replaces "ant" and all later entries.`,
+      `A follower accepts an entry only if the entry before it matches the leader's. The leader thus goes back to index 3, where the no-op of term 3 replaces "ant" and all later entries.`,
     );
     await script.untilCommitted(5);
     script.restart(1);
