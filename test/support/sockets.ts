@@ -2,6 +2,7 @@
 
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
+import { freePorts } from "../bench/free-ports.ts";
 
 /** Binds a UDP socket exclusively to a free port. The caller must close the socket. */
 export async function boundSocket(address = "0.0.0.0"): Promise<Socket> {
@@ -12,8 +13,6 @@ export async function boundSocket(address = "0.0.0.0"): Promise<Socket> {
 
 /** Returns a UDP port that is currently free. The port is not reserved. */
 export async function freePort(): Promise<number> {
-  const socket = await boundSocket();
-  const { port } = socket.address();
-  await once(socket.close(), "close");
+  const [port = 0] = await freePorts(1);
   return port;
 }
