@@ -3,7 +3,7 @@
  *
  *     bun build/build.ts                          build build/out/raft for this machine
  *     bun build/build.ts --targets all            build one file per platform, and SHA256SUMS
- *     bun build/build.ts --targets darwin-arm64,linux-x64-musl-baseline
+ *     bun build/build.ts --targets darwin-arm64,linux-x64-musl
  *     bun build/build.ts --entry FILE --out FILE  build another program, with the same checks
  *     bun build/build.ts --force                  build even if no source file has changed
  *
@@ -21,27 +21,16 @@ import { checkStartupFiles } from "./startup-files.ts";
 const root = resolve(import.meta.dir, "..");
 const OUT_DIRECTORY = join(root, "build", "out");
 
-/**
- * Maps our platform names to Bun's target names. All x64 targets use Bun's "baseline" runtime,
- * because the default x64 runtime may need AVX2, which older processors and some virtual machines
- * lack.
- */
-const TARGETS: Record<string, string> = {
-  "linux-x64-baseline": "bun-linux-x64-baseline",
-  "linux-arm64": "bun-linux-arm64",
-  "linux-x64-musl-baseline": "bun-linux-x64-musl-baseline",
-  "linux-arm64-musl": "bun-linux-arm64-musl",
-  "darwin-arm64": "bun-darwin-arm64",
-  "darwin-x64": "bun-darwin-x64",
-  "windows-x64-baseline": "bun-windows-x64-baseline",
-};
-
-/**
- * The Bun version whose x64 and x64-baseline packages we verified to be identical. With this
- * version, the installed runtime can serve as the baseline runtime. With any other version, the
- * build downloads the baseline runtime.
- */
-const BUN_VERSION_WITH_BASELINE_X64 = "1.4.5";
+/** The platforms of a release. Bun's name for each target is the same with `bun-` before it. */
+const TARGETS = [
+  "linux-x64",
+  "linux-arm64",
+  "linux-x64-musl",
+  "linux-arm64-musl",
+  "darwin-arm64",
+  "darwin-x64",
+  "windows-x64",
+];
 
 /** How long the compiled executable may take to print its version. */
 const VERSION_TIMEOUT_MS = 20_000;
@@ -51,7 +40,7 @@ class BuildError extends Error {}
 interface CompileOptions {
   entry: string;
   out: string;
-  /** Bun's name for the target platform, or null to build for this machine. */
+  /** One of `TARGETS`, or null to build for this machine. */
   target: string | null;
 }
 
@@ -82,7 +71,7 @@ function buildHost(entry: string, out: string, force: boolean): void {
   const temporaryFile = `${out}.${process.pid}${process.platform === "win32" ? ".exe" : ".new"}`;
   mkdirSync(dirname(out), { recursive: true });
   try {
-    compile({ entry, out: temporaryFile, target: hostTarget() }, true);
+    compile({ entry, out: temporaryFile, target: null });
     console.log(runVersion(temporaryFile));
     console.log(checkStartupFiles(temporaryFile));
     rmSync(hashFile, { force: true });
@@ -101,10 +90,10 @@ function buildHost(entry: string, out: string, force: boolean): void {
  * @throws {BuildError} If any target failed. The remaining targets are still built first.
  */
 function buildTargets(entry: string, list: string): void {
-  const names = list === "all" ? Object.keys(TARGETS) : list.split(",").map((name) => name.trim());
-  const unknown = names.filter((name) => !(name in TARGETS));
+  const names = list === "all" ? TARGETS : list.split(",").map((name) => name.trim());
+  const unknown = names.filter((name) => !TARGETS.includes(name));
   if (unknown.length > 0) {
-    const known = Object.keys(TARGETS).join(", ");
+    const known = TARGETS.join(", ");
     throw new BuildError(`unknown target ${unknown.join(", ")}; the targets are: all, ${known}`);
   }
   const directory = join(OUT_DIRECTORY, "release");
@@ -114,7 +103,7 @@ function buildTargets(entry: string, list: string): void {
     const out = join(directory, `raft-${name}${name.startsWith("windows") ? ".exe" : ""}`);
     try {
       rmSync(out, { force: true });
-      compile({ entry, out, target: TARGETS[name] ?? null }, false);
+      compile({ entry, out, target: name });
       if (canRunOnHost(name)) console.log(runVersion(out), "\n" + checkStartupFiles(out));
       console.log(
         `${basename(out)}  ${megabytes(out)} MB${canRunOnHost(name) ? "" : "  (not tested: it cannot run on this machine)"}`,
@@ -134,11 +123,10 @@ function buildTargets(entry: string, list: string): void {
 }
 
 /**
- * Runs the bundler. If `useInstalledRuntime` is set, it embeds the installed Bun runtime where
- * possible. Otherwise it downloads the target's runtime from the package registry.
+ * Runs the bundler. For this machine it embeds the installed Bun runtime. For another platform it
+ * downloads that platform's runtime from the package registry.
  */
-function compile(options: CompileOptions, useInstalledRuntime: boolean): void {
-  const isBaseline = process.arch !== "x64" || Bun.version === BUN_VERSION_WITH_BASELINE_X64;
+function compile(options: CompileOptions): void {
   const args = [
     "build",
     "--compile",
@@ -147,8 +135,7 @@ function compile(options: CompileOptions, useInstalledRuntime: boolean): void {
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
     `--define=RAFT_COMMIT=${JSON.stringify(sourceCommit())}`,
-    ...(options.target === null ? [] : [`--target=${options.target}`]),
-    ...(useInstalledRuntime && isBaseline ? [`--compile-executable-path=${process.execPath}`] : []),
+    ...(options.target === null ? [] : [`--target=bun-${options.target}`]),
     options.entry,
     `--outfile=${options.out}`,
   ];
@@ -223,17 +210,12 @@ function sourceCommit(): string {
   return last === "" ? "unknown" : last + (git("status", "--porcelain") === "" ? "" : "+");
 }
 
-/** Returns Bun's target name for this machine, or null if Bun's default target is the right one. */
-function hostTarget(): string | null {
-  if (process.arch !== "x64" || process.platform === "darwin") return null;
-  if (process.platform === "win32") return "bun-windows-x64-baseline";
+function canRunOnHost(target: string): boolean {
+  const system = process.platform === "win32" ? "windows" : process.platform;
   // Check which C library this process uses, because a glibc system can have musl installed too.
-  const isMusl = readFileSync("/proc/self/maps", "utf8").includes("/ld-musl-");
-  return isMusl ? "bun-linux-x64-musl-baseline" : "bun-linux-x64-baseline";
-}
-
-function canRunOnHost(name: string): boolean {
-  return hostTarget() === TARGETS[name] || name === `${process.platform}-${process.arch}`;
+  const isMusl =
+    system === "linux" && readFileSync("/proc/self/maps", "utf8").includes("/ld-musl-");
+  return target === `${system}-${process.arch}${isMusl ? "-musl" : ""}`;
 }
 
 function defaultOutputPath(): string {

@@ -2,7 +2,7 @@
  * Runs the executables for other platforms under emulators, to check that they work. Speed is not
  * tested. A platform is skipped unless its executable has been built:
  *
- *     npm run build -- --targets linux-arm64,windows-x64-baseline
+ *     npm run build -- --targets linux-arm64,windows-x64
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, statSync, writeFileSync } from "node:fs";
@@ -50,7 +50,7 @@ const PLATFORMS: readonly EmulatedPlatform[] = [
   },
   {
     machine: "Windows",
-    file: "raft-windows-x64-baseline.exe",
+    file: "raft-windows-x64.exe",
     emulator: "wine",
     packages: "wine gcc-mingw-w64-x86-64",
     prepare: startWine,
