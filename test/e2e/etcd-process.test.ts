@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { childPids, isAlive, noProcReason } from "../bench/process-use.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
-import { buildPreviousRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { startEtcdCluster, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -152,7 +152,7 @@ describe("raft etcd", () => {
     async () => {
       const fixture = createFixture();
       const { cluster, env } = fixture;
-      const old = createFixture({ cluster, env, executable: buildPreviousRelease() });
+      const old = createFixture({ cluster, env, executable: buildRelease("1.0.0") });
       await old.bootstrap(1);
       const server = await startEtcdServer(fixture);
       await server.owner.waitForLine(/etcd\.start_blocked.*node 1 runs 1\.0\.0/);

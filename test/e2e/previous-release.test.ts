@@ -7,7 +7,7 @@ import { expectAcknowledgedEntries, expectFailure, parseLog } from "../support/e
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { startGateway } from "../support/e2e/http-fixture.ts";
-import { buildPreviousRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import type { RunningProcess } from "../support/e2e/running-process.ts";
 
 if (noPreviousReleaseReason !== null)
@@ -20,7 +20,7 @@ const COUNTER = {
 
 /** Returns fixtures for both releases that share one cluster and its data directories. */
 function createReleases() {
-  const old = createFixture({ executable: buildPreviousRelease() });
+  const old = createFixture({ executable: buildRelease("1.0.0") });
   const current = createFixture({ cluster: old.cluster, env: old.env });
   const running = new Map<number, RunningProcess>();
   const start = (id: number, release: ProcessFixture): RunningProcess => {

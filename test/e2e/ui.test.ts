@@ -11,7 +11,7 @@ import {
   startCluster,
   until,
 } from "../support/e2e/cluster-fixture.ts";
-import { buildPreviousRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const isLinux = process.platform === "linux";
@@ -253,7 +253,7 @@ describe("raft ui", () => {
 
   it.runIf(noPreviousReleaseReason === null)("shows a node of release 1.0.0", async () => {
     const fixture = createFixture();
-    fixture.start(["up", "--id", "1", "--size", "2"], { program: buildPreviousRelease() });
+    fixture.start(["up", "--id", "1", "--size", "2"], { program: buildRelease("1.0.0") });
     fixture.up(2, "--size", "2");
     const ui = await UiFixture.start(fixture);
     await ui.untilHealth("healthy");
