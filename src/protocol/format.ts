@@ -10,7 +10,7 @@
 export const FIRST_FORMAT = 10_000;
 
 /** The newest format version that this executable can read and write. */
-export const CURRENT_FORMAT = 10_100;
+export const CURRENT_FORMAT = 10_200;
 
 /** Reports whether this executable can read data of the given format version. */
 export function isSupportedFormat(format: number): boolean {

@@ -99,7 +99,7 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.0.0", () =
     expect(log).toEqual([...writer.acknowledged.keys()]);
 
     await Promise.all([1, 2, 3].map(stop));
-    await expectFailure(old, ["up", "--id", "2"], 8, "the data requires raft 1.1.0 or later\n");
+    await expectFailure(old, ["up", "--id", "2"], 8, "the data requires raft 1.2.0 or later\n");
     await bootstrap(current, current, current);
     expect(await (await client.replicate("counter", COUNTER)).propose(1)).toBe(8);
   });
@@ -122,7 +122,7 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.0.0", () =
     await bootstrap(current, current, current);
     await (await current.client()).replicate("counter", COUNTER);
     const reason = (id: number): string =>
-      `node ${id} runs raft 1.0.0, but the cluster's log requires raft 1.1.0 or later; upgrade node ${id} first`;
+      `node ${id} runs raft 1.0.0, but the cluster's log requires raft 1.2.0 or later; upgrade node ${id} first`;
     await start(4, old).waitForLine(/node 4 is not a member/);
     for (const release of [old, current])
       await expectFailure(release, ["members", "add", "4"], 8, reason(4));
@@ -156,9 +156,9 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.0.0", () =
     await counter.propose(1);
     const { term } = await client.send("before");
 
-    await start(3, old).waitForLine(/the data requires raft 1\.1\.0 or later/);
+    await start(3, old).waitForLine(/the data requires raft 1\.2\.0 or later/);
     const warning =
-      /node 3 runs raft 1\.0\.0, but the cluster's log requires raft 1\.1\.0 or later/;
+      /node 3 runs raft 1\.0\.0, but the cluster's log requires raft 1\.2\.0 or later/;
     await running.get(2)!.waitForLine(warning);
     await until("node 3 counts as stalled", async () => {
       await counter.propose(0);
@@ -202,7 +202,7 @@ describe.skipIf(noPreviousReleaseReason !== null)("a client of release 1.0.0", (
     }
     const backup = await old.run(["backup", "copy"]);
     expect(backup.code).toBe(8);
-    expect(backup.stderr).toContain("raft 1.1.0 or later");
+    expect(backup.stderr).toContain("raft 1.2.0 or later");
 
     expect(await old.mustRun(["log", "--raw", "--to", String(counter.id - 1)])).toBe("before\n");
     expect(await old.mustRun(["log", "--raw", "--from", String(index)])).toBe("after\n");
@@ -260,7 +260,7 @@ describe.skipIf(noPreviousReleaseReason !== null)("a backup of a trimmed log", (
     await (await client.replicate("counter", COUNTER)).propose(5);
     await current.mustRun(["backup", backup]);
     await current.node(1).stop();
-    await expectFailure(old, ["restore", backup, "--id", "2"], 8, "requires raft 1.1.0 or later");
+    await expectFailure(old, ["restore", backup, "--id", "2"], 8, "requires raft 1.2.0 or later");
     expect(await restoreCounter(current, backup)).toBe(5);
   });
 
