@@ -15,6 +15,7 @@
  * receives them. The callee must copy any bytes that it needs later.
  */
 
+import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 
 /**
@@ -50,6 +51,7 @@ export function acquireBuffer(bytes: number): Uint8Array {
   const size = BUFFER_SIZES.find((candidate) => bytes <= candidate);
   if (size === undefined) return new Uint8Array(bytes);
   const buffer = freeBuffers.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size).buffer;
+  assert(!buffersInUse.has(buffer), "the pool has handed out a buffer that is still in use");
   buffersInUse.add(buffer);
   return new Uint8Array(buffer, 0, bytes);
 }

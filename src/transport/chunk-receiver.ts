@@ -1,5 +1,6 @@
 /** Reassembles large frames from their chunks, and produces the acknowledgments for them. */
 
+import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { MAX_FRAME_BYTES } from "../protocol/frames.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
@@ -99,6 +100,8 @@ export class ChunkReceiver {
     stream.end = Math.max(stream.end, chunk.index + 1);
     while (stream.base < stream.end && hasBit(stream.received, stream.base)) stream.base++;
     if (++stream.receivedCount < stream.chunkCount) return null;
+    // A missing chunk would expose the previous content of the pooled buffer.
+    assert(stream.base === stream.chunkCount, "a reassembled frame lacks a chunk");
     this.#remove(chunk.stream, stream);
     this.#markFinished(chunk.stream);
     return stream.bytes;
@@ -183,6 +186,7 @@ export class ChunkReceiver {
   }
 
   #remove(id: number, stream: Reassembly): void {
+    assert(this.#streams.get(id) === stream, "an inbound stream was removed twice");
     this.#streams.delete(id);
     this.#unfinishedBytes -= stream.totalBytes;
     this.#flowControl.unregister(stream);

@@ -9,6 +9,7 @@
  * Streams are sent in order. If a stream must wait, all later streams wait too.
  */
 
+import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { releaseBuffer } from "./buffer-pool.ts";
 import {
@@ -367,6 +368,7 @@ export class ChunkSender {
 
   /** Sets the state of a chunk and updates the counts of bytes in flight. */
   #setState(stream: OutboundStream, index: number, state: number): void {
+    assert(stream.states[index] !== ACKED, "an acknowledged chunk has changed its state");
     const before = stream.states[index] === IN_FLIGHT ? 1 : 0;
     const bytes = ((state === IN_FLIGHT ? 1 : 0) - before) * chunkLength(stream, index);
     stream.states[index] = state;
@@ -466,12 +468,18 @@ export class ChunkSender {
 
   #remove(stream: OutboundStream): void {
     this.#inFlightBytes -= stream.inFlightBytes;
-    this.#streams.delete(stream.id);
+    const wasQueued = this.#streams.delete(stream.id);
+    assert(wasQueued, "an outbound stream was removed twice");
     this.#queuedBytes -= stream.bytes.length;
     // The buffer can be released, because each chunk was copied into a datagram during the flush
     // that emitted it.
     releaseBuffer(stream.bytes);
     if (this.isBusy) return;
+    assert(
+      this.#inFlightBytes === 0 && this.#queuedBytes === 0,
+      () =>
+        `a sender without streams has ${this.#inFlightBytes} bytes in flight and ${this.#queuedBytes} queued`,
+    );
     this.#hasBackground = false;
     this.#retransmitAtMs = Number.POSITIVE_INFINITY;
     this.#reorderDeadlineMs = Number.POSITIVE_INFINITY;

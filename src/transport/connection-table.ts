@@ -1,5 +1,6 @@
 /** The table of an endpoint's connections, with its size limits and eviction policy. */
 
+import { assert } from "../base/assert.ts";
 import { type Address, isSameAddress } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { BootId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
@@ -63,6 +64,7 @@ export class ConnectionTable {
    * Adds a peer to the table. Call `maybeActivate` to make it the active process for its node ID.
    */
   add(peer: Peer): void {
+    assert(!this.peers.has(peer.bootId), "a process has two connections");
     this.peers.set(peer.bootId, peer);
     if (isNode(peer) && !peer.hasDuplicateId) this.nodePeers = [...this.nodePeers, peer];
   }

@@ -8,6 +8,7 @@
  * memory budget is exhausted, and its bytes stay with the client until it is admitted.
  */
 
+import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 
 /**
@@ -144,6 +145,11 @@ export class FlowControl {
     this.#setActive(stream, grant, false);
     this.#admitted.delete(stream);
     this.#bytes -= stream.totalBytes;
+    if (this.#admitted.size > 0) return;
+    assert(
+      this.#bytes === 0 && this.#activeBytes === 0 && this.#reservedWindowBytes === 0,
+      "flow control has no admitted stream, but still reserves capacity",
+    );
   }
 
   /** Returns the number of bytes of `stream` that may be in flight, or 0 if it is not admitted. */
@@ -173,6 +179,8 @@ export class FlowControl {
   }
 
   #admit(stream: InboundStream, nowMs: MonotonicMs): void {
+    assert(!this.#admitted.has(stream), "a stream was admitted twice");
+    assert(this.#fitsInMemory(stream), "a stream was admitted beyond the memory limit");
     const expiresMs = nowMs + GRANT_IDLE_TIMEOUT_MS + stream.totalBytes / MIN_RATE_BYTES_PER_MS;
     const grant = { isActive: false, expiresMs };
     this.#queueHeadSinceMs = nowMs;
