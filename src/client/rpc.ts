@@ -18,6 +18,7 @@
  * `Router` decides where an attempt goes, and `RetryPolicy` decides when.
  */
 
+import { assert } from "../base/assert.ts";
 import { seededRandom } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
@@ -192,6 +193,7 @@ export class RpcClient {
 
   /** Starts a call. The result is delivered to `call.handleResult`. */
   start(call: Call): void {
+    assert(!call.isDone && !this.#calls.has(call), "a call was started twice");
     call.startedMs = this.clock.monotonicMs();
     this.#calls.add(call);
     this.#timer.fireBy(call.deadlineMs);
@@ -258,6 +260,7 @@ export class RpcClient {
     const attempt = this.#attempts.get(frame.attemptId);
     if (attempt === undefined) return;
     const { call } = attempt;
+    assert(!call.isDone, "a finished call still has an open attempt");
     call.unansweredAttempts = 0;
     if (response.type === "rejected") {
       this.#attempts.delete(frame.attemptId);

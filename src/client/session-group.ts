@@ -1,5 +1,6 @@
 /** Holds the state that all sessions of one client share, including their memory limit. */
 
+import { assert } from "../base/assert.ts";
 import { formatEntryCount } from "../diagnostics/format.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { RaftError } from "./errors.ts";
@@ -88,5 +89,9 @@ export class SessionGroup {
   release({ payloads, bytes }: Submission): void {
     this.#pendingEntries -= payloads.length;
     this.#pendingBytes -= bytes;
+    assert(
+      this.#pendingEntries > 0 ? this.#pendingBytes > 0 : this.#pendingBytes === 0,
+      "the send queue has released another size than it reserved",
+    );
   }
 }

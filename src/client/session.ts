@@ -12,6 +12,7 @@
  * before them.
  */
 
+import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { AppendKind } from "../protocol/requests.ts";
 import {
@@ -225,6 +226,10 @@ export class Session {
     if (needsOwnRequest(next)) session = createClusterSession(entropy, next.requestId);
     else if (session.isRetired) this.#clusterSession = session = createClusterSession(entropy);
     const submissions = this.#queue.takeBatch();
+    assert(
+      submissions.every(({ isSettled }) => !isSettled),
+      "entries would be sent although their call of send() has already ended",
+    );
     const request = this.#createRequest(session, session.firstSequence, submissions);
     session.firstSequence += request.request.count;
     return request;
@@ -341,6 +346,11 @@ export class Session {
    *   request can then be appended under this client ID, so all of them return to the queue.
    */
   #abandon(request: AppendCall, leavesGap: boolean): void {
+    // The leader cannot recognize a duplicate that has another client ID.
+    assert(
+      request.outcome === "not applied" || request.submissions.every(({ isSettled }) => isSettled),
+      "entries that may be in the log would be sent again under a new client ID",
+    );
     const { session } = request;
     session.isRetired = true;
     const later = this.#requests
@@ -366,6 +376,7 @@ export class Session {
   }
 
   #settle(submission: Submission): void {
+    assert(!submission.isSettled, "a call of send() was settled twice");
     submission.isSettled = true;
     submission.removeAbortListener?.();
     this.#group.release(submission);

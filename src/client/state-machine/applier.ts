@@ -10,6 +10,7 @@
  * E is the index of the snapshot record. The README of this folder explains S and E.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
 import { forEachPayload, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
@@ -97,6 +98,11 @@ export class Applier<State extends object, Command, Result> {
    *   `SNAPSHOT_FAILED`. The state may then be half updated, so the applier must not be used again.
    */
   handleRecord(header: RecordHeader, bytes: Uint8Array, offset: number): void {
+    assert(
+      header.firstIndex <= this.appliedIndex + 1 && this.appliedIndex < header.lastIndex,
+      () =>
+        `a replica at index ${this.appliedIndex} was given the entries ${header.firstIndex} to ${header.lastIndex}`,
+    );
     const { kind } = header;
     if (kind !== RECORD_KIND.chunk) this.bytesSinceSnapshot += header.bytes;
     if (kind === RECORD_KIND.command || kind === RECORD_KIND.chunk)
