@@ -1,5 +1,6 @@
 /** Holds what the watch streams of one server share: the index of watches, and the timers. */
 
+import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { ResponseHeader, Revision, WatchCreateRequest, WatchEvent } from "../messages.ts";
 import { type KeyInterval, toKeyString } from "../store/keys.ts";
@@ -26,6 +27,8 @@ export interface Watch extends KeyInterval {
   readonly owner: WatchOwner;
   /** True if the watch has sent no events since the last periodic progress check. */
   isIdle: boolean;
+  /** The revision in the header of the latest response with events, or 0 before the first. */
+  sentRevision: Revision;
 }
 
 /** The stream of a watch, as the hub sees it. */
@@ -88,6 +91,10 @@ export class WatchHub {
     if (this.#watchCount === 0) return;
     const matches = new Map<Watch, WatchEvent[]>();
     for (const event of events) {
+      assert(
+        event.kv.modRevision === this.history.revision,
+        "an event was published after a later revision had been applied",
+      );
       this.#index.forEachContaining(toKeyString(event.kv.key), (watch) => {
         const earlier = matches.get(watch);
         if (earlier === undefined) matches.set(watch, [event]);

@@ -9,6 +9,7 @@
  * A lagging watch is only a revision number, so no events are queued for a slow client.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { ResponseStream, StreamHandler } from "../api.ts";
 import { etcdError } from "../errors.ts";
 import {
@@ -124,7 +125,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       return this.#send(NO_WATCH, { created: true, canceled: true, cancelReason });
 
     const id = request.watchId === 0n ? this.#chooseId() : request.watchId;
-    const watch: Watch = { ...interval, id, request, owner: this, isIdle: true };
+    const watch: Watch = { ...interval, id, request, owner: this, isIdle: true, sentRevision: 0 };
     this.#watches.set(id, watch);
     this.#hub.add(watch);
     if (request.startRevision > 0 && request.startRevision <= this.#hub.history.revision) {
@@ -156,6 +157,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   }
 
   #remove(watch: Watch): void {
+    assert(this.#watches.get(watch.id) === watch, "a watch was removed twice");
     this.#watches.delete(watch.id);
     this.#lagging.delete(watch);
     this.#hub.delete(watch);
@@ -211,6 +213,11 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   /** Sends events in one response, or in consecutive fragments if the client has allowed them. */
   #sendEvents(watch: Watch, stored: readonly WatchEvent[], revision: Revision): void {
     const { request, id } = watch;
+    assert(
+      stored[0]!.kv.modRevision > watch.sentRevision,
+      "a watch would send an event twice or out of order",
+    );
+    watch.sentRevision = revision;
     watch.isIdle = false;
     const events = request.prevKv ? stored : stored.map(withoutPrevKv);
     let start = 0;

@@ -1,5 +1,6 @@
 /** Holds the versions of all keys, ordered both by key and by revision. */
 
+import { assert } from "../../base/assert.ts";
 import {
   EVENT_TYPE,
   type KeyRange,
@@ -42,7 +43,7 @@ export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number 
 }
 
 /**
- * A multi-version map from keys to values. It checks nothing, and knows leases only as IDs.
+ * A multi-version map from keys to values. It validates no request, and knows leases only as IDs.
  *
  * Versions and events are immutable, so responses and snapshots can refer to them. A deletion is
  * stored as a tombstone, which is a `KeyValue` with version 0.
@@ -166,7 +167,7 @@ export class KeySpace {
     const versions = this.#append(name, kv);
     if (versions.length === 1) this.#retained.set(name, versions);
     if (previous === null) this.#existing.set(name, versions);
-    this.#revision = revision;
+    this.#advanceTo(revision);
   }
 
   /** Deletes current versions at `revision`, which is the current revision or the next one. */
@@ -176,7 +177,7 @@ export class KeySpace {
     for (const [position, { key }] of kvs.entries())
       this.#append(names[position]!, { ...MISSING_KEY, key, modRevision: revision });
     this.#existing = removeKeys(this.#existing, names, (list) => latestOf(list) === null);
-    this.#revision = revision;
+    this.#advanceTo(revision);
   }
 
   /** Returns the lowest revision at which a compaction frees at least `bytes` of history. */
@@ -192,6 +193,10 @@ export class KeySpace {
    * the future, it becomes the current revision.
    */
   compact(revision: Revision): void {
+    assert(
+      revision >= this.#compactRevision,
+      () => `a compaction at revision ${revision} follows one at ${this.#compactRevision}`,
+    );
     const start = this.#positionOf(revision);
     const end = this.#positionOf(revision + 1);
     const removed: KeyString[] = [];
@@ -222,6 +227,14 @@ export class KeySpace {
     });
     for (const { kv } of this.#events) versions.push(kv);
     return { revision: this.#revision, compactRevision: this.#compactRevision, versions };
+  }
+
+  #advanceTo(revision: Revision): void {
+    assert(
+      revision === this.#revision || revision === this.#revision + 1,
+      () => `a write has revision ${revision}, but the store is at ${this.#revision}`,
+    );
+    this.#revision = revision;
   }
 
   /** Appends a version or tombstone to the list of its key, and returns that list. */

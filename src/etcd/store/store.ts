@@ -160,6 +160,10 @@ export class Store {
     this.#renewedLease = null;
     this.#removedLeaseId = null;
     const result = this.#execute(command, context);
+    assert(
+      typeof result !== "string" || this.revision === revision,
+      "a command that failed has written a revision",
+    );
     const events = this.revision === revision ? [] : [...this.eventsFrom(revision + 1)];
     // Only the history from before the command counts, so the new revision is never compacted, even
     // if it is a huge deletion. A watch that was up to date therefore misses nothing.
@@ -316,6 +320,10 @@ export class Store {
   }
 
   #attachedVersions(id: LeaseId): KeyValue[] {
-    return this.#leases.keysOf(id).map((name) => this.#keys.get(name)!);
+    return this.#leases.keysOf(id).map((name) => {
+      const kv = this.#keys.get(name);
+      assert(kv?.lease === id, "a lease lists a key that is not attached to it");
+      return kv;
+    });
   }
 }
