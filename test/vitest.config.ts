@@ -8,6 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { progressReporter } from "./runner/reporter.ts";
+import { SETUP_FAILURE } from "./runner/retry.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -49,7 +50,11 @@ const common = {
 } as const;
 
 /** End-to-end tests mostly wait, so more of them run at a time than there are cores. */
-const onExecutable = { ...common, maxWorkers: 3, retry: process.env["CI"] ? 1 : 0 } as const;
+const onExecutable = {
+  ...common,
+  maxWorkers: 3,
+  retry: { count: process.env["CI"] ? 1 : 0, condition: SETUP_FAILURE },
+} as const;
 
 const jsonReport = process.env["RAFT_TEST_JSON"];
 

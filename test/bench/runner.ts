@@ -86,7 +86,11 @@ export async function runAll(options: RunnerOptions): Promise<BenchResults> {
     const startCluster: ScenarioContext["startCluster"] = (clusterOptions) => {
       signal.throwIfAborted();
       const starting = BenchCluster.start(directory, { ...clusterOptions, ...build });
-      defer(() => starting.then((started) => started.end()).catch(() => undefined));
+      defer(async () => {
+        // The scenario itself reports a failed start.
+        const cluster = await starting.catch(() => null);
+        await cluster?.end().catch((error: unknown) => failures.push(`${label}: ${String(error)}`));
+      });
       return starting;
     };
     try {

@@ -24,6 +24,8 @@ export interface CampaignResult {
   readonly completed: number;
   /** The number of failed trials or checks. */
   readonly failed: number;
+  /** The number of those failures in which a new cluster did not start in time. */
+  readonly failedSetups?: number;
   /** The result in full sentences. The scoreboard adds the coverage and the upper bound 3/N. */
   readonly summary: string;
   /**
@@ -64,11 +66,11 @@ export interface Campaign {
 export class SafetyViolation extends Error {}
 
 /**
- * Reports whether CI may run a failed campaign once more. A safety violation is a bug however
- * rarely it occurs, and a deterministic campaign would only fail again.
+ * Reports whether CI may run a failed campaign once more. That requires that only set-ups failed,
+ * because a campaign exists to find rare failures, which a second run would hide.
  */
 export function mayRetry(campaign: Campaign, result: CampaignResult): boolean {
-  return result.failed > 0 && campaign.isEndToEnd === true && result.isUnsafe !== true;
+  return result.failed > 0 && campaign.isEndToEnd === true && result.failedSetups === result.failed;
 }
 
 /** Formats a number with thousands separators, as in "12,345". */

@@ -4,6 +4,7 @@
  * Such a campaign runs several rounds (round.ts) concurrently until it reaches its target or runs
  * out of time. Each campaign injects its own faults, but all rounds are checked in the same way.
  */
+import { SETUP_FAILURE } from "../runner/retry.ts";
 import {
   type Budget,
   type CampaignResult,
@@ -126,8 +127,8 @@ async function runRounds<Stats>(
   const workerCount = Math.min(plan.maxConcurrentRounds, Math.ceil(target / plan.unitsPerWorker));
   const outcomes = await Promise.allSettled(Array.from({ length: workerCount }, runWorker));
   // A worker stops if it cannot run a round. The other workers still finish and check their rounds.
-  for (const each of outcomes)
-    if (each.status === "rejected") violations.push(`a round could not be run: ${each.reason}`);
+  const errors = outcomes.flatMap((each) => (each.status === "rejected" ? [`${each.reason}`] : []));
+  violations.push(...errors.map((error) => `a round could not be run: ${error}`));
   const formattedTotals = Object.fromEntries(
     Object.entries(totals).map(([key, sum]) => [key, formatNumber(sum)]),
   );
@@ -136,6 +137,7 @@ async function runRounds<Stats>(
   return {
     completed,
     failed: failedChecks,
+    failedSetups: errors.filter((error) => SETUP_FAILURE.test(error)).length,
     isUnsafe,
     summary: plan.summarize(
       { ...formattedTotals, completed: formatNumber(completed), failedChecks } as Totals,

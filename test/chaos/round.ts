@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import { type NodeId, type RaftClient } from "../../src/index.ts";
 import { DEFAULT_TIMINGS } from "../../src/server.ts";
+import { setUp } from "../runner/retry.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { sleep } from "../support/e2e/wait.ts";
 import { checkHistoryText } from "../support/simulator/linearizability.ts";
@@ -103,7 +104,7 @@ export async function runRound(
       const dataDirFlags = directory === undefined ? [] : ["--data-dir", directory];
       nodes.start(["up", "--id", String(id), ...flags, ...dataDirFlags], { wrapper });
     }
-    await nodes.ready();
+    await setUp(nodes.ready());
     const recorder = new Recorder(join(nodes.directory, "history.jsonl"));
     const workload = await Workload.start(nodes, recorder, load, seed);
     const violations: string[] = [];
@@ -130,7 +131,8 @@ export async function runRound(
     const unexpectedExits = nodes.starts.flatMap(({ id, running: { unexpectedExit: exit } }) =>
       exit === null || expectedExit.test(exit) ? [] : [`node ${id} ${exit}`],
     );
-    violations.push(...recorder.anomalies, ...unexpectedExits, ...safetyViolations);
+    const crashes = new Set([...unexpectedExits, ...nodes.takeCrashes()]);
+    violations.push(...recorder.anomalies, ...crashes, ...safetyViolations);
     const savedNote =
       violations.length === 0 ? "" : ` (data and logs saved in ${saveForDebugging(nodes)})`;
     return {

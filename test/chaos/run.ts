@@ -16,8 +16,8 @@
  * The exit code is 1 if a campaign failed or completed no trial, 2 for invalid usage, and 130 after
  * Ctrl-C.
  *
- * With `--ci` and the environment variable CI, a campaign on real processes that fails is run once
- * more and reported as flaky if it then passes. A safety violation is never retried.
+ * With `--ci` and the environment variable CI, a campaign is run once more if its only failure is
+ * that a new cluster did not start in time. It is reported as flaky if it then passes.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";

@@ -9,6 +9,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { GATE_SEED } from "../runner/seeds.ts";
 import { ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { endAll } from "../support/e2e/crashes.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { Comparison } from "../support/etcd/oracle/comparison.ts";
 import { REQUIRED_CASES } from "../support/etcd/oracle/coverage.ts";
@@ -33,12 +34,13 @@ if (skipReason !== null) console.warn(`skipped: the comparison with etcd (${skip
 
 describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd", () => {
   const cleanups: (() => unknown)[] = [];
+  const fixtures: ProcessFixture[] = [];
   let pairs: Comparison[];
   let comparison: Comparison;
 
   async function startPair(): Promise<Comparison> {
     const fixture = new ProcessFixture();
-    cleanups.push(() => fixture.end());
+    fixtures.push(fixture);
     const directory = temporaryDirectory("etcd", (remove) => cleanups.push(remove));
     const etcd = await startRealEtcd({ directory, members: 1 });
     cleanups.push(etcd.stop);
@@ -61,6 +63,7 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
 
   afterAll(async () => {
     for (const cleanup of cleanups.toReversed()) await cleanup();
+    await endAll(fixtures);
   });
 
   it(

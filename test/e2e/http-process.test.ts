@@ -27,6 +27,7 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
   it("is restarted automatically after it crashes", async () => {
     const { api, node } = await startWithGateway(createFixture());
     const first = gatewayPid(node);
+    node.expectCrash(/the HTTP gateway was killed by SIGKILL/);
     process.kill(first, "SIGKILL");
     await node.waitForLine(/the HTTP gateway was killed by SIGKILL; it will be restarted/);
     await api.ready();

@@ -51,6 +51,8 @@ describe.skipIf(!hasNamespaces)("a node in another PID namespace", () => {
     );
     await suspend(pid);
     await expectFailure(fixture, ["up", "--id", "1"], 8, `kill -9 ${pid}\n`);
+    // Some versions of unshare exit with code 1 if their child is killed.
+    fixture.node(1).expectCrash(/^ended with 1: .*unshare: /);
     await fixture.mustRun(["stop", "1", "--kill", "--timeout", "1s"]);
     await container.exited;
     expect(bystander.signalCode).toBeNull();

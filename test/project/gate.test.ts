@@ -10,6 +10,7 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { mayRetry } from "../chaos/campaign.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
+import { SETUP_FAILURE } from "../runner/retry.ts";
 import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";
 import { regressionStage, runStage, testStage } from "../runner/stages.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -23,7 +24,7 @@ interface Project {
   readonly name: string;
   readonly include: readonly string[];
   readonly exclude?: readonly string[];
-  readonly retry?: number;
+  readonly retry?: { readonly count: number; readonly condition: RegExp };
 }
 
 /** Loads the Vitest projects with the environment variable CI set to `ci`. */
@@ -51,10 +52,10 @@ describe("the Vitest projects", () => {
   it.each([
     ["true", ["quick:e2e", "full:apps", "full:e2e", "full:exclusive"]],
     ["", []],
-  ])("retry only end-to-end tests, and only in CI (CI=%j)", async (ci, expected) => {
-    const retried = (await loadProjects(ci)).filter(({ retry = 0 }) => retry > 0);
+  ])("retry only the set-up of end-to-end tests, and only in CI (CI=%j)", async (ci, expected) => {
+    const retried = (await loadProjects(ci)).filter(({ retry }) => (retry?.count ?? 0) > 0);
     expect(retried.map(({ name, retry }) => [name, retry])).toEqual(
-      expected.map((name) => [name, 1]),
+      expected.map((name) => [name, { count: 1, condition: SETUP_FAILURE }]),
     );
   });
 });
@@ -80,37 +81,62 @@ describe("the random seeds of the test suite", () => {
 
 describe("the summary at the end of a test run", () => {
   /**
-   * Runs Vitest with one retry on a test file that contains `source`, and returns the closing lines
-   * that summarize the run.
+   * Runs Vitest with the retries of CI on a test file that contains `source`, and returns the
+   * closing lines that summarize the run.
    */
   function closingLinesOf(source: string): string {
     const directory = temporaryDirectory("gate");
     writeFileSync(join(directory, "sample.test.js"), source);
+    const config = `export default { test: { retry: { count: 1, condition: ${SETUP_FAILURE} } } };`;
+    writeFileSync(join(directory, "vitest.config.mjs"), config);
     const vitest = [process.execPath, "--bun", join(root, "node_modules/.bin/vitest"), "run"];
-    const flags = ["--root", directory, "--globals", "--pool=threads", "--retry=1"];
+    const flags = ["--root", directory, "--globals", "--pool=threads"];
     const script = '"$@" --reporter=json --outputFile="$RAFT_TEST_JSON" >/dev/null 2>&1';
     const stage = testStage("sample", ["sh", "-c", script, "sh", ...vitest, ...flags]);
     return formatClosingLines(runStage(stage));
   }
 
-  it("reports a failed test as flaky if its retry passes, and as failed otherwise", () => {
+  it("reports a test as flaky if only its set-up timed out, and as failed otherwise", () => {
     const lines = closingLinesOf(`
-      let runs = 0;
+      import { setUp } from ${JSON.stringify(join(root, "test/runner/retry.ts"))};
+      import { until } from ${JSON.stringify(join(root, "test/support/e2e/wait.ts"))};
+      const once = (fail) => (context) => context.task.result.retryCount > 0 || fail(context);
+      const timeOut = () => until("never", () => false, 0, 1);
+      const crash = async () => { throw new Error("crash"); };
       it("steady", () => {});
-      it("unsteady", () => { if (++runs === 1) throw new Error("first run"); });
-      it("broken", () => { throw new Error("every run"); });
+      it("slow set-up", once(() => setUp(timeOut())));
+      it("assertion", once(() => expect(1).toBe(2)));
+      it("timeout", once(timeOut));
+      it("crash in set-up", once(() => setUp(crash())));
+      it("both", once(({ onTestFinished }) => (onTestFinished(crash), setUp(timeOut()))));
+      it("own retry", { retry: 1 }, once(crash));
       it.skipIf(true)("absent", () => {});`);
-    expect(lines.split("\n")).toEqual([
-      expect.stringMatching(/^flaky: .*sample\.test\.js > unsteady$/),
-      "  Error: first run",
-      expect.stringMatching(/^failed: .*sample\.test\.js > broken$/),
-      "  Error: every run",
-      "2 passed, 1 failed, 1 skipped",
+    expect(lines.replaceAll(/\S*sample\.test\.js > /g, "").split("\n")).toEqual([
+      ...["flaky: slow set-up", "  Error: the set-up timed out: not within 0 ms: never"],
+      ...["failed: assertion", expect.stringContaining("expected 1 to be 2")],
+      ...["failed: timeout", expect.stringContaining("not within 0 ms: never")],
+      ...["failed: crash in set-up", "  Error: crash"],
+      ...["failed: both", "  Error: crash"],
+      ...["failed: own retry", "  Error: crash"],
+      "2 passed, 5 failed, 1 skipped",
     ]);
   });
 
-  it("counts a test file that cannot be loaded as a failure", () => {
-    expect(closingLinesOf("throw new Error('at import');")).toMatch(/0 passed, 1 failed/);
+  it.each([
+    ["a test file that cannot be loaded", "throw new Error('at import');"],
+    ["a failed afterAll hook", "afterAll(() => { throw new Error('crash'); });"],
+    ["an unhandled rejection", "it('a', () => void Promise.reject(new Error('lost')));"],
+    ["an uncaught error", "it('a', () => void setTimeout(() => { throw new Error('lost'); }));"],
+    ["a worker that exits", "it('a', () => process.reallyExit(0));"],
+  ])("counts %s as a failure", (_, source) => {
+    const laterTest = "it('b', () => new Promise((resolve) => setTimeout(resolve, 20)));";
+    expect(closingLinesOf(source + laterTest)).toMatch(/ [1-9] failed/);
+  });
+
+  it("counts a stage that succeeds without a report as a failure", () => {
+    expect(runStage(testStage("silent", ["true"]))).toEqual([
+      { name: "silent", state: "failed", error: "true reported no test" },
+    ]);
   });
 
   it("counts a chaos test as passed if its only failure is a missed speed target", () => {
@@ -129,7 +155,9 @@ describe("the summary at the end of a test run", () => {
 
 describe("mayRetry (the retry policy for chaos test campaigns)", () => {
   it.each([
-    ["retries a campaign on real processes that failed", "kill", { failed: 1 }, true],
+    ["retries a campaign whose set-up timed out", "kill", { failed: 1, failedSetups: 1 }, true],
+    ["does not retry any other failure", "kill", { failed: 1, failedSetups: 0 }, false],
+    ["does not retry if more than a set-up failed", "kill", { failed: 2, failedSetups: 1 }, false],
     ["does not retry a safety violation", "kill", { failed: 1, isUnsafe: true }, false],
     ["does not retry a simulation", "simulated", { failed: 1 }, false],
     ["does not retry a campaign that passed", "kill", { failed: 0 }, false],

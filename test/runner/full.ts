@@ -4,8 +4,8 @@
  * The run continues after a failed stage. The closing lines name each failed or flaky test and give
  * the totals. The exit code is 1 if any test failed.
  *
- * If the environment variable CI is set, an end-to-end test that fails is run once more, and is
- * reported as flaky if it then passes.
+ * If the environment variable CI is set, an end-to-end test whose set-up times out is run once
+ * more, and is reported as flaky if it then passes.
  */
 import { parseArgs } from "node:util";
 import { runScript } from "../support/command-line.ts";

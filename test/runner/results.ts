@@ -1,9 +1,10 @@
 /** Combines the JSON reports of Vitest and of `npm run chaos` into the closing lines of a run. */
+import { SETUP_FAILURE } from "./retry.ts";
 
 /** The outcome of one test or campaign. */
 export interface Outcome {
   readonly name: string;
-  /** `flaky` means that the test failed once and passed when it was run again. */
+  /** `flaky` means that the set-up timed out, and that the test passed when it was run again. */
   readonly state: "passed" | "flaky" | "failed" | "skipped";
   /** The first error of a test that failed or was flaky. */
   readonly error?: string | undefined;
@@ -14,6 +15,8 @@ export interface VitestReport {
   readonly testResults: readonly {
     /** The absolute path of the test file. */
     readonly name: string;
+    /** The error of a file that could not be loaded or whose hook failed, or an empty string. */
+    readonly message: string;
     readonly assertionResults: readonly {
       readonly fullName: string;
       readonly status: string;
@@ -31,16 +34,23 @@ export type CampaignReport = readonly {
   readonly flakyFailure?: string;
 }[];
 
-/** Returns the outcome of each test in a Vitest report. */
+/** Returns the outcome of each test in a Vitest report, and of each file that failed as a whole. */
 export function outcomesOfTests({ testResults }: VitestReport): Outcome[] {
-  return testResults.flatMap((file) =>
-    file.assertionResults.map(({ fullName, status, failureMessages: [error] }): Outcome => {
-      const name = `${file.name.slice(file.name.lastIndexOf("/test/") + 1)} > ${fullName}`;
+  return testResults.flatMap((file): Outcome[] => {
+    const path = file.name.slice(file.name.lastIndexOf("/test/") + 1);
+    const tests = file.assertionResults.map(({ fullName, status, failureMessages }): Outcome => {
+      const name = `${path} > ${fullName}`;
+      // Ignore the status after such an error, because a test can set its own number of retries.
+      const finalError = failureMessages.find((message) => !SETUP_FAILURE.test(message));
+      const error = finalError ?? failureMessages[0];
+      if (status === "failed" || finalError !== undefined) return { name, state: "failed", error };
       if (status === "passed")
         return { name, state: error === undefined ? "passed" : "flaky", error };
-      return { name, state: status === "failed" ? "failed" : "skipped", error };
-    }),
-  );
+      if (status === "skipped") return { name, state: "skipped" };
+      return { name, state: "failed", error: "the test did not finish" };
+    });
+    return file.message ? [...tests, { name: path, state: "failed", error: file.message }] : tests;
+  });
 }
 
 /** Returns the outcome of each campaign. A campaign that only misses a speed target has passed. */

@@ -57,7 +57,7 @@ export function regressionStage({ suite, seed }: RegressionSeed): Stage {
  * Runs a stage to completion with the terminal attached.
  *
  * @returns The outcomes in the stage's report. If the command failed although no test did, for
- *   example because it crashed or a test file could not be loaded, the stage itself is listed as
+ *   example because of an unhandled error, or if it reported no test, the stage itself is listed as
  *   failed.
  */
 export function runStage({ title, command, parseReport }: Stage): Outcome[] {
@@ -74,8 +74,10 @@ export function runStage({ title, command, parseReport }: Stage): Outcome[] {
     });
     console.log(`=== ${title}: ${Math.round((performance.now() - startedMs) / 1_000)} s`);
     const outcomes = existsSync(report) ? parseReport(readFileSync(report, "utf8")) : [];
-    if (status === 0 || outcomes.some(({ state }) => state === "failed")) return outcomes;
-    const error = `${args.join(" ")} exited with ${signal ?? status}`;
+    if (outcomes.some(({ state }) => state === "failed")) return outcomes;
+    if (status === 0 && outcomes.length > 0) return outcomes;
+    const problem = status === 0 ? "reported no test" : `exited with ${signal ?? status}`;
+    const error = `${args.join(" ")} ${problem}`;
     return [...outcomes, { name: title, state: "failed", error }];
   } finally {
     rmSync(directory, { recursive: true, force: true });

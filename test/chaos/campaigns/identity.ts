@@ -13,6 +13,7 @@ import { between, pick } from "../../../src/sim/random-streams.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { checkRejected, checkOutput, IdentityFixture } from "../identity-fixture.ts";
+import { endAll } from "../../support/e2e/crashes.ts";
 import { type Campaign, SafetyViolation, runTrials } from "../campaign.ts";
 
 const OUTPUT_TIMEOUT_MS = 40_000;
@@ -94,7 +95,7 @@ export async function runScenario(scenario: string, seed: number): Promise<void>
     const Failure = error instanceof SafetyViolation ? SafetyViolation : Error;
     throw new Failure(`${scenario}: ${String(error)}\n${output}`, { cause: error });
   } finally {
-    for (const fixture of fixtures) await fixture.end();
+    await endAll(fixtures);
   }
 }
 

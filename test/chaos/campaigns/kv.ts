@@ -9,6 +9,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../../src/base/random.ts";
 import { pick, shuffled } from "../../../src/sim/random-streams.ts";
+import { endAll } from "../../support/e2e/crashes.ts";
 import { buildLan, type LanHost, noLanReason } from "../../support/e2e/lan-fixture.ts";
 import { ProcessFixture } from "../../support/e2e/process-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
@@ -122,8 +123,7 @@ export async function checkUnderFaults(
   } finally {
     await workload?.stop().catch(() => {});
     for (const client of clients) client.close();
-    await nodes.end();
-    await lan.end();
+    await endAll([nodes, lan]);
   }
 }
 

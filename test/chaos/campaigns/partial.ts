@@ -16,6 +16,7 @@ import {
   type LanHost,
   noLanReason,
 } from "../../support/e2e/lan-fixture.ts";
+import { endAll } from "../../support/e2e/crashes.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { noteIfSlow } from "../../support/speed.ts";
 import { type Campaign, runTrials } from "../campaign.ts";
@@ -75,8 +76,8 @@ export const partialCampaign: Campaign = {
         lans.set(worker, lan);
         const failure = await testTopology(lan.machines, seed);
         if (failure === null) return null;
-        await lan.end();
         lans.delete(worker);
+        await lan.end();
         return failure;
       });
       return {
@@ -84,7 +85,7 @@ export const partialCampaign: Campaign = {
         summary: `${trials.failed} of ${trials.completed} topologies had an unstable leader or a failed append.`,
       };
     } finally {
-      for (const lan of lans.values()) await lan.end();
+      await endAll(lans.values());
     }
   },
 };

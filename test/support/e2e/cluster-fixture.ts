@@ -3,6 +3,7 @@
  * Also re-exports the process helpers that most end-to-end tests need.
  */
 import { onTestFinished } from "vitest";
+import { setUp } from "../../runner/retry.ts";
 import { ProcessFixture, type ProcessFixtureOptions } from "./process-fixture.ts";
 import type { RunningProcess } from "./running-process.ts";
 import { until } from "./wait.ts";
@@ -22,7 +23,7 @@ export function createFixture(options: ProcessFixtureOptions = {}): ProcessFixtu
 /** Creates a fixture for the current test, starts nodes 1 to `n`, and waits until all are ready. */
 export async function startCluster(n: number, ...flags: string[]): Promise<ProcessFixture> {
   const fixture = createFixture();
-  await fixture.bootstrap(n, ...flags);
+  await setUp(fixture.bootstrap(n, ...flags));
   return fixture;
 }
 

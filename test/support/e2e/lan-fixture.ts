@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
 import { onProcessExit, waitForLeader, mustRun, runId, ProcessFixture } from "./process-fixture.ts";
+import { endAll } from "./crashes.ts";
 import { RunningProcess } from "./running-process.ts";
 
 const STATEFUL_FIREWALL_RULES = `table inet stateful {
@@ -77,8 +78,7 @@ export class LanHost extends ProcessFixture {
 
   override async end(): Promise<void> {
     await Promise.all(this.#relays.map((relay) => relay.kill()));
-    await super.end();
-    removeNamespace(this.#namespace);
+    await super.end().finally(() => removeNamespace(this.#namespace));
   }
 
   /** Returns the path of a Unix socket that forwards to a loopback TCP port of this host. */
@@ -246,8 +246,7 @@ export function buildLan(count: number): LanFixture {
   const bridge = `${name}-0`;
   const machines: LanHost[] = [];
   const end = async (): Promise<void> => {
-    await Promise.all(machines.map((host) => host.end()));
-    removeNamespace(bridge);
+    await endAll(machines).finally(() => removeNamespace(bridge));
   };
   try {
     addNamespace(bridge);

@@ -4,7 +4,7 @@
  * `cluster-fixture.ts` ties a fixture to the lifetime of a test.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -16,6 +16,7 @@ import {
   RaftClient,
   type Term,
 } from "../../../src/index.ts";
+import { findCrashes, throwIfCrashed } from "./crashes.ts";
 import { POLL_INTERVAL_MS, READY_TIMEOUT_MS, RunningProcess } from "./running-process.ts";
 import { DEFAULT_TIMEOUT_MS, until } from "./wait.ts";
 
@@ -35,6 +36,11 @@ const LEADER_LINE = /node (\d+) is the leader in term (\d+)/;
  * The prefix of each line of a text log: the time, the level, the event and an optional node ID.
  */
 const LOG_PREFIX = /^\d{4}-\d\d-\d\dT\S+ [A-Z]+ +\[[\w.]+\] (node \d+ \| )?/gm;
+
+/** The commands that run a node or a server. */
+const SERVER_COMMANDS = new Set(["up", "http", "etcd", "ui"]);
+/** Matches the crash of a node that `raft stop --kill` causes. */
+const KILLED_NODE = /ended with SIGKILL|the process of node \d+ was killed by SIGKILL/;
 
 /** Removes the prefix from each line of a text log. Other lines are unchanged. */
 export function withoutLogPrefix(text: string): string {
@@ -132,8 +138,11 @@ export class ProcessFixture {
   readonly executable: string;
   /** The command that launches every process of the fixture. It may be empty. */
   readonly wrapper: readonly string[];
-  readonly #processes = new Set<RunningProcess>();
+  /** The processes, each with its name for error messages. */
+  readonly #processes = new Map<RunningProcess, string>();
   readonly #clients: RaftClient[] = [];
+  readonly #reportedCrashes = new Set<string>();
+  #hasRunStopKill = false;
 
   constructor(options: ProcessFixtureOptions = {}) {
     this.executable = options.executable ?? executable;
@@ -264,7 +273,7 @@ export class ProcessFixture {
     }, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
     const { code } = await running.exited;
     clearTimeout(timer);
-    this.#processes.delete(running);
+    if (running.crashes.length === 0) this.#processes.delete(running);
     const text = (lines: string[]) => lines.map((line) => `${line}\n`).join("");
     const [stdout, stderr] = [text(running.stdoutLines), text(running.stderrLines)];
     return { code, stdout, stderr, timedOut, elapsedMs: performance.now() - startedMs };
@@ -306,11 +315,41 @@ export class ProcessFixture {
     return this.starts.map(text).join("");
   }
 
-  /** Closes the fixture's clients, kills its processes and deletes its directory. */
+  /** Describes the unexpected crashes that no earlier call has returned. */
+  takeCrashes(): string[] {
+    const ofProcesses = [...this.#processes].flatMap(([running, name]) => {
+      const id = this.starts.find((start) => start.running === running)?.id;
+      return running.crashes.map((crash) => `${id === undefined ? name : `node ${id}`} ${crash}`);
+    });
+    const crashes = [...ofProcesses, ...this.#findBackgroundCrashes()]
+      .filter((crash) => !this.#reportedCrashes.has(crash))
+      .filter((crash) => !(this.#hasRunStopKill && KILLED_NODE.test(crash)));
+    for (const crash of crashes) this.#reportedCrashes.add(crash);
+    return crashes;
+  }
+
+  /**
+   * Closes the fixture's clients, kills its processes and deletes its directory.
+   *
+   * @throws If a process has crashed, even if it was restarted. See `RunningProcess.expectCrash`.
+   */
   async end(): Promise<void> {
     await Promise.all(this.#clients.splice(0).map((client) => client.close()));
-    await Promise.all([...this.#processes].map((running) => running.kill()));
+    await Promise.all([...this.#processes.keys()].map((running) => running.kill()));
+    const crashes = this.takeCrashes();
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+    throwIfCrashed(crashes);
+  }
+
+  /** Searches the log files that `raft up --detach` writes beside the default data directories. */
+  #findBackgroundCrashes(): string[] {
+    const cwd = join(this.directory, "state");
+    if (!existsSync(cwd)) return [];
+    return [...new Bun.Glob("raft/*/*.log").scanSync({ cwd })].flatMap((file) =>
+      findCrashes(readFileSync(join(cwd, file), "utf8").split("\n")).map(
+        (crash) => `${file}: ${crash}`,
+      ),
+    );
   }
 
   #lastStart(id: NodeId): NodeStart {
@@ -335,8 +374,9 @@ export class ProcessFixture {
       // Ignore EPIPE, because a command may exit before it has read all of its input.
     });
     if (options.stdin !== undefined) child.stdin.end(options.stdin);
-    const running = new RunningProcess(child);
-    this.#processes.add(running);
+    const running = new RunningProcess(child, SERVER_COMMANDS.has(args[0] ?? ""));
+    this.#processes.set(running, `${options.program ?? "raft"} ${args[0] ?? ""}`);
+    this.#hasRunStopKill ||= args.some((argument) => /(^| )--kill(?![\w-])/.test(argument));
     return running;
   }
 }

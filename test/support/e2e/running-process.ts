@@ -2,6 +2,7 @@
 import type { ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
+import { findCrashes } from "./crashes.ts";
 import { DEFAULT_TIMEOUT_MS, until } from "./wait.ts";
 
 /** The time that a process has to exit after `stop` signals it, before it is killed. */
@@ -15,6 +16,9 @@ export const POLL_INTERVAL_MS = 4;
 
 /** The log message in which a node reports that it is ready, in the text and JSON formats. */
 const READY_LINE = /\bready:/;
+
+/** The signals with which the kernel or the runtime ends a faulty program. */
+const FAULT_SIGNAL = /^SIG(ABRT|BUS|FPE|ILL|SEGV|SYS|TRAP)$/;
 
 interface ExitStatus {
   readonly code: number | null;
@@ -33,8 +37,12 @@ export class RunningProcess {
   private exitStatus: ExitStatus | null = null;
   /** The signals that `stop` and `kill` have sent to the process. */
   private readonly sentSignals = new Set<NodeJS.Signals>();
+  private readonly isServer: boolean;
+  private readonly expectedCrashes: RegExp[] = [];
 
-  constructor(child: ChildProcess) {
+  /** @param isServer - True for a node or a server of raft. See `crashes`. */
+  constructor(child: ChildProcess, isServer = false) {
+    this.isServer = isServer;
     this.child = child;
     this.collect(child.stdout, this.stdoutLines);
     this.collect(child.stderr, this.stderrLines);
@@ -97,7 +105,7 @@ export class RunningProcess {
     timeoutMs = STOP_TIMEOUT_MS,
   ): Promise<number | null> {
     if (this.isRunning) this.sendStopSignal(signal);
-    const timer = setTimeout(() => this.child.kill("SIGKILL"), timeoutMs);
+    const timer = setTimeout(() => this.signal("SIGKILL"), timeoutMs);
     const { code, signal: exitSignal } = await this.exited;
     clearTimeout(timer);
     return exitSignal === null || exitSignal === "SIGKILL"
@@ -126,8 +134,33 @@ export class RunningProcess {
       : `ended with ${signal ?? code}: ${this.lines.slice(-6).join(" / ")}`;
   }
 
+  /**
+   * A description of each unexpected crash of the process or its children. A node or server has
+   * also crashed if it exits with code 1, or from a SIGKILL that this object did not send.
+   */
+  get crashes(): string[] {
+    const { code, signal } = this.exitStatus ?? {};
+    const hasDied =
+      FAULT_SIGNAL.test(signal ?? "") || (this.isServer && (code === 1 || signal === "SIGKILL"));
+    const exit = hasDied ? this.unexpectedExit : null;
+    // A process that ended itself has also logged that crash, which must not count twice.
+    const crashes = exit === null || signal === "SIGKILL" ? findCrashes(this.lines) : [];
+    if (exit !== null) crashes.push(exit);
+    for (const pattern of this.expectedCrashes) {
+      const index = crashes.findIndex((crash) => pattern.test(crash));
+      if (index >= 0) crashes.splice(index, 1);
+    }
+    return crashes;
+  }
+
+  /** Allows one crash whose description matches `pattern`, because the test causes it. */
+  expectCrash(pattern: RegExp): void {
+    this.expectedCrashes.push(pattern);
+  }
+
   /** Sends a signal to the process, without waiting for its effect. */
   signal(signal: NodeJS.Signals): void {
+    if (signal === "SIGKILL") this.expectCrash(/^ended with SIGKILL/);
     this.child.kill(signal);
   }
 

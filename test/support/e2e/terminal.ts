@@ -1,5 +1,6 @@
 /** Runs the executable in a pseudo-terminal, to test its interactive behavior. */
 import { onTestFinished } from "vitest";
+import { findCrashes, throwIfCrashed } from "./crashes.ts";
 import { executable, type ProcessFixture } from "./process-fixture.ts";
 
 /**
@@ -24,6 +25,7 @@ export function runInTerminal(fixture: ProcessFixture, args: readonly string[]) 
   onTestFinished(async () => {
     child.kill("SIGKILL");
     await child.exited;
+    throwIfCrashed(findCrashes(text.split("\n")));
   });
   return { child, type: (keys: string) => child.terminal?.write(keys), text: () => text };
 }

@@ -3,11 +3,14 @@
 /** The default timeout for a command or for a wait on a condition. */
 export const DEFAULT_TIMEOUT_MS = 30_000;
 
+/** The error for a condition that did not become true in time. */
+export class WaitTimeout extends Error {}
+
 /**
  * Polls `condition` until it returns a value other than false, null or undefined, and returns that
  * value.
  *
- * @throws If the timeout expires. The message contains `description`.
+ * @throws {WaitTimeout} If the timeout expires. The message contains `description`.
  */
 export async function until<T>(
   description: string | (() => string),
@@ -23,7 +26,7 @@ export async function until<T>(
     }
     if (performance.now() > deadlineMs) {
       const text = typeof description === "string" ? description : description();
-      throw new Error(`not within ${timeoutMs} ms: ${text}`);
+      throw new WaitTimeout(`not within ${timeoutMs} ms: ${text}`);
     }
     await sleep(intervalMs);
   }
