@@ -28,6 +28,7 @@ import { OutgoingRequests } from "./outgoing-requests.ts";
 import { PauseMonitor } from "./pause-monitor.ts";
 import { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
+import { RequestQueue } from "./request-queue.ts";
 import { RequestRouter } from "./request-router.ts";
 import { LoopScheduler } from "./scheduler.ts";
 import { SelfDescription } from "./self-description.ts";
@@ -64,6 +65,7 @@ export interface NodeHooks {
 interface Receivers {
   readonly description: SelfDescription;
   readonly shutdown: Shutdown;
+  readonly requests: RequestQueue;
   readonly dispatcher: Dispatcher;
   readonly loop: EventLoop;
 }
@@ -108,7 +110,8 @@ function createFoundation(
     receiveWindowBytes,
     maxDatagramBytes,
     hello: () => receivers().description.hello(),
-    pendingRequestBytes: () => replica()?.appends.pendingRequestBytes ?? 0,
+    pendingRequestBytes: () =>
+      receivers().requests.queuedBytes + (replica()?.appends.pendingRequestBytes ?? 0),
     transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
     onHello: (connection, hello, isNew) =>
       receivers().dispatcher.handleHello(connection, hello, isNew),
@@ -238,13 +241,18 @@ function createDrivers(
     startReplica,
     emit,
   });
+  const requests = new RequestQueue(clock, (from, frame, nowMs) => {
+    if (shutdown.isClosed) return;
+    router.handleRequest(from, frame, nowMs);
+    scheduler.schedule();
+  });
   const dispatcher = new Dispatcher({
     options,
     clock,
     socket,
     endpoint,
     peers,
-    router,
+    requests,
     outgoing,
     bootstrapper,
     maintenance,
@@ -266,5 +274,5 @@ function createDrivers(
     emit,
   });
 
-  return { maintenance, dispatcher, loop };
+  return { maintenance, requests, dispatcher, loop };
 }

@@ -17,7 +17,7 @@ import type { Maintenance } from "./maintenance.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
-import type { RequestRouter } from "./request-router.ts";
+import type { RequestQueue } from "./request-queue.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 import type { Shutdown } from "./shutdown.ts";
 import type { NodeOptions } from "./types.ts";
@@ -29,7 +29,7 @@ export interface DispatcherDependencies {
   readonly socket: Pick<UdpSocket, "send">;
   readonly endpoint: Pick<Endpoint, "receive" | "dial" | "disconnect" | "helloChanged">;
   readonly peers: Peers;
-  readonly router: Pick<RequestRouter, "handleRequest">;
+  readonly requests: Pick<RequestQueue, "handleRequest">;
   readonly outgoing: Pick<OutgoingRequests, "handleResponse">;
   readonly bootstrapper: Bootstrapper;
   readonly maintenance: Pick<Maintenance, "checkSoon">;
@@ -69,9 +69,9 @@ export class Dispatcher {
 
   /** Routes a frame that the transport has decrypted and decoded. */
   handleFrame(connection: Connection, frame: Frame, nowMs: MonotonicMs): void {
-    const { router, outgoing, bootstrapper, peers, endpoint } = this.#deps;
+    const { requests, outgoing, bootstrapper, peers, endpoint } = this.#deps;
     const { remote } = connection;
-    if (frame.type === "request") return router.handleRequest(connection, frame, nowMs);
+    if (frame.type === "request") return requests.handleRequest(connection, frame, nowMs);
     if (frame.type === "response")
       return outgoing.handleResponse(connection, frame.attemptId, frame.body, nowMs);
     if (remote.kind !== "node") return;

@@ -11,6 +11,7 @@ import type { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { Peers } from "./peers.ts";
 import type { Replica } from "./replica/replica.ts";
+import type { RequestQueue } from "./request-queue.ts";
 import type { RequestRouter } from "./request-router.ts";
 import type { LoopScheduler } from "./scheduler.ts";
 import type { NodeMetrics, CorruptionCounts } from "./types.ts";
@@ -30,6 +31,7 @@ export interface MetricsDependencies {
   readonly endpoint: Pick<Endpoint, "counters" | "helloChanged">;
   readonly peers: Pick<Peers, "statusOf">;
   readonly router: Pick<RequestRouter, "rejectedAppends">;
+  readonly requests: Pick<RequestQueue, "dropCount">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
   readonly replica: () => Pick<Replica, "core" | "log" | "corruption"> | null;
@@ -38,13 +40,13 @@ export interface MetricsDependencies {
 /** Collects the metrics. If a voter is down, this takes one election timeout, and at most 1 s. */
 export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMetrics> {
   const reachableVoters = await countReachableVoters(deps);
-  const { router, endpoint, socket } = deps;
+  const { router, requests, endpoint, socket } = deps;
   const replica = deps.replica();
   return {
     reachableVoters,
     rejectedAppends: { ...router.rejectedAppends },
     dropped: { ...endpoint.counters.dropped },
-    queueDrops: socket.queueDrops?.() ?? 0,
+    queueDrops: (socket.queueDrops?.() ?? 0) + requests.dropCount,
     corruption: replica?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
     lastClientIndex: replica?.log.state.summaryAt(replica.core.commitIndex).lastClientIndex ?? 0,
     consumers: [...(replica?.log.state.leases.active ?? [])].flatMap(({ kind, name, offset }) =>

@@ -121,7 +121,7 @@ export class RaftNode implements RunningNode {
 
   /** Collects the values for a Prometheus scrape. */
   metrics(): Promise<NodeMetrics> {
-    const { endpoint, peers, router, scheduler } = this.#components;
+    const { endpoint, peers, router, requests, scheduler } = this.#components;
     const { env, socket, self } = this.#resources;
     return collectMetrics({
       self,
@@ -131,6 +131,7 @@ export class RaftNode implements RunningNode {
       endpoint,
       peers,
       router,
+      requests,
       scheduler,
       replica: () => this.#replica,
     });

@@ -144,7 +144,7 @@ export interface NodeMetrics {
   readonly rejectedAppends: Partial<Record<RejectionCode, number>>;
   /** The number of datagrams and frames that the transport has dropped, by reason. */
   readonly dropped: Readonly<Record<string, number>>;
-  /** The number of datagrams that were dropped because the node could not keep up with them. */
+  /** The number of datagrams and requests that the node dropped because it could not keep up. */
   readonly queueDrops: number;
   /** The counts of corrupt ranges of entries and of corrupt segment headers. */
   readonly corruption: Readonly<Record<"entries" | "header", CorruptionCounts>>;

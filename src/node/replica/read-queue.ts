@@ -12,6 +12,7 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import type { Clock } from "../../os/clock.ts";
 import { forEachPayload, readRecordHeader, RECORD_KIND } from "../../protocol/record.ts";
 import type { ReadRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
@@ -21,6 +22,7 @@ import type { LogRead } from "../../storage/types.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
+import { TimeSlice } from "../time-slice.ts";
 
 /** The number of pending reads at which the node rejects further reads as "busy". */
 const MAX_PENDING_READS = 10_000;
@@ -43,7 +45,7 @@ const MAX_BYTES_PER_ITERATION = 1 << 20;
 /** The cost of finding a small record on disk, expressed as an equivalent number of bytes read. */
 const SEEK_COST_BYTES = 16 << 10;
 /**
- * The delay before the node retries a read that exceeded the iteration's byte limit, or whose
+ * The delay before the node retries a read that exceeded the iteration's limits, or whose
  * record the log is still locating on disk.
  */
 const RETRY_DELAY_MS = 1;
@@ -65,6 +67,7 @@ interface PendingRead {
 
 /** The dependencies of `ReadQueue`. */
 export interface ReadQueueDependencies {
+  readonly clock: Pick<Clock, "monotonicMs">;
   readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
   readonly log: Pick<LogStore, "firstReadableIndex" | "read" | "isReadPending" | "state">;
   readonly peers: Pick<Peers, "leaderConnection">;
@@ -79,16 +82,20 @@ export class ReadQueue {
   lastLeaderContactMs: MonotonicMs | null = null;
   readonly #deps: ReadQueueDependencies;
   readonly #pending = new Map<number, PendingRead>();
+  /** The time for the responses of one iteration, in which thousands of reads can get ready. */
+  readonly #slice: TimeSlice;
   #nextId = 1;
   #iterationBytes = 0;
 
   constructor(deps: ReadQueueDependencies) {
     this.#deps = deps;
+    this.#slice = new TimeSlice(deps.clock);
   }
 
-  /** Resets the count of bytes read. Call at the start of every iteration of the event loop. */
+  /** Resets the limits on bytes and time. Call at the start of every loop iteration. */
   beginIteration(): void {
     this.#iterationBytes = 0;
+    this.#slice.reset();
   }
 
   /**
@@ -259,11 +266,17 @@ export class ReadQueue {
         "the node that received the read lags behind the leader and did not catch up in time";
       return this.#finish(id, pending, rejection("busy", text));
     }
-    if (pending.request === null) {
-      return this.#finish(id, pending, { type: "readIndex", index, term: core.term });
-    }
+    const { request } = pending;
+    if (request !== null && request.from > core.commitIndex && nowMs < pending.pollUntilMs) return;
+    if (this.#slice.isUsedUp) pending.pollUntilMs = nowMs + RETRY_DELAY_MS;
+    else this.#slice.run(() => this.#respond(id, pending, index, nowMs));
+  }
+
+  /** Serves a read whose read index is committed, or postpones it if its records are not ready. */
+  #respond(id: number, pending: PendingRead, index: LogIndex, nowMs: MonotonicMs): void {
+    if (pending.request === null)
+      return this.#finish(id, pending, { type: "readIndex", index, term: this.#deps.core.term });
     const { from } = pending.request;
-    if (from > core.commitIndex && nowMs < pending.pollUntilMs) return;
     const isOverBudget = this.#iterationBytes >= MAX_BYTES_PER_ITERATION;
     const response = isOverBudget ? null : this.#readRecords(pending.request, nowMs);
     if (isOverBudget || (response === null && nowMs < pending.deadlineMs))

@@ -173,7 +173,7 @@ export class Replica {
     const recorder = new Recorder({ id: self.id, core, log, clock, listener: deps.traceListener });
     this.recorder = recorder;
     const append = this.proposeInternalEntry.bind(this);
-    const reads = new ReadQueue({ core, log, peers, outgoing });
+    const reads = new ReadQueue({ clock, core, log, peers, outgoing });
     const diskQuorum = new DiskQuorum({ self, core, log, directory });
     const clusterClock = new ClusterClock({ self, clock, core, log });
     this.reads = reads;

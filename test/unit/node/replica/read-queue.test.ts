@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { ReadQueue } from "../../../../src/node/replica/read-queue.ts";
+import { TIME_SLICE_MS } from "../../../../src/node/time-slice.ts";
 import type { ReadRequest } from "../../../../src/protocol/requests.ts";
 import type { Response } from "../../../../src/protocol/responses.ts";
 import { FakeLeader } from "../../../support/node/fake-leader.ts";
@@ -54,6 +55,22 @@ describe("ReadQueue with linearizable reads", () => {
       if (responses.length < 30) expect(reads.nextDeadlineMs()).toBe(nowMs + 1);
     }
     expect(responses.filter(({ type }) => type === "records")).toHaveLength(30);
+  });
+
+  it("spreads expensive responses over several iterations, even if they read no records", () => {
+    const { leader, reads } = setUp(1);
+    let responses = 0;
+    const respondSlowly = (): void => {
+      responses += 1;
+      leader.nowMs += TIME_SLICE_MS;
+    };
+    for (let reader = 0; reader < 3; reader++) reads.handleRequest(null, respondSlowly, 0);
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 1, 0);
+    for (const expected of [1, 2, 3]) {
+      expect(responses).toBe(expected);
+      reads.beginIteration();
+      if (leader.nowMs >= reads.nextDeadlineMs()) reads.processPending(leader.nowMs);
+    }
   });
 });
 
