@@ -245,6 +245,8 @@ export function withDefault<T>(schema: Schema<T>, defaultValue: T): Schema<T> {
 interface Field<T> extends Schema<T> {
   /** The key of the field in JSON. The default is the name of the TypeScript property. */
   readonly jsonKey?: string;
+  /** Whether a MessagePack array may end before this field. See {@link addedField}. */
+  readonly isAdded?: boolean;
 }
 
 /** The fields of a struct by property name, in the order in which MessagePack stores them. */
@@ -260,6 +262,19 @@ type Values<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
  */
 export function jsonKey<T>(key: string, schema: Schema<T>): Field<T> {
   return { ...schema, jsonKey: key };
+}
+
+/**
+ * Defines a field that a later release added to the end of an extensible {@link struct}. Its value
+ * is undefined in input from an older release. Undefined fields at the end are not written, so a
+ * value that does not use them has the same bytes as before.
+ */
+export function addedField<T>(schema: Schema<T>): Field<T | undefined> {
+  return {
+    isAdded: true,
+    write: (value) => (value === undefined ? null : schema.write(value)),
+    read: (input) => (input === undefined || input === null ? undefined : schema.read(input)),
+  };
 }
 
 /** A schema whose MessagePack form is an array. */
@@ -278,8 +293,13 @@ export function struct<F extends Fields>(fields: F, isExtensible = false): Array
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
   const jsonKeys = schemas.map((schema, i) => schema.jsonKey ?? names[i]!);
+  const minLength = schemas.findLastIndex(({ isAdded }) => isAdded !== true) + 1;
   return {
-    write: (value) => schemas.map((schema, i) => schema.write(value[names[i]!])),
+    write(value) {
+      const row = schemas.map((schema, i) => schema.write(value[names[i]!]));
+      while (row.length > minLength && row.at(-1) === null) row.pop();
+      return row;
+    },
     writeJson(value) {
       const object: Record<string, unknown> = {};
       for (const [name, fieldValue] of Object.entries(value)) {
@@ -294,7 +314,7 @@ export function struct<F extends Fields>(fields: F, isExtensible = false): Array
       const row: readonly unknown[] = Array.isArray(input)
         ? input
         : jsonKeys.map((key) => (input as Readonly<Record<string, unknown>>)[key]);
-      if (row.length < names.length || (row.length > names.length && !isExtensible))
+      if (row.length < minLength || (row.length > names.length && !isExtensible))
         return new DecodeError("wrong length");
       const values: Record<string, unknown> = {};
       for (let i = 0; i < names.length; i++) {

@@ -101,14 +101,13 @@ function createFoundation(
   const { id, key, listen, timings } = options;
   const { identity } = directory;
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-  const maxDatagramBytes = env.datagramSizeLimits(options.mtuBytes);
   const localHosts = () => (listen === null ? env.localHosts(options.loopbackOnly) : [listen]);
   const endpoint = new Endpoint({
     key,
     self: { kind: "node", identity: self },
     entropy,
     receiveWindowBytes,
-    maxDatagramBytes,
+    maxDatagramBytes: env.datagramSizeLimits(options.mtuBytes),
     hello: () => receivers().description.hello(),
     pendingRequestBytes: () =>
       receivers().requests.queuedBytes + (replica()?.appends.pendingRequestBytes ?? 0),
@@ -135,7 +134,6 @@ function createFoundation(
   const diagnostics = new DiagnosticTracker();
   return {
     receiveWindowBytes,
-    maxDatagramBytes,
     localHosts,
     endpoint,
     bootstrapState,

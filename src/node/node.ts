@@ -155,7 +155,7 @@ export class RaftNode implements RunningNode {
    */
   #startReplica(record: BootstrapRecord | null): void {
     if (record === null || this.#replica !== null) return;
-    const { shutdown, endpoint, receiveWindowBytes, maxDatagramBytes } = this.#components;
+    const { shutdown, endpoint, receiveWindowBytes } = this.#components;
     const { peers, outgoing, scheduler, bootstrapper, diagnostics } = this.#components;
     const { env, directory, self, emit } = this.#resources;
     const { clock } = env;
@@ -175,7 +175,7 @@ export class RaftNode implements RunningNode {
         electionRandom: env.electionRandom,
         endpoint,
         receiveWindowBytes,
-        maxDatagramBytes,
+        maxDatagramBytes: (address) => endpoint.maxDatagramBytes(address),
         peers,
         outgoing,
         directory,

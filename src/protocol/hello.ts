@@ -6,8 +6,9 @@
  * must be added at the end.
  */
 
-import { MAX_MEMBERS } from "../base/limits.ts";
+import { MAX_MEMBERS, MIN_MTU_BYTES } from "../base/limits.ts";
 import {
+  addedField,
   transform,
   uint,
   bool,
@@ -108,6 +109,11 @@ const helloFields = struct(
      * leader.
      */
     successors: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
+    /**
+     * The node's `--mtu`, or undefined if it has none. While a process is connected to the node, it
+     * sends no larger datagram to any peer. Added in release 1.2.0.
+     */
+    mtuBytes: addedField(integer(MIN_MTU_BYTES, 65_535)),
   },
   true,
 );

@@ -88,7 +88,7 @@ export class Endpoint {
   #nextSweepMs: MonotonicMs = 0;
 
   constructor(options: EndpointOptions) {
-    const { self, entropy, key, maxDatagramBytes, pendingRequestBytes = () => 0 } = options;
+    const { self, entropy, key, pendingRequestBytes = () => 0 } = options;
     this.#options = options;
     this.#bootId = self.kind === "node" ? self.identity.bootId : randomId(entropy);
     const windowBytes = bulkWindowBytes(options.receiveWindowBytes);
@@ -101,7 +101,7 @@ export class Endpoint {
     this.#peerOptions = {
       ...context,
       selfId: self.kind === "node" ? self.identity.id : null,
-      maxDatagramBytes,
+      maxDatagramBytes: (address) => this.maxDatagramBytes(address),
       flowControls: {
         node: new FlowControl({ ...common, pendingRequestBytes: null }),
         client: new FlowControl({ ...common, pendingRequestBytes }),
@@ -186,6 +186,17 @@ export class Endpoint {
    */
   nodes(): readonly NodeConnection[] {
     return this.#table.nodePeers;
+  }
+
+  /**
+   * Returns the size of the largest datagram that this process sends to `address`. It is at most
+   * the `--mtu` of every connected node, so clients need no such option of their own.
+   */
+  maxDatagramBytes(address: Address): number {
+    let limitBytes = this.#options.maxDatagramBytes(address);
+    for (const { remote } of this.#table.nodePeers)
+      limitBytes = Math.min(limitBytes, remote.hello.mtuBytes ?? limitBytes);
+    return limitBytes;
   }
 
   /**

@@ -179,7 +179,7 @@ export const FLAGS = {
   ),
   mtu: valueFlag(
     "BYTES",
-    "Maximum size of a UDP datagram",
+    "Maximum size of a UDP datagram; clients adopt it",
     `${NETWORK_DATAGRAM_BYTES}, or ${LOOPBACK_DATAGRAM_BYTES} to a node on the same machine`,
   ),
   "heartbeat-interval": valueFlag(

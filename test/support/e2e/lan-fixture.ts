@@ -97,6 +97,13 @@ export class LanHost extends ProcessFixture {
     this.#applyRules(STATEFUL_FIREWALL_RULES);
   }
 
+  /** Drops incoming IP packets that are larger than `bytes`, without an ICMP error. */
+  dropPacketsAbove(bytes: number): void {
+    this.#applyRules(`table inet tunnel {
+      chain input { type filter hook input priority 0; iifname "eth0" ip length > ${bytes} drop; }
+    }`);
+  }
+
   /** Drops incoming multicast packets, as many switches do. */
   dropMulticast(): void {
     this.#applyRules(`table inet unicast {

@@ -92,6 +92,7 @@ const hello: NodeHello = {
   uptimeMs: 12_345,
   dataDir: "/home/zoë/d2",
   successors: [{ clusterId: hex16(0xdd), resumed: true }],
+  mtuBytes: undefined,
 };
 
 /** At least one sample of every frame type and of every Raft message type. */

@@ -75,13 +75,14 @@ describe("encoding of a node's metadata in a handshake", () => {
         uptimeMs: big,
         dataDir: "d".repeat(128),
         successors: [],
+        mtuBytes: 1_200,
       };
       const encoded = encodeFrame({
         type: "peerInfo",
         sequence: big,
         peerInfo: peerInfoOf(hello),
       });
-      expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThan(1_200 - 84);
+      expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThanOrEqual(1_200 - 84);
       const read = decode(peerInfoSchema, encode(peerInfoSchema, peerInfoOf(hello)));
       expect(read).toEqual(peerInfoOf({ ...hello, dataDir: expectedDataDir }));
     },
@@ -151,9 +152,9 @@ describe("frame decoding of malformed input", () => {
    * Returns encoded peer info whose hello ends with an extra field, as a newer version might send.
    */
   const withExtraField = (field: Uint8Array) => {
-    const window = { receiveWindowBytes: 2 ** 31 };
-    const peerInfo = encode(peerInfoSchema, peerInfoOf({ ...HELLO, ...window }));
-    peerInfo[26] = 18;
+    const limits = { receiveWindowBytes: 2 ** 31, mtuBytes: 1_200 };
+    const peerInfo = encode(peerInfoSchema, peerInfoOf({ ...HELLO, ...limits }));
+    peerInfo[26] = 19;
     return Uint8Array.of(...peerInfo, ...field);
   };
 

@@ -16,6 +16,7 @@ import {
   heartbeat,
   connectedPair,
   oneNode,
+  twoNodes,
 } from "../../support/transport/transport-fixture.ts";
 import { type TestProcess } from "../../support/transport/fake-network.ts";
 import { CLUSTER_ID, helloOf, hex16 } from "../../support/transport/sample-hellos.ts";
@@ -332,5 +333,19 @@ describe("Endpoint.disconnect", () => {
       "not sent: connection closed": 1,
       "unknown session": 1,
     });
+  });
+});
+
+describe("the datagram size limit of an endpoint", () => {
+  it("is the smallest MTU of the connected nodes, until that node disconnects", () => {
+    const { network, a, b } = twoNodes();
+    a.hello = { ...a.hello!, mtuBytes: 700 };
+    const client = network.client({ boot: 9 });
+    network.connect(client, b);
+    expect(client.endpoint.maxDatagramBytes(b.address)).toBe(1_200);
+    network.connect(client, a);
+    expect(client.endpoint.maxDatagramBytes(b.address)).toBe(700);
+    client.endpoint.disconnect(client.endpoint.nodeConnection(1)!);
+    expect(client.endpoint.maxDatagramBytes(b.address)).toBe(1_200);
   });
 });
