@@ -265,15 +265,21 @@ export function jsonKey<T>(key: string, schema: Schema<T>): Field<T> {
 }
 
 /**
- * Defines a field that a later release added to the end of an extensible {@link struct}. Its value
- * is undefined in input from an older release. Undefined fields at the end are not written, so a
- * value that does not use them has the same bytes as before.
+ * Defines a field that a later release added to the end of a {@link struct}. In input from an older
+ * release, it has `defaultValue`. Fields at the end that have their default are not written, so a
+ * value that does not use them has the same bytes as before. An older release can decode any other
+ * value only if the struct is extensible.
  */
-export function addedField<T>(schema: Schema<T>): Field<T | undefined> {
+export function addedField<T, Default extends T | undefined = undefined>(
+  schema: Schema<T>,
+  defaultValue?: Default,
+): Field<T | NoInfer<Default>> {
   return {
     isAdded: true,
-    write: (value) => (value === undefined ? null : schema.write(value)),
-    read: (input) => (input === undefined || input === null ? undefined : schema.read(input)),
+    write: (value) => (value === defaultValue ? null : schema.write(value as T)),
+    writeJson: (value) => (value === defaultValue ? undefined : toJsonValue(schema, value as T)),
+    read: (input) =>
+      input === undefined || input === null ? (defaultValue as Default) : schema.read(input),
   };
 }
 

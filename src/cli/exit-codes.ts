@@ -90,6 +90,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   APPLY_FAILED: EXIT.rejected,
   SNAPSHOT_FAILED: EXIT.rejected,
   STATE_MACHINE_DELETED: EXIT.rejected,
+  STATE_MACHINE_UPGRADED: EXIT.rejected,
   STATE_MACHINE_INCOMPLETE: EXIT.rejected,
   STATE_MACHINE_NOT_FOUND: EXIT.rejected,
   TOO_MANY_STATE_MACHINES: EXIT.rejected,

@@ -72,6 +72,7 @@ const RESPONSE_TYPES = {
   listStateMachines: "stateMachines",
   createStateMachine: "done",
   deleteStateMachine: "done",
+  upgradeStateMachine: "done",
   stateMachineAppend: "appended",
   trace: "trace",
   // A `caller` message, which names the user behind a request, is sent outside of any call. Only

@@ -193,13 +193,15 @@ export class RaftClient extends AdminClient {
    * that was committed before the call.
    *
    * The state lives in this process, and nodes never run the definition's functions. Every replica
-   * of a name must use an equivalent definition. A cluster has up to 16 state machines.
+   * of one name and version must use an equivalent definition. A higher `version` upgrades the
+   * state machine, which stops all older replicas. A cluster has up to 16 state machines.
    *
    * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit.
-   * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0, or `BUSY` if a
-   *   member that is down postpones the upgrade. `TOO_MANY_STATE_MACHINES`,
-   *   `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` throws, or `APPLY_FAILED` if
-   *   `apply` throws.
+   * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0 (1.2.0 for a
+   *   version above 1), or `BUSY` if a member that is down postpones the upgrade.
+   *   `STATE_MACHINE_UPGRADED` if the definition's version is too low. `TOO_MANY_STATE_MACHINES`,
+   *   `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` or `migrate` throws, or
+   *   `APPLY_FAILED` if `apply` throws.
    *
    * @example
    * const counter = await client.replicate("counter", {

@@ -125,6 +125,12 @@ export interface RaftErrorDetails {
   SNAPSHOT_FAILED: undefined;
   /** A replica has stopped because its state machine was deleted. */
   STATE_MACHINE_DELETED: undefined;
+  /** A replica has stopped or cannot start, because a newer version of its definition has started.
+   *  A proposal that fails with this code was not applied, and never will be. */
+  STATE_MACHINE_UPGRADED: {
+    /** The version that the state machine has been upgraded to. */
+    readonly version: number;
+  };
   /** A restored or recovered log lacks the snapshot of a state machine, or commands after it. */
   STATE_MACHINE_INCOMPLETE: undefined;
   /** No state machine has the specified name. */

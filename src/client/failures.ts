@@ -190,7 +190,8 @@ function formatNotAppended(append: Append): string {
 }
 
 function formatEntriesWere({ kind, payloads }: Append): string {
-  if (kind !== "client") return `the ${kind === "snapshot" ? "snapshot record" : kind} was`;
+  if (kind !== "client")
+    return `the ${kind === "command" || kind === "chunk" ? kind : "snapshot record"} was`;
   return payloads.length === 1 ? "the entry was" : "the entries were";
 }
 
@@ -396,7 +397,14 @@ function connectivityError(context: FailureContext, name: string | null = null):
 export function isMutating(request: Request): boolean {
   if (request.type === "retention") return request.replacesIndex !== null;
   if (request.type === "leases") return !["get", "wait"].includes(request.operation.type);
-  return ["stop", "transfer", "members", "trim", "deleteStateMachine"].includes(request.type);
+  return [
+    "stop",
+    "transfer",
+    "members",
+    "trim",
+    "deleteStateMachine",
+    "upgradeStateMachine",
+  ].includes(request.type);
 }
 
 /** Returns the error for a read of trimmed entries. A reader never skips such entries silently. */

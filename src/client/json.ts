@@ -48,10 +48,11 @@ function payloadJson({ bytes }: LogEntry): object | null {
   return prefix === null ? null : { id: prefix.id, bytes: bytes.length - PREFIX_BYTES };
 }
 
-/** Describes the create, snapshot or delete record at `index`. */
+/** Describes the create, snapshot, upgrade or delete record at `index`. */
 function tableChangeJson(change: StateMachineChange, index: LogIndex): object {
   if (change.type === "create") return { id: index, name: change.name };
   if (change.type === "delete") return { id: change.id };
+  if (change.type === "upgrade") return { id: change.id, version: change.version };
   return { id: change.id, snapshotIndex: change.lastIncludedIndex, bytes: change.bytes };
 }
 
@@ -161,10 +162,11 @@ export function stateMachineJson(
   row: StateMachineStatus,
   firstIndex: LogIndex,
 ): Record<string, unknown> {
-  const { name, id, snapshot, retainedBytes } = row;
+  const { name, id, version, snapshot, retainedBytes } = row;
   return {
     name,
     id,
+    version,
     snapshotIndex: snapshot?.lastIncludedIndex ?? null,
     snapshotBytes: snapshot?.bytes ?? null,
     snapshotTimeMs: snapshot?.timeMs ?? null,

@@ -61,7 +61,7 @@ export interface LogEntry {
    * 1.2.3. Set only if `kind` is "format".
    */
   readonly format?: number;
-  /** The change to a state machine. Set only if `kind` is "create", "snapshot" or "delete". */
+  /** The change to a state machine, if `kind` is "create", "snapshot", "upgrade" or "delete". */
   readonly stateMachineChange?: StateMachineChange;
 }
 

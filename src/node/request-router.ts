@@ -48,6 +48,7 @@ const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
   "leases",
   "listStateMachines",
   "createStateMachine",
+  "upgradeStateMachine",
   "stateMachineAppend",
 ]);
 
@@ -214,6 +215,7 @@ export class RequestRouter {
         return replica.handleLeaseRequest(request.operation, respond, nowMs);
       case "listStateMachines":
       case "createStateMachine":
+      case "upgradeStateMachine":
       case "deleteStateMachine":
         return replica.handleStateMachineRequest(request, respond, nowMs);
       case "transfer":

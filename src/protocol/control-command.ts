@@ -11,9 +11,9 @@ import type { Member } from "../raft/types.ts";
 import { writeU16 } from "./bytes.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import { type LeaseChange, leaseChange } from "./leases.ts";
-import { RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
+import { isTableChangeKind, RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
 import { retentionPolicy, members } from "./schemas.ts";
-import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
+import { snapshotKindOf, type StateMachineChange, stateMachineChange } from "./state-machines.ts";
 
 /** A decoded control command. At most one field is set, depending on the kind of the record. */
 export interface ControlCommand {
@@ -98,10 +98,11 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const format = decode(formatPayload, payload);
     return typeof format === "string" ? null : format;
   }
-  if (kind === RECORD_KIND.create || kind === RECORD_KIND.snapshot || kind === RECORD_KIND.delete) {
+  if (isTableChangeKind(kind)) {
     const change = decode(stateMachineChange, payload);
-    const isValid = typeof change !== "string" && RECORD_KIND[change.type] === kind;
-    return isValid ? { stateMachineChange: change } : null;
+    if (typeof change === "string") return null;
+    const expected = change.type === "snapshot" ? snapshotKindOf(change.version) : change.type;
+    return RECORD_KIND[expected] === kind ? { stateMachineChange: change } : null;
   }
   const change = decode(leaseChange, payload);
   return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };

@@ -30,7 +30,7 @@ import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import type { ClusterId, LogIndex, Term, WallMs } from "../base/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
 import { FIRST_FORMAT } from "./format.ts";
-import { STATE_MACHINES_FORMAT } from "./state-machines.ts";
+import { STATE_MACHINES_FORMAT, VERSIONS_FORMAT } from "./state-machines.ts";
 
 /**
  * The kinds of record, with the numbers that are stored in the log. A node stops processing the log
@@ -67,6 +67,10 @@ export const RECORD_KIND = {
   snapshot: 13,
   /** The deletion of a state machine. */
   delete: 14,
+  /** An increase of the version of a state machine. This kind and the next need format 1.2.0. */
+  upgrade: 15,
+  /** The snapshot record of a state machine whose version is above 1. */
+  versionedSnapshot: 16,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
@@ -89,6 +93,8 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.chunk]: "chunk",
   [RECORD_KIND.snapshot]: "snapshot",
   [RECORD_KIND.delete]: "delete",
+  [RECORD_KIND.upgrade]: "upgrade",
+  [RECORD_KIND.versionedSnapshot]: "snapshot",
 } as const satisfies Record<RecordKind, string>;
 
 /**
@@ -100,12 +106,23 @@ export function isSessionKind(kind: RecordKind): boolean {
     kind === RECORD_KIND.client ||
     kind === RECORD_KIND.command ||
     kind === RECORD_KIND.chunk ||
-    kind === RECORD_KIND.snapshot
+    ENTRY_KINDS[kind] === "snapshot"
+  );
+}
+
+/** Reports whether the payload of records of a kind is a change to the table of state machines. */
+export function isTableChangeKind(kind: RecordKind): boolean {
+  return (
+    kind === RECORD_KIND.create ||
+    kind === RECORD_KIND.delete ||
+    kind === RECORD_KIND.upgrade ||
+    ENTRY_KINDS[kind] === "snapshot"
   );
 }
 
 /** Returns the format version that introduced a kind of record. */
 export function minFormatOf(kind: RecordKind): number {
+  if (kind >= RECORD_KIND.upgrade) return VERSIONS_FORMAT;
   return kind >= RECORD_KIND.create ? STATE_MACHINES_FORMAT : FIRST_FORMAT;
 }
 
@@ -406,7 +423,7 @@ export function recordHeadersOf(
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.delete;
+  return kind <= RECORD_KIND.versionedSnapshot;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

@@ -26,7 +26,7 @@ import {
 import type { MembershipChange } from "../raft/types.ts";
 import { heldLock, leaseRequest } from "./leases.ts";
 import { address, retentionPolicy } from "./schemas.ts";
-import { stateMachineId, stateMachineName } from "./state-machines.ts";
+import { stateMachineId, stateMachineName, stateMachineVersion } from "./state-machines.ts";
 import { messageText } from "./status-report.ts";
 
 const MAX_SUCCESSORS_PER_REQUEST = 64;
@@ -163,7 +163,10 @@ export const requests = variants({
   /** Removes the state machine `id` from the table. `name` is only for the node's log. */
   deleteStateMachine: [18, { id: stateMachineId, name: stateMachineName }],
   /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
-  stateMachineAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
+  stateMachineAppend: [
+    19,
+    { ...appendFields, kind: choice("command", "chunk", "snapshot", "versionedSnapshot") },
+  ],
   /**
    * Like `read`, but returns records of every kind, including those of later releases. Clients send
    * it in place of `read` to nodes of release 1.1.0 or later.
@@ -174,6 +177,8 @@ export const requests = variants({
    * not the boot ID of the node's process, the events start at sequence number 0 instead.
    */
   trace: [21, { bootId: nullable(id16), fromSequence: uint }],
+  /** Raises the version of the state machine `id`, unless that version is already as high. */
+  upgradeStateMachine: [22, { id: stateMachineId, version: stateMachineVersion }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;
@@ -191,7 +196,9 @@ export type RetentionRequest = Extract<Request, { type: "retention" | "trim" }>;
 /** A request that reads or changes the table of state machines. */
 export type StateMachineRequest = Extract<
   Request,
-  { type: "listStateMachines" | "createStateMachine" | "deleteStateMachine" }
+  {
+    type: "listStateMachines" | "createStateMachine" | "deleteStateMachine" | "upgradeStateMachine";
+  }
 >;
 /** The request that names the sender of the next administrative request. */
 export type CallerRequest = Extract<Request, { type: "caller" }>;

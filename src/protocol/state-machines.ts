@@ -1,5 +1,5 @@
 /**
- * Defines the table of state machines, the rules for changing it, and the payloads of the five
+ * Defines the table of state machines, the rules for changing it, and the payloads of the
  * kinds of record that belong to state machines.
  *
  * A state machine (§2) is a name in the table. Its replicas are clients that apply its commands in
@@ -18,6 +18,7 @@
 
 import { isClusterName } from "../base/limits.ts";
 import {
+  addedField,
   integer,
   list,
   nullable,
@@ -29,10 +30,19 @@ import {
   variants,
 } from "../base/schema.ts";
 import type { LogIndex, WallMs } from "../base/types.ts";
-import { readU64, writeU64 } from "./bytes.ts";
+import { readU16, readU32, readU64, writeU16, writeU64 } from "./bytes.ts";
 
 /** The format version that introduced state machines, which is that of release 1.1.0. */
 export const STATE_MACHINES_FORMAT = 10_100;
+
+/** The format version that introduced the versions of state machines, that of release 1.2.0. */
+export const VERSIONS_FORMAT = 10_200;
+
+/** The version of a new state machine, and of a definition that does not state one. */
+export const FIRST_VERSION = 1;
+
+/** The highest version of a state machine. A version must fit into 2 bytes of a prefix. */
+export const MAX_VERSION = 65_535;
 
 /** The maximum number of state machines in a cluster. */
 export const MAX_STATE_MACHINES = 16;
@@ -51,6 +61,10 @@ export const stateMachineName = transform(
 
 /** The schema for the ID of a state machine, which is the index of its create record. */
 export const stateMachineId = integer(1, Number.MAX_SAFE_INTEGER);
+
+/** The schema for the version of a state machine. */
+export const stateMachineVersion = integer(FIRST_VERSION, MAX_VERSION);
+const addedVersion = addedField(stateMachineVersion, FIRST_VERSION);
 
 const rowFields = {
   name: stateMachineName,
@@ -72,7 +86,7 @@ const rowFields = {
     }),
   ),
 };
-const stateMachineRow = struct(rowFields);
+const stateMachineRow = struct({ ...rowFields, version: addedVersion });
 /** One row of the table of state machines. */
 export type StateMachineRow = ValueOf<typeof stateMachineRow>;
 
@@ -82,6 +96,8 @@ export const stateMachineStatus = struct(
     ...rowFields,
     /** The size of the log that cannot be trimmed until there is a newer snapshot, in bytes. */
     retainedBytes: uint,
+    /** The version of the state machine. A replica with a lower version cannot run. */
+    version: addedVersion,
   },
   true,
 );
@@ -101,14 +117,33 @@ export type StateMachineTable = ValueOf<typeof stateMachineTable>;
 /** The table of a log in which no state machine has ever been created. */
 export const NO_STATE_MACHINES: StateMachineTable = { rows: [], lastDeleteIndex: 0 };
 
-/** The schema of the payload of a create, snapshot or delete record. */
+/** The schema of the payload of a create, snapshot, delete or upgrade record. */
 export const stateMachineChange = variants({
   create: [0, { name: stateMachineName }],
-  snapshot: [1, { id: stateMachineId, attemptId: uint, lastIncludedIndex: uint, bytes: uint }],
+  snapshot: [
+    1,
+    {
+      id: stateMachineId,
+      attemptId: uint,
+      lastIncludedIndex: uint,
+      bytes: uint,
+      version: addedVersion,
+    },
+  ],
   delete: [2, { id: stateMachineId }],
+  upgrade: [3, { id: stateMachineId, version: stateMachineVersion }],
 });
 /** A change to the table of state machines. */
 export type StateMachineChange = ValueOf<typeof stateMachineChange>;
+
+/**
+ * Returns the kind of the snapshot record that a replica of `version` writes. A replica of release
+ * 1.1.0 knows no versions, and may start after the upgrade record. It stops at a kind that it does
+ * not know, so the separate kind keeps it from loading the snapshot of a later version.
+ */
+export function snapshotKindOf(version: number): "snapshot" | "versionedSnapshot" {
+  return version === FIRST_VERSION ? "snapshot" : "versionedSnapshot";
+}
 
 /**
  * Returns the index after which a new replica starts to read the log (S). The leader never trims
@@ -146,6 +181,7 @@ export function incompleteReasonOf(row: StateMachineRow, firstIndex: LogIndex): 
  * A state machine that was created from `index` on is left out, because its own record adds it. The
  * added rows have no snapshot, because the record of every usable snapshot is still to come. The
  * table is therefore true wherever the backup ends, even if that is before the latest snapshot.
+ * The same holds for the version, which that record also sets.
  *
  * @param table - The table before `index`, as far as it is known.
  * @param laterRows - The cluster's table at some time after `index` was committed.
@@ -157,7 +193,7 @@ export function seedTable(
 ): StateMachineTable {
   const missing = laterRows
     .filter(({ id }) => id < index && !table.rows.some((row) => row.id === id))
-    .map(({ name, id }) => ({ name, id, snapshot: null }));
+    .map(({ name, id }) => ({ name, id, snapshot: null, version: FIRST_VERSION }));
   if (missing.length === 0) return table;
   return { ...table, rows: [...table.rows, ...missing].sort((a, b) => a.id - b.id) };
 }
@@ -168,6 +204,9 @@ export function seedTable(
  * A snapshot record has an effect only if it is newer than the current snapshot, because the log
  * may already be trimmed up to the current one. It must not claim entries that follow the record,
  * because those entries could then be trimmed although no snapshot includes them.
+ *
+ * The version never decreases. After an upgrade, the snapshot of an older version has no effect, so
+ * all replicas of the new version derive their states from the same snapshot.
  */
 export function applyStateMachineChange(
   table: StateMachineTable,
@@ -179,21 +218,32 @@ export function applyStateMachineChange(
   if (change.type === "create") {
     const { name } = change;
     if (rows.length >= MAX_STATE_MACHINES || rows.some((row) => row.name === name)) return table;
-    return { ...table, rows: [...rows, { name, id: index, snapshot: null }] };
+    return {
+      ...table,
+      rows: [...rows, { name, id: index, snapshot: null, version: FIRST_VERSION }],
+    };
   }
   const row = rows.find(({ id }) => id === change.id);
   if (row === undefined) return table;
   if (change.type === "delete")
     return { rows: rows.filter((other) => other !== row), lastDeleteIndex: index };
+  const { version } = change;
+  const withRow = (changed: StateMachineRow): StateMachineTable => ({
+    ...table,
+    rows: rows.map((other) => (other === row ? changed : other)),
+  });
+  if (change.type === "upgrade")
+    return version > row.version ? withRow({ ...row, version }) : table;
+  if (version < row.version) return table;
   const { lastIncludedIndex, attemptId, bytes } = change;
   if (lastIncludedIndex <= lastIncludedIndexOf(row) || lastIncludedIndex >= index) return table;
   const snapshot = { lastIncludedIndex, recordIndex: index, attemptId, bytes, timeMs };
-  return { ...table, rows: rows.map((other) => (other === row ? { ...row, snapshot } : other)) };
+  return withRow({ ...row, snapshot, version });
 }
 
 /**
  * The size of the prefix with which the payload of every command and chunk begins. The prefix
- * consists of three big-endian integers of 8 bytes each.
+ * consists of four big-endian integers of 8, 8, 2 and 6 bytes.
  */
 export const PREFIX_BYTES = 24;
 
@@ -203,6 +253,8 @@ export interface PayloadPrefix {
   readonly id: LogIndex;
   /** The random ID of the replica that proposed the command, or of the snapshot attempt. */
   readonly senderId: number;
+  /** The version of the sender's definition. Release 1.1.0 writes 0, which counts as version 1. */
+  readonly version: number;
   /** The position of the payload among those with the same `senderId`, counted from 0. */
   readonly counter: number;
 }
@@ -214,6 +266,7 @@ export function encodePrefixed(prefix: PayloadPrefix, content: Uint8Array): Uint
   writeU64(bytes, 0, prefix.id);
   writeU64(bytes, 8, prefix.senderId);
   writeU64(bytes, 16, prefix.counter);
+  writeU16(bytes, 16, prefix.version);
   bytes.set(content, PREFIX_BYTES);
   return bytes;
 }
@@ -227,6 +280,7 @@ export function readPrefix(bytes: Uint8Array, from: number, to: number): Payload
   return {
     id: readU64(bytes, from),
     senderId: readU64(bytes, from + 8),
-    counter: readU64(bytes, from + 16),
+    version: readU16(bytes, from + 16),
+    counter: readU16(bytes, from + 18) * 2 ** 32 + readU32(bytes, from + 20),
   };
 }

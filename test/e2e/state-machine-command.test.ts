@@ -71,11 +71,14 @@ describe("raft state-machine list", () => {
       /^The cluster has no state machines\.[^]* help state-machines\n$/,
     );
     const bank = await createWithSnapshot(client, "bank");
-    const idle = await client.replicate("idle", NOTES);
+    const idle = await client.replicate("idle", { ...NOTES, version: 2 });
+    expect(await fixture.mustRun(["log", "--all"])).toContain(
+      `(state machine ${idle.id} upgraded to version 2)`,
+    );
     expect((await fixture.mustRun(["state-machine", "list"])).split("\n")).toEqual([
-      expect.stringMatching(/^NAME +ID +SNAPSHOT +AGE +RETAINED LOG +STATUS$/),
-      expect.stringMatching(`^bank +${bank.id} +300 kB +\\d+m?s +60\\d kB +ok$`),
-      expect.stringMatching(`^idle +${idle.id} +none +- +60\\d kB +ok$`),
+      expect.stringMatching(/^NAME +ID +VERSION +SNAPSHOT +AGE +RETAINED LOG +STATUS$/),
+      expect.stringMatching(`^bank +${bank.id} +1 +300 kB +\\d+m?s +60\\d kB +ok$`),
+      expect.stringMatching(`^idle +${idle.id} +2 +none +- +60\\d kB +ok$`),
       "",
     ]);
     const { snapshot, retainedBytes } = (await client.stateMachines())[0]!;
@@ -92,6 +95,7 @@ describe("raft state-machine list", () => {
       {
         name: "idle",
         id: idle.id,
+        version: 2,
         snapshotIndex: null,
         snapshotBytes: null,
         snapshotTimeMs: null,

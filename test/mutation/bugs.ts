@@ -304,6 +304,22 @@ export const BUGS: readonly Bug[] = [
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
+    name: "old-version-keeps-running",
+    description: "A replica passes the upgrade of its state machine, and applies newer commands.",
+    file: "src/client/state-machine/applier.ts",
+    find: "if (row.version > ownVersion) throw upgradedError(row, ownVersion);",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "old-version-snapshot-counts",
+    description: "The snapshot of an older version counts after an upgrade.",
+    file: "src/protocol/state-machines.ts",
+    find: "if (version < row.version) return table;",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
     name: "replica-read-does-not-wait",
     description: "A linearizable read returns before the replica has reached the read index.",
     file: "src/client/state-machine/read-barrier.ts",

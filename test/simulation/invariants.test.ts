@@ -259,10 +259,10 @@ describe("the simulator's check that a new replica can start", () => {
     recordOf(index, 1, index, { stateMachineChange });
   const create = change(1, { type: "create", name: "bank" });
   const snapshot = (lastIncludedIndex: number) =>
-    change(5, { type: "snapshot", id: 1, attemptId: 7, lastIncludedIndex, bytes: 20 });
+    change(5, { type: "snapshot", id: 1, attemptId: 7, lastIncludedIndex, bytes: 20, version: 1 });
   const trim = (firstEntry: number) => recordOf(6, 1, 6, { firstEntry });
   const chunk = (index: number, counter: number): DurableRecord => {
-    const payload = { id: 1, senderId: 7, counter, index, content: new Uint8Array(10) };
+    const payload = { id: 1, senderId: 7, version: 1, counter, index, content: new Uint8Array(10) };
     const record = recordOf(index, 1, index, { prefixedPayloads: [payload] });
     return { ...record, header: { ...record.header, kind: RECORD_KIND.chunk } };
   };

@@ -337,7 +337,7 @@ describe("a replica whose apply function fails", () => {
 
   it("does not blame apply for a command that cannot be decoded", async () => {
     const { replica } = await fixture.replicate();
-    const prefix = { id: replica.id, senderId: 1, counter: 0 };
+    const prefix = { id: replica.id, senderId: 1, version: 1, counter: 0 };
     await fixture.append("command", encodePrefixed(prefix, Uint8Array.of(0x92, 1)));
     const error = await fixture.failure(replica.closed);
     expect(error.code).toBe("APPLY_FAILED");
@@ -376,7 +376,7 @@ describe("RaftClient.deleteStateMachine", () => {
     expect(["OUTCOME_UNKNOWN", "STATE_MACHINE_DELETED"]).toContain(late.code);
     expect((await fixture.failure(paused.replica.closed)).code).toBe("STATE_MACHINE_DELETED");
 
-    expect(fixture.row).toEqual({ name: "journal", id: replica.id, snapshot: null });
+    expect(fixture.row).toEqual({ name: "journal", id: replica.id, snapshot: null, version: 1 });
     expect(replica.id).toBeGreaterThan(oldId);
     expect(await fixture.lines(replica)).toEqual(["new"]);
     expect(await fixture.linesOfNewReplica()).toEqual(["new"]);

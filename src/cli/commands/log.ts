@@ -44,7 +44,7 @@ export const logCommand: RaftCommand = {
       ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
       [
         "kind",
-        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot and delete",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
       ],
       ["members", "For the kind configuration: the members of the cluster"],
       ["firstEntry", "For the kind trim: the first index that is kept"],
@@ -56,7 +56,7 @@ export const logCommand: RaftCommand = {
       ],
       [
         "stateMachine",
-        "For the kinds of state machines: an object with the id and, where they apply, the name, the size in bytes, and the snapshotIndex up to which a snapshot reaches",
+        "For the kinds of state machines: an object with the id and, where they apply, the name, the new version, the size in bytes, and the snapshotIndex up to which a snapshot reaches",
       ],
     ],
   },

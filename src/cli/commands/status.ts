@@ -42,7 +42,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}]}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}]}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],

@@ -91,6 +91,7 @@ function formatEntryBody(entry: LogEntry, previous: LogEntry | undefined): strin
     }
     case "create":
     case "snapshot":
+    case "upgrade":
     case "delete":
       return `(${formatStateMachineChange(entry)})`;
     case "command":
@@ -117,6 +118,8 @@ function formatStateMachineChange({ index, stateMachineChange: change }: LogEntr
   if (change.type === "create")
     return `state machine ${index} created with the name "${change.name}"`;
   if (change.type === "delete") return `state machine ${change.id} deleted`;
+  if (change.type === "upgrade")
+    return `state machine ${change.id} upgraded to version ${change.version}`;
   return `state machine ${change.id}: snapshot up to index ${change.lastIncludedIndex}, ${formatCount(change.bytes, "byte")}`;
 }
 

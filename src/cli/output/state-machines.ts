@@ -28,6 +28,7 @@ export function formatStateMachineTable(
   const columns: readonly Column<StateMachineStatus>[] = [
     left("NAME", ({ name }) => name),
     right("ID", ({ id }) => String(id), { dropOrder: 1 }),
+    right("VERSION", ({ version }) => String(version)),
     right("SNAPSHOT", ({ snapshot }) => (snapshot === null ? "none" : formatSize(snapshot.bytes))),
     right("AGE", ({ snapshot }) =>
       snapshot === null ? "-" : formatDuration(nowMs - snapshot.timeMs, "short"),

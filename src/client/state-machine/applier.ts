@@ -13,14 +13,21 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
-import { forEachPayload, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
+import {
+  forEachPayload,
+  isTableChangeKind,
+  RECORD_KIND,
+  type RecordHeader,
+} from "../../protocol/record.ts";
 import {
   applyStateMachineChange,
+  FIRST_VERSION,
   lastIncludedIndexOf,
   loadedIndexOf,
   type PayloadPrefix,
   PREFIX_BYTES,
   readPrefix,
+  type StateMachineChange,
   type StateMachineRow,
 } from "../../protocol/state-machines.ts";
 import {
@@ -29,10 +36,11 @@ import {
   deletedError,
   incompleteError,
   restoreFailedError,
+  upgradedError,
 } from "./errors.ts";
 import { decodeValue } from "./plain-data.ts";
 import { restoreSnapshot } from "./snapshot-format.ts";
-import type { StateMachine } from "./types.ts";
+import { type StateMachine, versionOf } from "./types.ts";
 
 /** The callbacks through which an `Applier` reports its progress. */
 export interface ApplierListener<Result> {
@@ -68,6 +76,8 @@ export class Applier<State extends object, Command, Result> {
   readonly #listener: ApplierListener<Result>;
   /** The state, or null while the snapshot is being loaded. */
   #state: State | null;
+  /** The version at `appliedIndex`. It can be lower than that of `row` while the replica starts. */
+  #version = FIRST_VERSION;
   #chunks: Uint8Array[] = [];
   /** The commands that precede the snapshot record, and so wait for the state to be restored. */
   #deferred: EncodedCommand[] = [];
@@ -94,8 +104,9 @@ export class Applier<State extends object, Command, Result> {
   /**
    * Processes the entries after `appliedIndex` in the verified record at `offset`.
    *
-   * @throws {RaftError} `APPLY_FAILED`, `STATE_MACHINE_DELETED`, `STATE_MACHINE_INCOMPLETE` or
-   *   `SNAPSHOT_FAILED`. The state may then be half updated, so the applier must not be used again.
+   * @throws {RaftError} `APPLY_FAILED`, `STATE_MACHINE_DELETED`, `STATE_MACHINE_UPGRADED`,
+   *   `STATE_MACHINE_INCOMPLETE` or `SNAPSHOT_FAILED`. The state may then be half updated, so the
+   *   applier must not be used again.
    */
   handleRecord(header: RecordHeader, bytes: Uint8Array, offset: number): void {
     assert(
@@ -107,9 +118,10 @@ export class Applier<State extends object, Command, Result> {
     if (kind !== RECORD_KIND.chunk) this.bytesSinceSnapshot += header.bytes;
     if (kind === RECORD_KIND.command || kind === RECORD_KIND.chunk)
       this.#handlePayloads(header, bytes, offset);
-    else if (kind === RECORD_KIND.snapshot || kind === RECORD_KIND.delete)
-      this.#handleTableChange(header, bytes, offset);
-    if (this.#state === null && header.lastIndex >= loadedIndexOf(this.row)) this.#restore(header);
+    const change = tableChangeOf(header, bytes, offset);
+    if (change !== undefined) this.#handleTableChange(header, change);
+    if (this.#state === null && header.lastIndex >= loadedIndexOf(this.row))
+      this.#restore(header, change);
     this.appliedIndex = header.lastIndex;
     this.appliedTerm = header.term;
   }
@@ -135,22 +147,22 @@ export class Applier<State extends object, Command, Result> {
   }
 
   /** Updates `row` by the same rules by which the nodes update their tables. */
-  #handleTableChange(header: RecordHeader, bytes: Uint8Array, offset: number): void {
-    const command = readControlCommand(header.kind, bytes, offset);
-    const change = typeof command === "string" ? undefined : command.stateMachineChange;
-    if (change === undefined) return;
+  #handleTableChange(header: RecordHeader, change: StateMachineChange): void {
+    if (change.type === "create" || change.id !== this.row.id) return;
     const table = { rows: [this.row], lastDeleteIndex: 0 };
     const [row] = applyStateMachineChange(table, change, header.firstIndex, header.timeMs).rows;
     if (row === undefined) throw deletedError(this.row.name, header.firstIndex);
-    if (row === this.row) return;
+    const ownVersion = versionOf(this.#definition);
+    if (row.version > ownVersion) throw upgradedError(row, ownVersion);
+    if (change.type === "upgrade") this.#version = Math.max(this.#version, change.version);
+    if (row.snapshot !== this.row.snapshot) this.bytesSinceSnapshot = 0;
     this.row = row;
-    this.bytesSinceSnapshot = 0;
   }
 
   /** Restores the state, given the record that covers the index of the snapshot record. */
-  #restore({ kind, firstIndex }: RecordHeader): void {
+  #restore({ firstIndex }: RecordHeader, change: StateMachineChange | undefined): void {
     const { name, snapshot } = this.row;
-    if (kind !== RECORD_KIND.snapshot || firstIndex !== snapshot?.recordIndex)
+    if (change?.type !== "snapshot" || firstIndex !== snapshot?.recordIndex)
       throw incompleteError(
         name,
         `the log lacks the snapshot record at index ${snapshot?.recordIndex}`,
@@ -160,15 +172,26 @@ export class Applier<State extends object, Command, Result> {
     if (bytes !== snapshot.bytes)
       throw incompleteError(name, `the log has ${bytes} of the snapshot's ${snapshot.bytes} bytes`);
     try {
-      this.#state = checkState("restore()", restoreSnapshot(this.#definition, chunks));
+      this.#state = this.#decodeState(chunks, change.version);
     } catch (error) {
       throw restoreFailedError(name, error);
     }
+    this.#version = change.version;
     this.bytesSinceSnapshot = 0;
     for (const command of this.#deferred.splice(0)) this.#apply(command);
   }
 
+  /** Returns the state in a snapshot that a replica of `version` wrote. */
+  #decodeState(chunks: readonly Uint8Array[], version: number): State {
+    const definition = this.#definition;
+    const state = checkState("restore()", restoreSnapshot(definition, chunks, version));
+    if (definition.migrate === undefined || version === versionOf(definition)) return state;
+    return checkState("migrate()", definition.migrate(state, version));
+  }
+
   #apply({ prefix, bytes, start, end, index, timeMs }: EncodedCommand): void {
+    // The proposer of such a command stops at the upgrade record, and reports it as not applied.
+    if (Math.max(prefix.version, FIRST_VERSION) < this.#version) return;
     let result: Result;
     let toError = decodeFailedError;
     try {
@@ -188,6 +211,17 @@ export class Applier<State extends object, Command, Result> {
     }
     this.#listener.onApplied(prefix, result);
   }
+}
+
+/** Returns the change to the table that the record at `offset` contains, if there is one. */
+function tableChangeOf(
+  { kind }: RecordHeader,
+  bytes: Uint8Array,
+  offset: number,
+): StateMachineChange | undefined {
+  if (!isTableChangeKind(kind)) return undefined;
+  const command = readControlCommand(kind, bytes, offset);
+  return typeof command === "string" ? undefined : command.stateMachineChange;
 }
 
 /** Returns a command that stays valid after the buffer of its page has been reused. */

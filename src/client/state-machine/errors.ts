@@ -2,7 +2,7 @@
 
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { MAX_STATE_MACHINES } from "../../protocol/state-machines.ts";
+import { MAX_STATE_MACHINES, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { RaftError, reworded } from "../errors.ts";
 import { outcomeUnknownError } from "../failures.ts";
 
@@ -37,7 +37,7 @@ export function captureFailedError(name: string, cause: unknown): RaftError {
 export function restoreFailedError(name: string, cause: unknown): RaftError {
   const summary = `cannot load the snapshot of state machine "${name}": ${messageOf(cause)}`;
   const advice =
-    "Nothing was changed. Check that restore() accepts what snapshot() returns, in every version of the program.";
+    "Nothing was changed. Check that restore() and migrate() accept the snapshots of every version of the program.";
   return new RaftError("SNAPSHOT_FAILED", summary, { advice, cause });
 }
 
@@ -46,6 +46,13 @@ export function deletedError(name: string, index: LogIndex): RaftError {
   const summary = `the replica of state machine "${name}" has stopped, because the state machine was deleted at index ${index}`;
   const advice = "A new replica of this name would create a new, empty state machine.";
   return new RaftError("STATE_MACHINE_DELETED", summary, { advice });
+}
+
+/** Returns the error of a replica whose version is lower than that of its state machine. */
+export function upgradedError({ name, version }: StateMachineRow, ownVersion: number): RaftError {
+  const summary = `state machine "${name}" has been upgraded to version ${version}, but this program has version ${ownVersion}`;
+  const advice = `The state is intact. Run a program that has version ${version} or later.`;
+  return new RaftError("STATE_MACHINE_UPGRADED", summary, { details: { version }, advice });
 }
 
 /** Returns the error for a state machine whose snapshot or later commands are not in the log. */

@@ -43,6 +43,7 @@ interface Proposal<Result> {
 /** Appends the commands of one replica, and settles each call when its command is applied. */
 export class Proposals<Result> {
   readonly #stateMachineId: LogIndex;
+  readonly #version: number;
   readonly #replicaId: number;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
@@ -52,7 +53,8 @@ export class Proposals<Result> {
   readonly #pending = new Map<number, Proposal<Result>>();
   #nextCounter = 0;
 
-  constructor(stateMachineId: LogIndex, group: SessionGroup) {
+  constructor(stateMachineId: LogIndex, version: number, group: SessionGroup) {
+    this.#version = version;
     this.#stateMachineId = stateMachineId;
     this.#replicaId = randomSenderId(group.entropy);
     this.#clock = group.rpc.clock;
@@ -74,7 +76,12 @@ export class Proposals<Result> {
   ): void {
     const content = encodeCommand(command);
     const counter = this.#nextCounter++;
-    const prefix = { id: this.#stateMachineId, senderId: this.#replicaId, counter };
+    const prefix = {
+      id: this.#stateMachineId,
+      senderId: this.#replicaId,
+      version: this.#version,
+      counter,
+    };
     const startedMs = this.#clock.monotonicMs();
     const deadlineMs = startedMs + (options?.timeoutMs ?? this.#timeoutMs);
     const proposal: Proposal<Result> = {
@@ -107,11 +114,16 @@ export class Proposals<Result> {
     if (senderId === this.#replicaId) this.#take(counter)?.reject(error);
   }
 
-  /** Rejects all pending calls with `OUTCOME_UNKNOWN`, because the replica has stopped. */
+  /**
+   * Rejects all pending calls, because the replica has stopped. Their outcome is unknown, except
+   * after an upgrade: the replica has applied every command before the upgrade record, and its
+   * commands after that record have no effect.
+   */
   stop(reason: RaftError): void {
+    const isKnown = reason.code === "STATE_MACHINE_UPGRADED";
     const summary = `outcome unknown: the command has no result, because ${reason.summary}`;
     for (const counter of this.#pending.keys())
-      this.#take(counter)?.reject(unknownProposalError(summary, reason));
+      this.#take(counter)?.reject(isKnown ? reason : unknownProposalError(summary, reason));
     this.#session.close();
     this.#timer.cancel();
   }

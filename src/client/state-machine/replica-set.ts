@@ -6,17 +6,18 @@ import { isRaftError, RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions } from "../validation.ts";
 import { checkState } from "./applier.ts";
-import { incompleteError, replicaClosedError } from "./errors.ts";
+import { incompleteError, replicaClosedError, upgradedError } from "./errors.ts";
 import { decodeValue, encodeValue } from "./plain-data.ts";
 import { StateMachineReplica } from "./replica.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
-import { findOrCreate, type TableAccess } from "./table.ts";
+import { findOrCreate, type TableAccess, upgradeStateMachine } from "./table.ts";
 import {
   REPLICATE_OPTION_RULES,
   type ReplicateOptions,
   STATE_MACHINE_NAME_RULE,
   STATE_MACHINE_RULES,
   type StateMachine,
+  versionOf,
 } from "./types.ts";
 
 /** The running replicas of one client. */
@@ -86,11 +87,13 @@ export class ReplicaSet {
     const group = this.#group;
     const { timeoutMs = group.timeoutMs } = options;
     const access = { rpc: group.rpc, status: this.#status, timeoutMs, signal };
+    const version = versionOf(definition);
     let failed: { readonly row: StateMachineRow; readonly error: RaftError } | null = null;
     for (;;) {
       // Call `initial` first, so that a faulty definition does not create a state machine.
       const initialState = createInitialState(definition);
       const { row, commitIndex, isSnapshotNeeded } = await findOrCreate(access, name);
+      if (row.version > version) throw upgradedError(row, version);
       // Entries that were missing stay missing, unless a newer snapshot has replaced them.
       if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))
         throw failed.error;
@@ -106,7 +109,12 @@ export class ReplicaSet {
       });
       try {
         await replica.start(commitIndex, timeoutMs, signal);
-        return replica;
+        if (row.version === version) return replica;
+        // This start was a trial, so that a definition that cannot load the state stops no other
+        // replica. Start again after the upgrade, because an older replica may replace the snapshot
+        // until then, and all replicas of this version must migrate the same one.
+        replica.discard();
+        await upgradeStateMachine(access, row.id, version);
       } catch (error) {
         failed = { row, error: asIncomplete(name, error) };
       }
@@ -134,14 +142,12 @@ function checkDefinition(definition: StateMachine<object, never, unknown>): void
   const isObject = typeof definition === "object" && definition !== null;
   const isInstance = isObject && Object.getPrototypeOf(definition) !== Object.prototype;
   const properties = definition as unknown as Readonly<Record<string, unknown>>;
-  const { initial, apply, snapshot, restore } = properties ?? {};
-  // Reject unknown properties of an object literal, because they are probably misspelled.
-  checkOptions(
-    isInstance ? { initial, apply, snapshot, restore } : definition,
-    STATE_MACHINE_RULES,
-    "definition",
+  const known = Object.fromEntries(
+    Object.keys(STATE_MACHINE_RULES).map((key) => [key, properties?.[key]]),
   );
-  if ((snapshot === undefined) !== (restore === undefined))
+  // Reject unknown properties of an object literal, because they are probably misspelled.
+  checkOptions(isInstance ? known : definition, STATE_MACHINE_RULES, "definition");
+  if ((definition.snapshot === undefined) !== (definition.restore === undefined))
     throw new RaftError(
       "INVALID_ARGUMENT",
       "invalid argument: definition must have both snapshot and restore, or neither",

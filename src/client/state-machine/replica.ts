@@ -26,6 +26,7 @@ import {
   STATE_READ_OPTION_RULES,
   type StateMachine,
   type StateReadOptions,
+  versionOf,
 } from "./types.ts";
 
 /**
@@ -71,6 +72,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * - `APPLY_FAILED`: `apply` threw an error or returned a promise.
    * - `TRIMMED`: The replica fell so far behind that the entries it needs were deleted.
    * - `STATE_MACHINE_DELETED`: An operator deleted the state machine.
+   * - `STATE_MACHINE_UPGRADED`: A replica with a higher `version` has started.
    * - `CLUSTER_REPLACED`: The cluster was restored or recovered. Connect a new client.
    * - `CORRUPT_RESPONSE`: A node sent corrupt entries.
    * - `CLIENT_TOO_OLD`: The log has a record that only a newer release of the client can read.
@@ -106,7 +108,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       this.#settleClosed = (failure) => (failure === null ? resolve() : reject(failure));
     });
     this.closed.catch(() => {});
-    const proposals = new Proposals<Result>(row.id, group);
+    const proposals = new Proposals<Result>(row.id, versionOf(definition), group);
     const applier = new Applier(row, definition, initialState, {
       onApplied: (prefix, result) => proposals.handleApplied(prefix, result),
       onFailed: (prefix, error) => proposals.handleFailed(prefix, error),
@@ -255,7 +257,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     return new Promise((resolve, reject) => {
       const abort = (): void => {
         reject(signal.reason as Error);
-        this.#stop(replicaClosedError(this.name));
+        this.discard();
       };
       if (signal.aborted) return abort();
       signal.addEventListener("abort", abort);
@@ -271,6 +273,15 @@ export class StateMachineReplica<State extends object, Command, Result> {
         this.#stop(readFailedError(this.name, error));
       });
     });
+  }
+
+  /**
+   * Stops the replica without writing a snapshot.
+   *
+   * @internal
+   */
+  discard(): void {
+    this.#stop(replicaClosedError(this.name));
   }
 
   /** Applies the log until the replica stops. Calls `onReady` once, on reaching `readyIndex`. */

@@ -8,6 +8,7 @@
  */
 
 import { readU32, writeU32 } from "../../protocol/bytes.ts";
+import { FIRST_VERSION } from "../../protocol/state-machines.ts";
 import { decodeValue, encodeValue } from "./plain-data.ts";
 import type { StateMachine } from "./types.ts";
 
@@ -47,12 +48,14 @@ export function captureSnapshot<State extends object>(
  * Rebuilds a state from all chunks of its snapshot. A snapshot of the whole state is not passed to
  * `definition.restore`, because an earlier version of the program wrote it without `snapshot`.
  *
+ * @param version - The version of the definition that wrote the snapshot.
  * @throws If the chunks are malformed or do not suit `definition`, or if `definition.restore`
  *   throws.
  */
 export function restoreSnapshot<State extends object>(
   definition: SnapshotFunctions<State>,
   chunks: readonly Uint8Array[],
+  version = FIRST_VERSION,
 ): State {
   // Decode from a `Buffer`, so that each `Buffer` in the state is restored as a `Buffer`.
   const bytes = Buffer.concat(chunks);
@@ -68,7 +71,7 @@ export function restoreSnapshot<State extends object>(
   if (layout !== CUSTOM_VALUES) throw new TypeError("the snapshot has an unknown layout");
   if (definition.restore === undefined)
     throw new TypeError("the snapshot was written by a snapshot() function, so it needs restore()");
-  return definition.restore(values);
+  return definition.restore(values, version);
 }
 
 function* encodeEach(values: readonly unknown[]): Iterable<Uint8Array> {

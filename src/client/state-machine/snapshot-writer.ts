@@ -17,6 +17,7 @@ import { emitWarning } from "../../os/warning.ts";
 import {
   encodePrefixed,
   lastIncludedIndexOf,
+  snapshotKindOf,
   stateMachineChange,
   type StateMachineRow,
 } from "../../protocol/state-machines.ts";
@@ -28,7 +29,7 @@ import { captureFailedError } from "./errors.ts";
 import { randomSenderId } from "./sender-id.ts";
 import { captureSnapshot } from "./snapshot-format.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
-import type { StateMachine } from "./types.ts";
+import { type StateMachine, versionOf } from "./types.ts";
 
 /** The interval at which a replica checks whether the leader needs a snapshot. */
 const POLL_INTERVAL_MS = 5_000;
@@ -40,7 +41,10 @@ const MAX_REQUEST_TIMEOUT_MS = 15_000;
 
 /** The dependencies of `SnapshotWriter`. */
 export interface SnapshotWriterDependencies<State extends object> {
-  readonly definition: Pick<StateMachine<State, unknown, unknown>, "snapshot" | "restore">;
+  readonly definition: Pick<
+    StateMachine<State, unknown, unknown>,
+    "version" | "snapshot" | "restore"
+  >;
   readonly applier: Pick<
     Applier<State, unknown, unknown>,
     "row" | "state" | "appliedIndex" | "bytesSinceSnapshot"
@@ -203,11 +207,12 @@ export class SnapshotWriter<State extends object> {
   async #append(yields: boolean): Promise<boolean> {
     const { definition, applier, group, limits, stopSignal } = this.#deps;
     const { id, name } = applier.row;
+    const version = versionOf(definition);
     const attempt: SnapshotAttempt = { id: randomSenderId(group.entropy), firstSeenId: null };
     this.#attempt = attempt;
     // Use separate sessions, so that commands do not queue behind chunks or fail with them.
     const chunkSession = new Session(group, "chunk");
-    const recordSession = new Session(group, "snapshot");
+    const recordSession = new Session(group, snapshotKindOf(version));
     const options = { signal: stopSignal, timeoutMs: this.#timeoutMs };
     try {
       // A replica that has stopped may have a half-updated state.
@@ -216,7 +221,10 @@ export class SnapshotWriter<State extends object> {
       let bytes = 0;
       let counter = 0;
       for (const chunk of captureSnapshot(definition, applier.state, limits.chunkBytes)) {
-        const payload = encodePrefixed({ id, senderId: attempt.id, counter: counter++ }, chunk);
+        const payload = encodePrefixed(
+          { id, senderId: attempt.id, version, counter: counter++ },
+          chunk,
+        );
         await chunkSession.send(payload, options);
         stopSignal.throwIfAborted();
         if (yields && (attempt.firstSeenId ?? attempt.id) !== attempt.id) return false;
@@ -228,6 +236,7 @@ export class SnapshotWriter<State extends object> {
         attemptId: attempt.id,
         lastIncludedIndex,
         bytes,
+        version,
       } as const;
       await recordSession.send(encode(stateMachineChange, change), options);
       return true;

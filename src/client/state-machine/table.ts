@@ -8,6 +8,7 @@ import {
   MAX_STATE_MACHINES,
   STATE_MACHINES_FORMAT,
   type StateMachineStatus,
+  VERSIONS_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { ResponseTo } from "../call.ts";
 import { ignoreRaftError, RaftError, RETRY_WILL_FAIL } from "../errors.ts";
@@ -65,6 +66,19 @@ export async function findOrCreate(access: TableAccess, name: string): Promise<F
 }
 
 /**
+ * Raises the version of a state machine, unless it is already as high or has been deleted.
+ *
+ * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release without versions.
+ */
+export async function upgradeStateMachine(
+  access: TableAccess,
+  id: LogIndex,
+  version: number,
+): Promise<void> {
+  await request(access, { type: "upgradeStateMachine", id, version });
+}
+
+/**
  * Deletes a state machine, and returns its last row.
  *
  * @param expectedId - The ID that the state machine must have, or undefined to accept any.
@@ -100,23 +114,31 @@ async function request<R extends StateMachineRequest>(
   } catch (error) {
     // An old node cannot decode the request, and a new leader rejects it if a member is old.
     if (!(error instanceof RaftError) || rejectionOf(error)?.code !== "bad request") throw error;
-    throw upgradeRequiredError(await status().catch(ignoreRaftError), error);
+    throw upgradeRequiredError(body, await status().catch(ignoreRaftError), error);
   }
 }
 
-function upgradeRequiredError(status: ClusterStatus | undefined, cause: RaftError): RaftError {
+function upgradeRequiredError(
+  { type }: StateMachineRequest,
+  status: ClusterStatus | undefined,
+  cause: RaftError,
+): RaftError {
+  const [feature, format] =
+    type === "upgradeStateMachine"
+      ? ["versions of state machines", VERSIONS_FORMAT]
+      : ["state machines", STATE_MACHINES_FORMAT];
   const nodes = (status?.nodes ?? []).flatMap(({ id, member, version }) =>
-    member !== "none" && version !== null && versionToFormat(version) < STATE_MACHINES_FORMAT
+    member !== "none" && version !== null && versionToFormat(version) < format
       ? [{ id, version }]
       : [],
   );
-  const required = formatToVersion(STATE_MACHINES_FORMAT);
+  const required = formatToVersion(format);
   const outdated = nodes.map(({ id, version }) => `node ${id} runs ${version}`);
   const summary =
     nodes.length > 0
-      ? `state machines require raft ${required} or later on every member, but ${formatList(outdated)}`
-      : `state machines require raft ${required} or later on every member (${cause.summary})`;
+      ? `${feature} require raft ${required} or later on every member, but ${formatList(outdated)}`
+      : `${feature} require raft ${required} or later on every member (${cause.summary})`;
   const advice =
-    "Nothing was changed. Upgrade the members one at a time, which needs no downtime, and then retry.";
+    "No state was changed. Upgrade the members one at a time, which needs no downtime, and then retry.";
   return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes }, advice, cause });
 }

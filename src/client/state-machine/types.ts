@@ -1,7 +1,7 @@
 /** Defines the public types of replicated state machines, and the rules that validate them. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import { isStateMachineName } from "../../protocol/state-machines.ts";
+import { FIRST_VERSION, isStateMachineName, MAX_VERSION } from "../../protocol/state-machines.ts";
 import type { RaftError } from "../errors.ts";
 import { required, type Rule, RULES, type Rules, stringWhere } from "../validation.ts";
 
@@ -25,6 +25,16 @@ import { required, type Rule, RULES, type Rules, stringWhere } from "../validati
  * };
  */
 export interface StateMachine<State extends object, Command, Result> {
+  /**
+   * The version of this definition, from 1 to 65,535. Default: 1. Raise it whenever you add a
+   * command or change the state.
+   *
+   * The first replica of a higher version records that version in the log, once it has loaded the
+   * state without an error. This cannot be undone. Older replicas then stop with
+   * `STATE_MACHINE_UPGRADED`, and their further commands and snapshots have no effect. `apply` must
+   * still handle the commands that older versions appended before.
+   */
+  readonly version?: number;
   /**
    * Creates the state before the first command. It must be equal on every replica. Each call must
    * create new objects, because `apply` mutates them.
@@ -52,8 +62,31 @@ export interface StateMachine<State extends object, Command, Result> {
    * Rebuilds the state from copies of the values that `snapshot` returned, in the same order. It is
    * not called for a snapshot that was written before the program defined `snapshot`. Such a
    * snapshot is loaded as the state that it was made from.
+   *
+   * @param version - The version of the definition that wrote the snapshot.
    */
-  restore?(values: unknown[]): State;
+  restore?(values: unknown[], version: number): State;
+  /**
+   * Converts the state in the snapshot of an older version, after `restore` if that is defined. It
+   * must be deterministic. Without this function, such a state is used as it is. A state machine
+   * without a snapshot starts from `initial`, so `apply` always gets a state of this version.
+   *
+   * @param version - The version that wrote the snapshot. It can be any older version.
+   *
+   * @example
+   * const counter = await client.replicate("counter", {
+   *   version: 2,
+   *   initial: () => ({ total: 0 }),
+   *   migrate: (old: { value: number }) => ({ total: old.value }),
+   *   apply: (state, amount: number) => (state.total += amount),
+   * });
+   */
+  migrate?(state: object, version: number): State;
+}
+
+/** Returns the version of a definition. */
+export function versionOf({ version }: { readonly version?: number }): number {
+  return version ?? FIRST_VERSION;
 }
 
 /** The facts about a command that are the same on every replica. */
@@ -119,10 +152,16 @@ const SYNCHRONOUS_FUNCTION: Rule = {
 
 /** The validation rules for `StateMachine`. */
 export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> = {
+  version: {
+    expected: `an integer from ${FIRST_VERSION} to ${MAX_VERSION}`,
+    accepts: (value) =>
+      Number.isInteger(value) && Number(value) >= FIRST_VERSION && Number(value) <= MAX_VERSION,
+  },
   initial: required(SYNCHRONOUS_FUNCTION),
   apply: required(SYNCHRONOUS_FUNCTION),
   snapshot: SYNCHRONOUS_FUNCTION,
   restore: SYNCHRONOUS_FUNCTION,
+  migrate: SYNCHRONOUS_FUNCTION,
 };
 
 /** The validation rules for `ProposeOptions`. */

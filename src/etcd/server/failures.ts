@@ -30,6 +30,7 @@ const ERROR_NAMES: Partial<Readonly<Record<RaftErrorCode, EtcdErrorName>>> = {
   TRIMMED: "stopped",
   CLUSTER_REPLACED: "stopped",
   STATE_MACHINE_DELETED: "stopped",
+  STATE_MACHINE_UPGRADED: "stopped",
   CORRUPT_RESPONSE: "stopped",
   CLIENT_TOO_OLD: "stopped",
 };

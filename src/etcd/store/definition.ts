@@ -10,7 +10,10 @@ import { Store, type StoreChange } from "./store.ts";
 export const STATE_MACHINE_NAME = "etcd";
 
 /** The definition of the state machine. Its commands are the results of `encodeCommand`. */
-export type StoreDefinition = Required<StateMachine<Store, Uint8Array, StoreResult>>;
+export interface StoreDefinition extends StateMachine<Store, Uint8Array, StoreResult> {
+  snapshot(store: Store): readonly unknown[];
+  restore(values: unknown[]): Store;
+}
 
 /** The options of {@link createStoreDefinition}. */
 export interface StoreDefinitionOptions {

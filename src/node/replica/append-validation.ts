@@ -1,10 +1,9 @@
 /** Checks an untrusted append request, so that every member can process the resulting record. */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { decodeControlCommand } from "../../protocol/control-command.ts";
-import { checkPayloads, onlyPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
+import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
+import { checkPayloads, minFormatOf, onlyPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
-import { STATE_MACHINES_FORMAT } from "../../protocol/state-machines.ts";
 
 /**
  * Returns the reason why the leader must not append a request, or null if the request is valid.
@@ -16,11 +15,11 @@ export function validateAppend(request: AppendRequest, format: number): string |
   if (typeof count === "string") return count;
   if (count !== request.count) return "wrong entry count";
   if (request.type !== "stateMachineAppend") return null;
-  if (format < STATE_MACHINES_FORMAT) return "the log has no state machines yet";
+  const kind = RECORD_KIND[request.kind];
+  if (format < minFormatOf(kind)) return "the format of the log does not allow this record yet";
   if (request.ifLast !== null) return "only user entries can have a condition";
-  if (request.kind !== "snapshot") return null;
+  if (!hasControlCommand(kind)) return null;
   const isSnapshot =
-    count === 1 &&
-    decodeControlCommand(RECORD_KIND.snapshot, onlyPayloadOf(request.payloads)) !== null;
+    count === 1 && decodeControlCommand(kind, onlyPayloadOf(request.payloads)) !== null;
   return isSnapshot ? null : "invalid snapshot record";
 }

@@ -304,7 +304,7 @@ export class Replica {
     if (pending !== null) this.#respondWhenEffective(pending, respond);
   }
 
-  /** Handles a request to list, create or delete state machines. Call it only on the leader. */
+  /** Handles a request to list or change the state machines. Call it only on the leader. */
   handleStateMachineRequest(
     request: StateMachineRequest,
     respond: Respond,
@@ -312,11 +312,7 @@ export class Replica {
   ): void {
     const manager = this.#stateMachines;
     if (request.type === "listStateMachines") return manager.handleListRequest(respond, nowMs);
-    const pending =
-      request.type === "createStateMachine"
-        ? manager.handleCreateRequest(request.name, nowMs)
-        : manager.handleDeleteRequest(request.id);
-    this.#respondWhenEffective(pending, respond);
+    this.#respondWhenEffective(manager.handleChangeRequest(request, nowMs), respond);
   }
 
   #respondWhenEffective(pending: PendingResponse, respond: Respond): void {

@@ -1,8 +1,8 @@
 /**
- * Lists, creates and deletes state machines on the leader. The commands and snapshots of a state
- * machine do not pass through this file, because they are appends (append-queue.ts).
+ * Lists, creates, upgrades and deletes state machines on the leader. Their commands and snapshots
+ * do not pass through this file, because they are appends (append-queue.ts).
  *
- * The response to a create or delete request only says that the leader has dealt with it. A
+ * The response to a request for a change only says that the leader has dealt with it. A
  * request that would have no effect, such as a retry, therefore needs no special response. After a
  * create request, the client learns the result by listing the table, which is linearizable.
  */
@@ -10,6 +10,7 @@
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
+import type { StateMachineRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
 import {
   applyStateMachineChange,
@@ -19,6 +20,7 @@ import {
   type StateMachineRow,
   type StateMachineStatus,
   STATE_MACHINES_FORMAT,
+  VERSIONS_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
@@ -61,12 +63,22 @@ export class StateMachineManager {
     this.#deps.reads.handleRequest(null, onReadIndex, nowMs);
   }
 
-  /** Appends a create record, unless the table at the end of the log has the name or is full. */
-  handleCreateRequest(name: string, nowMs: MonotonicMs): PendingResponse {
+  /** Appends the record of a change, unless it would have no effect at the end of the log. */
+  handleChangeRequest(
+    request: Exclude<StateMachineRequest, { type: "listStateMachines" }>,
+    nowMs: MonotonicMs,
+  ): PendingResponse {
+    if (request.type === "deleteStateMachine") return this.#handleDeleteRequest(request.id);
     const { log, formatUpgrade } = this.#deps;
     if (!log.acceptsEntries) return immediateRejection("disk full");
+    if (request.type === "upgradeStateMachine")
+      return (
+        formatUpgrade.require(VERSIONS_FORMAT, nowMs) ??
+        this.#append({ ...request, type: "upgrade" })
+      );
     return (
-      formatUpgrade.require(STATE_MACHINES_FORMAT, nowMs) ?? this.#append({ type: "create", name })
+      formatUpgrade.require(STATE_MACHINES_FORMAT, nowMs) ??
+      this.#append({ ...request, type: "create" })
     );
   }
 
@@ -74,7 +86,7 @@ export class StateMachineManager {
    * Appends a delete record, unless no state machine has the ID at the end of the log. This works
    * on a full disk, because the state machine may be what keeps the log from being trimmed.
    */
-  handleDeleteRequest(id: number): PendingResponse {
+  #handleDeleteRequest(id: number): PendingResponse {
     // The client has seen this ID committed. If the log ends before it, this node has been deposed
     // without noticing, and must not conclude that the state machine is already deleted.
     if (id > this.#deps.log.lastIndex) return immediateRejection("busy");

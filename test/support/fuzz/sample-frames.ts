@@ -166,6 +166,7 @@ export const stateMachineRows: readonly StateMachineRow[] = [
   {
     name: "bank",
     id: 9,
+    version: 1,
     snapshot: {
       lastIncludedIndex: 500,
       recordIndex: 800,
@@ -174,7 +175,7 @@ export const stateMachineRows: readonly StateMachineRow[] = [
       timeMs: 1_700_000_000_000,
     },
   },
-  { name: "counter", id: 12, snapshot: null },
+  { name: "counter", id: 12, snapshot: null, version: 1 },
 ];
 
 /** A sample of every request that concerns state machines. */
@@ -192,6 +193,11 @@ export const stateMachineRequests: readonly Request[] = [
     payloads: bytes,
     kind,
   })),
+];
+
+/** A sample of every request that release 1.2.0 added or extended. */
+export const versionRequests: readonly Request[] = [
+  { type: "upgradeStateMachine", id: 9, version: 300 },
 ];
 
 /** A sample of the list of state machines. */

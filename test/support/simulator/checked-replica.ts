@@ -21,6 +21,7 @@ export type ReplicaEvent =
   | "start"
   | "start from a snapshot"
   | "command between S and E"
+  | "migration"
   | "result"
   | "refused proposal"
   | "unknown outcome"
@@ -35,7 +36,7 @@ export interface ReplicaObserver {
   readonly model: () => StateMachineModel;
   readonly report: (violation: string) => void;
   readonly count: (event: ReplicaEvent) => void;
-  /** The error code of each command that must never be in the log, by serial number. */
+  /** The error code of each command that must never be applied, by serial number. */
   readonly refused: Map<number, RaftErrorCode>;
   /** Reports whether another cluster may have replaced the one that the replicas use. */
   readonly mayBeReplaced: () => boolean;
@@ -44,6 +45,7 @@ export interface ReplicaObserver {
 /** The settings of one replica. */
 export interface ReplicaPlan {
   readonly name: string;
+  readonly version: number;
   /** The address of the client, for messages. */
   readonly host: string;
   /** The timeout of each request while the replica starts. */
@@ -92,7 +94,8 @@ export class CheckedReplica {
   }
 
   /** Proposes a command, and checks its result or records that it must never be applied. */
-  async propose(command: Write, timeoutMs: number): Promise<void> {
+  async propose(write: Omit<Write, "version">, timeoutMs: number): Promise<void> {
+    const command = { ...write, version: this.#plan.version };
     const { model, count, refused } = this.#observer;
     await this.#attempt("propose", async () => {
       const result = await this.#replica.propose(command, { timeoutMs }).catch((error: unknown) => {
@@ -166,11 +169,20 @@ export class CheckedReplica {
   /** Returns a definition that checks the state before each command. */
   #checkedDefinition(): RegisterMachine {
     const definition = definitionOf(this.#plan.name);
+    const { version } = this.#plan;
     return {
       ...definition,
+      version,
+      migrate: (state: Registers, from) => {
+        if (from >= version) this.#report(`migrated a snapshot of version ${from} to ${version}`);
+        this.#observer.count("migration");
+        return state;
+      },
       initial: () => (this.#initialState = definition.initial()),
       apply: (state, command, context) => {
         const { index } = context;
+        if (command.version > version)
+          this.#report(`has version ${version}, but applied a newer command at index ${index}`);
         const model = this.#observer.model();
         const logged = model.commands.get(command.serial);
         if (logged?.result?.index !== index)
@@ -227,6 +239,8 @@ export class CheckedReplica {
     if (code === "APPLY_FAILED") return this.#hasThrown;
     if (code === "CLOSED") return this.#isClosing;
     if (code === "CLUSTER_REPLACED") return this.#observer.mayBeReplaced();
+    if (code === "STATE_MACHINE_UPGRADED")
+      return this.#observer.model().highestVersionOf(this.#plan.name) > this.#plan.version;
     // A replica that has not started yet must start again if it is overtaken or deleted.
     if (this.#replica === undefined) return false;
     const { id, appliedIndex } = this.#replica;

@@ -172,7 +172,7 @@ export class JournalFixture {
 
   /** Appends a command for the state machine `id`, as a replica that no longer exists would. */
   appendCommand(id: LogIndex, line: string): Promise<LogIndex> {
-    const prefix = { id, senderId: 1, counter: 0 };
+    const prefix = { id, senderId: 1, version: 1, counter: 0 };
     return this.append("command", encodePrefixed(prefix, encodeValue("command", line)));
   }
 
@@ -181,7 +181,7 @@ export class JournalFixture {
    * other events. Each step appends one chunk, except the last, which appends the snapshot record.
    */
   snapshotSteps(
-    attempt: Omit<Extract<StateMachineChange, { type: "snapshot" }>, "type" | "bytes">,
+    attempt: Omit<Extract<StateMachineChange, { type: "snapshot" }>, "type" | "bytes" | "version">,
     lines: string[],
   ): (() => Promise<LogIndex>)[] {
     const { id, attemptId } = attempt;
@@ -189,11 +189,14 @@ export class JournalFixture {
       chunk.slice(),
     );
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
-    const record = encode(stateMachineChange, { type: "snapshot", ...attempt, bytes });
+    const record = encode(stateMachineChange, { type: "snapshot", ...attempt, bytes, version: 1 });
     return [
       ...chunks.map(
         (chunk, counter) => () =>
-          this.append("chunk", encodePrefixed({ id, senderId: attemptId, counter }, chunk)),
+          this.append(
+            "chunk",
+            encodePrefixed({ id, senderId: attemptId, version: 1, counter }, chunk),
+          ),
       ),
       () => this.append("snapshot", record),
     ];

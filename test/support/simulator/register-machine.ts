@@ -19,6 +19,8 @@ export interface Registers {
 export interface Write {
   /** A number that no other command of the run has. */
   readonly serial: number;
+  /** The version of the replica that proposed the command. */
+  readonly version: number;
   readonly register: number;
   readonly value: string;
 }

@@ -7,7 +7,7 @@ import { partitionPoint } from "../../../src/base/lists.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import { restoreSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { ENTRY_KINDS, RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { DurableRecord, PrefixedPayload } from "./record-tree.ts";
 import {
@@ -36,7 +36,7 @@ interface MachineHistory {
 interface LoggedCommand {
   /** The ID of its state machine. */
   readonly id: LogIndex;
-  /** The result of `apply`, or null if the state machine had been deleted. */
+  /** The result of `apply`, or null if the state machine had been deleted or upgraded. */
   readonly result: WriteResult | null;
 }
 
@@ -45,6 +45,9 @@ export type LogEvent =
   | "deletion"
   | "re-creation"
   | "command after deletion"
+  | "upgrade"
+  | "command of an older version"
+  | "snapshot record of an older version"
   | "snapshot"
   | "snapshot of several chunks"
   | "interleaved attempts"
@@ -101,6 +104,12 @@ export class StateMachineModel {
     return digests[partitionPoint(digests, (each) => each.index <= index) - 1]?.digest ?? null;
   }
 
+  /** Returns the highest version that any state machine of a name has had, or 1. */
+  highestVersionOf(name: string): number {
+    const rows = this.tables.flatMap(({ rows }) => rows.filter((row) => row.name === name));
+    return Math.max(1, ...rows.map(({ version }) => version));
+  }
+
   /** Returns the index of the last command of a state machine, or its ID if it has none. */
   lastCommandIndexOf(id: LogIndex): LogIndex {
     return this.#machines.get(id)?.digests.at(-1)?.index ?? id;
@@ -108,7 +117,7 @@ export class StateMachineModel {
 
   #handleRecord(record: DurableRecord): void {
     const { kind, clientId, timeMs } = record.header;
-    if (record.prefixedPayloads.length > 0 || kind === RECORD_KIND.snapshot)
+    if (record.prefixedPayloads.length > 0 || ENTRY_KINDS[kind] === "snapshot")
       this.sessions.add(clientId);
     for (const payload of record.prefixedPayloads) {
       if (kind === RECORD_KIND.command) this.#handleCommand(payload, timeMs);
@@ -130,6 +139,10 @@ export class StateMachineModel {
       this.commands.set(command.serial, { id, result: null });
       return this.#count("command after deletion");
     }
+    if (command.version !== this.rows.find((row) => row.id === id)!.version) {
+      this.commands.set(command.serial, { id, result: null });
+      return this.#count("command of an older version");
+    }
     const result = applyWrite(machine.state, command, { index, timeMs });
     this.commands.set(command.serial, { id, result });
     machine.digests.push({ index, digest: digestOf(machine.state) });
@@ -148,8 +161,10 @@ export class StateMachineModel {
     const index = record.header.firstIndex;
     const rows = rowsAfter(this.rows, record);
     if (rows === this.rows) {
-      if (change.type === "snapshot" && rows.some(({ id }) => id === change.id))
-        this.#count("outdated snapshot record");
+      if (change.type !== "snapshot") return;
+      const row = rows.find(({ id }) => id === change.id);
+      if (row?.version === change.version) this.#count("outdated snapshot record");
+      else if (row !== undefined) this.#count("snapshot record of an older version");
       return;
     }
     this.rows = rows;
@@ -163,7 +178,8 @@ export class StateMachineModel {
     } else if (change.type === "delete") {
       this.#machines.get(change.id)!.deleteIndex = index;
       this.#count("deletion");
-    } else this.#checkSnapshot(rows.find(({ id }) => id === change.id)!);
+    } else if (change.type === "upgrade") this.#count("upgrade");
+    else this.#checkSnapshot(rows.find(({ id }) => id === change.id)!);
   }
 
   /** Checks every snapshot that takes effect, including those that no replica happens to load. */

@@ -17,12 +17,17 @@ export function rowsAfter(rows: Rows, { header, stateMachineChange: change }: Du
   if (change.type === "create") {
     const isFree = rows.every(({ name }) => name !== change.name);
     if (!isFree || rows.length === MAX_STATE_MACHINES) return rows;
-    return [...rows, { name: change.name, id: index, snapshot: null }];
+    return [...rows, { name: change.name, id: index, snapshot: null, version: 1 }];
   }
   const position = rows.findIndex(({ id }) => id === change.id);
   const row = rows[position];
   if (row === undefined) return rows;
   if (change.type === "delete") return rows.toSpliced(position, 1);
+  if (change.type === "upgrade")
+    return change.version > row.version
+      ? rows.with(position, { ...row, version: change.version })
+      : rows;
+  if (change.version !== row.version) return rows;
   const { lastIncludedIndex, attemptId, bytes } = change;
   if (lastIncludedIndex < firstNeededIndexOf(row) || lastIncludedIndex >= index) return rows;
   const snapshot = { lastIncludedIndex, recordIndex: index, attemptId, bytes, timeMs };
@@ -36,10 +41,10 @@ export function firstNeededIndexOf({ id, snapshot }: StateMachineRow): LogIndex 
 
 /** Returns the rows as text. Two tables are equal exactly if their texts are. */
 export function formatRows(rows: Rows): string {
-  const texts = rows.map(({ name, id, snapshot }) => {
-    if (snapshot === null) return `${name} (ID ${id})`;
+  const texts = rows.map(({ name, id, version, snapshot }) => {
+    if (snapshot === null) return `${name} (ID ${id}, version ${version})`;
     const { lastIncludedIndex, recordIndex, attemptId, bytes, timeMs } = snapshot;
-    return `${name} (ID ${id}, S ${lastIncludedIndex}, E ${recordIndex}, attempt ${attemptId}, ${bytes} bytes, time ${timeMs})`;
+    return `${name} (ID ${id}, version ${version}, S ${lastIncludedIndex}, E ${recordIndex}, attempt ${attemptId}, ${bytes} bytes, time ${timeMs})`;
   });
   return `[${texts.join(", ")}]`;
 }

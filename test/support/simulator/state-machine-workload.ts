@@ -1,6 +1,7 @@
 /**
  * Runs simulated programs that replicate state machines, and an operator who trims the log, sets
- * retention policies and deletes state machines. The programs are paused, killed and restarted.
+ * retention policies and deletes state machines. The programs are paused, killed and restarted,
+ * sometimes in a newer or an older version.
  */
 
 import type { Random } from "../../../src/base/random.ts";
@@ -59,6 +60,7 @@ export class StateMachineWorkload {
   readonly #programs = new Map<SimClient, CheckedReplica | null>();
   #operatorLoop: Promise<void> = Promise.resolve();
   #commandCount = 0;
+  #newestVersion = 1;
   #isFinished = false;
 
   /** Creates a workload that makes calls until the end of the fault phase. */
@@ -124,7 +126,9 @@ export class StateMachineWorkload {
         waitingFor = `a new replica of "${name}" starts`;
         const program = this.#addProgram();
         const client = await program.connect();
-        const plan = { name, host: program.host, timeoutMs, unknownRegister: null };
+        // An upgrade that a killed program has requested may still be on its way.
+        const version = this.#newestVersion;
+        const plan = { name, version, host: program.host, timeoutMs, unknownRegister: null };
         while ((await CheckedReplica.start(client, plan, this.#observer)) === null)
           await program.sleep(cluster.electionTimeoutMs);
       }
@@ -137,7 +141,8 @@ export class StateMachineWorkload {
       this.#observer.report(`all nodes are healed, but timed out waiting until ${waitingFor}`);
     const { commands } = this.#observer.model();
     for (const [serial, code] of this.#observer.refused) {
-      if (commands.has(serial))
+      const logged = commands.get(serial);
+      if (logged !== undefined && (code !== "STATE_MACHINE_UPGRADED" || logged.result !== null))
         this.#observer.report(`command ${serial} is in the log, but propose() failed with ${code}`);
     }
     this.#isFinished = true;
@@ -156,12 +161,13 @@ export class StateMachineWorkload {
     const firstIndex = survivor.node?.replica?.log.firstReadableIndex ?? 1;
     const checkRow = async (client: RaftClient, row: StateMachineRow): Promise<void> => {
       try {
-        const replica = await client.replicate(row.name, definitionOf(row.name));
+        const { name, version } = row;
+        const replica = await client.replicate(name, { ...definitionOf(name), version });
         if ((await replica.read(digestOf)) !== model.digestAt(row.id, model.lastIndex))
           report(`"${row.name}" has the wrong state in the recovered cluster`);
         this.#count("start after a recovery");
         // A replica of the old cluster reports a violation if it ever applies this command.
-        await replica.propose(this.#drawCommand());
+        await replica.propose({ ...this.#drawCommand(), version });
       } catch (error) {
         const isMissingEntries = firstIndex > firstNeededIndexOf(row);
         if (!isMissingEntries || !isRaftError(error, "STATE_MACHINE_INCOMPLETE")) throw error;
@@ -234,8 +240,10 @@ export class StateMachineWorkload {
     const client = await program.connect();
     while (!this.#isOver) {
       this.#programs.set(program, null);
+      const name = pick(random, REGISTER_MACHINE_NAMES);
       const plan = {
-        name: pick(random, REGISTER_MACHINE_NAMES),
+        name,
+        version: this.#drawVersion(name),
         host: program.host,
         timeoutMs: this.#drawTimeout(),
         unknownRegister: random() < 0.1 ? between(random, 1, REGISTER_COUNT) : null,
@@ -280,7 +288,17 @@ export class StateMachineWorkload {
     }
   }
 
-  #drawCommand(): Write {
+  /** Returns the current version of a state machine, or sometimes the next or the previous one. */
+  #drawVersion(name: string): number {
+    const current = this.#observer.model().rows.find((row) => row.name === name)?.version ?? 1;
+    const version = Math.max(1, current + pick(this.#random, [-1, 0, 0, 0, 0, 0, 1, 1]));
+    this.#newestVersion = Math.max(this.#newestVersion, version);
+    // Let the snapshots of the current version race with the upgrade.
+    if (version > current) this.#snapshotEverywhere();
+    return version;
+  }
+
+  #drawCommand(): Omit<Write, "version"> {
     const serial = ++this.#commandCount;
     const value = `${serial}`.padEnd(between(this.#random, 1, 80), ".");
     return { serial, register: between(this.#random, 1, REGISTER_COUNT), value };

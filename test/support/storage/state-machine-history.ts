@@ -18,6 +18,7 @@ import {
   encodePrefixed,
   STATE_MACHINES_FORMAT,
   type StateMachineChange,
+  snapshotKindOf,
   stateMachineChange,
   type StateMachineRow,
 } from "../../../src/protocol/state-machines.ts";
@@ -69,14 +70,20 @@ export class StateMachineHistory {
     return { applied: commands.map((each) => each.index) };
   }
 
+  /** Returns the version of the state machine `id` after the record at `index`. */
+  versionAt(id: number, index = this.lastIndex): number {
+    return this.rowsAt(index).find((row) => row.id === id)?.version ?? 1;
+  }
+
   /** Appends a user entry, and returns its index. */
   send(): number {
     return this.#append(RECORD_KIND.client, Uint8Array.of(1));
   }
 
-  /** Appends a create, snapshot or delete record, and returns its index. */
+  /** Appends a create, snapshot, upgrade or delete record, and returns its index. */
   change(change: StateMachineChange): number {
-    return this.#append(RECORD_KIND[change.type], encode(stateMachineChange, change));
+    const kind = change.type === "snapshot" ? snapshotKindOf(change.version) : change.type;
+    return this.#append(RECORD_KIND[kind], encode(stateMachineChange, change));
   }
 
   /** Appends a command, and returns its index. */
@@ -84,7 +91,7 @@ export class StateMachineHistory {
     const index = this.lastIndex + 1;
     this.#commands.push({ id, index });
     const payload = encodePrefixed(
-      { id, senderId: 1, counter: index },
+      { id, senderId: 1, version: this.versionAt(id), counter: index },
       encodeValue("command", index),
     );
     return this.#append(RECORD_KIND.command, payload);
@@ -92,14 +99,15 @@ export class StateMachineHistory {
 
   /** Appends the chunks and the record of a snapshot, and returns the index of that record. */
   snapshot(id: number, lastIncludedIndex = this.lastIndex): number {
+    const version = this.versionAt(id, lastIncludedIndex);
     const attemptId = this.lastIndex;
     let [counter, bytes] = [0, 0];
     for (const chunk of captureSnapshot({}, this.stateAt(id, lastIncludedIndex), 16)) {
-      const prefix = { id, senderId: attemptId, counter: counter++ };
+      const prefix = { id, senderId: attemptId, version, counter: counter++ };
       this.#append(RECORD_KIND.chunk, encodePrefixed(prefix, chunk));
       bytes += chunk.length;
     }
-    return this.change({ type: "snapshot", id, attemptId, lastIncludedIndex, bytes });
+    return this.change({ type: "snapshot", id, attemptId, lastIncludedIndex, bytes, version });
   }
 
   #append(kind: RecordKind, payload: Uint8Array): number {
@@ -127,7 +135,12 @@ export class StateMachineHistory {
 export function loadState(log: OfflineLog, row: StateMachineRow): State {
   const ignore = (): void => {};
   const listener = { onApplied: ignore, onFailed: ignore, onChunk: ignore };
-  const applier = new Applier(row, DEFINITION, DEFINITION.initial(), listener);
+  const applier = new Applier(
+    row,
+    { ...DEFINITION, version: row.version },
+    DEFINITION.initial(),
+    listener,
+  );
   while (applier.appliedIndex < log.lastIndex) {
     const { bytes } = log.read(applier.appliedIndex + 1, 0);
     applier.handleRecord(recordHeadersOf(bytes)[0]!, bytes, 0);

@@ -21,7 +21,7 @@ async function start() {
     replicas.push(Promise.withResolvers());
     return stub<EtcdServer>({ stopped: replicas.at(-1)!.promise, close: async () => {} });
   });
-  const rows = [{ name: "etcd", id: 2, snapshot: null, retainedBytes: 0 }];
+  const rows = [{ name: "etcd", id: 2, snapshot: null, retainedBytes: 0, version: 1 }];
   const client = stub<RaftClient>({ stateMachines: async () => rows, close: async () => {} });
   const events: EtcdEvent[] = [];
   const controller = new AbortController();

@@ -216,8 +216,8 @@ describe("the status report", () => {
   it("ends with the state machines and the last client entry since release 1.1.0", () => {
     const snapshot = { lastIncludedIndex: 20, recordIndex: 23, attemptId: 7, bytes: 9, timeMs: 8 };
     const stateMachines = [
-      { name: "bank", id: 5, snapshot, retainedBytes: 47 },
-      { name: "counter", id: 6, snapshot: null, retainedBytes: 48 },
+      { name: "bank", id: 5, snapshot, retainedBytes: 47, version: 1 },
+      { name: "counter", id: 6, snapshot: null, retainedBytes: 48, version: 1 },
     ];
     const text = [
       REPORT_TEXT.slice(0, -1),

@@ -21,7 +21,7 @@ function tableAfter(changes: Readonly<Record<number, StateMachineChange>>): Stat
 const CREATE = { type: "create", name: "bank" } as const;
 
 function snapshot(lastIncludedIndex: number, id = 10): StateMachineChange {
-  return { type: "snapshot", id, attemptId: 7, lastIncludedIndex, bytes: 99 };
+  return { type: "snapshot", id, attemptId: 7, lastIncludedIndex, bytes: 99, version: 1 };
 }
 
 describe("applyStateMachineChange", () => {
@@ -59,7 +59,7 @@ describe("applyStateMachineChange", () => {
   it("does not let a repeated delete record remove a later state machine of the same name", () => {
     const remove = { type: "delete", id: 10 } as const;
     expect(tableAfter({ 10: CREATE, 11: remove, 12: CREATE, 13: remove })).toEqual({
-      rows: [{ name: "bank", id: 12, snapshot: null }],
+      rows: [{ name: "bank", id: 12, snapshot: null, version: 1 }],
       lastDeleteIndex: 11,
     });
   });

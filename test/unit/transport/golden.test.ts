@@ -45,6 +45,7 @@ import {
   encodePrefixed,
   NO_STATE_MACHINES,
   STATE_MACHINES_FORMAT,
+  VERSIONS_FORMAT,
   type StateMachineChange,
   stateMachineChange,
 } from "../../../src/protocol/state-machines.ts";
@@ -81,6 +82,7 @@ import {
   requests,
   responses,
   stateMachineRequests,
+  versionRequests,
   stateMachineResponse,
   stateMachineRows,
 } from "../../support/fuzz/sample-frames.ts";
@@ -136,11 +138,18 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
 
 const stateMachineChanges: readonly StateMachineChange[] = [
   { type: "create", name: "bank" },
-  { type: "snapshot", id: 9, attemptId: 2 ** 52 + 1, lastIncludedIndex: 500, bytes: 50e6 },
+  {
+    type: "snapshot",
+    id: 9,
+    attemptId: 2 ** 52 + 1,
+    lastIncludedIndex: 500,
+    bytes: 50e6,
+    version: 1,
+  },
   { type: "delete", id: 9 },
 ];
 const prefixed = new Uint8Array(
-  encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, counter: 3 }, bytes),
+  encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, version: 0, counter: 3 }, bytes),
 );
 const stateMachineRecords: typeof records = [
   ["command", [prefixed, prefixed], null],
@@ -149,6 +158,28 @@ const stateMachineRecords: typeof records = [
     (change) =>
       [change.type, [encode(stateMachineChange, change)], { stateMachineChange: change }] as const,
   ),
+];
+
+const upgrade = { type: "upgrade", id: 9, version: 300 } as const;
+const versionedSnapshot = {
+  ...upgrade,
+  type: "snapshot",
+  attemptId: 7,
+  lastIncludedIndex: 500,
+  bytes: 9,
+} as const;
+const versionRecords: typeof records = [
+  [
+    "command",
+    [new Uint8Array(encodePrefixed({ id: 9, senderId: 7, version: 300, counter: 3 }, bytes))],
+    null,
+  ],
+  ["upgrade", [encode(stateMachineChange, upgrade)], { stateMachineChange: upgrade }],
+  [
+    "versionedSnapshot",
+    [encode(stateMachineChange, versionedSnapshot)],
+    { stateMachineChange: versionedSnapshot },
+  ],
 ];
 
 const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
@@ -190,6 +221,18 @@ const headerWithStateMachines = {
       ...segmentHeader.snapshot!.summary,
       format: STATE_MACHINES_FORMAT,
       stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
+    },
+  },
+};
+const upgradedRow = { name: "bank", id: 9, snapshot: null, version: 300 };
+const headerWithVersions = {
+  ...segmentHeader,
+  snapshot: {
+    ...segmentHeader.snapshot!,
+    summary: {
+      ...segmentHeader.snapshot!.summary,
+      format: VERSIONS_FORMAT,
+      stateMachines: { rows: [upgradedRow], lastDeleteIndex: 0 },
     },
   },
 };
@@ -351,6 +394,16 @@ const samples: readonly Sample[] = [
     read: (text) => decodeResponse(pack([12, text])),
     isText: true,
   },
+  // Release 1.2.0 added the following samples.
+  ...versionRecords.map(recordSample),
+  segmentHeaderSample(headerWithVersions),
+  responseSample({
+    type: "stateMachines",
+    rows: [{ ...upgradedRow, retainedBytes: 5 }],
+    commitIndex: 10,
+    snapshotNeededId: null,
+  }),
+  ...versionRequests.map(requestSample),
 ];
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {

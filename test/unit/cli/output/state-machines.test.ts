@@ -14,15 +14,15 @@ describe("formatStateMachineTable", () => {
       timeMs: 0,
     };
     const rows = [
-      { name: "bank", id: 2, snapshot, retainedBytes: 32e6 },
-      { name: "counter", id: 98, snapshot: null, retainedBytes: 32e6 },
+      { name: "bank", id: 2, snapshot, retainedBytes: 32e6, version: 1 },
+      { name: "counter", id: 98, snapshot: null, retainedBytes: 32e6, version: 1 },
     ];
     const text = formatStateMachineTable(rows, 100, 180_000, new CommandSuggestions("raft"));
     const [table, ...warnings] = text.split("\n\n");
     expect(table?.split("\n")).toEqual([
-      "NAME     ID  SNAPSHOT  AGE  RETAINED LOG  STATUS",
-      "bank      2      5 MB   3m         32 MB  ok",
-      "counter  98      none    -         32 MB  incomplete",
+      "NAME     ID  VERSION  SNAPSHOT  AGE  RETAINED LOG  STATUS",
+      "bank      2        1      5 MB   3m         32 MB  ok",
+      "counter  98        1      none    -         32 MB  incomplete",
     ]);
     expect(warnings).toEqual([
       expect.stringMatching(

@@ -12,6 +12,7 @@ import {
 
 const SNAPSHOT = encode(stateMachineChange, {
   type: "snapshot",
+  version: 1,
   id: 2,
   attemptId: 1,
   lastIncludedIndex: 5,

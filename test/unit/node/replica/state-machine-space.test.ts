@@ -22,7 +22,7 @@ function rowOf(id: number, lastIncludedIndex: number, bytes = 0): StateMachineRo
     bytes,
     timeMs: 0,
   };
-  return { name: `machine-${id}`, id, snapshot };
+  return { name: `machine-${id}`, version: 1, id, snapshot };
 }
 
 /** Creates a leader whose committed log has `segments` closed segments of ten entries and 10 MB. */

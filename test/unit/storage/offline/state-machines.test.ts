@@ -8,6 +8,7 @@ import {
   lastIncludedIndexOf,
   MAX_STATE_MACHINES,
   STATE_MACHINES_FORMAT,
+  VERSIONS_FORMAT,
   type StateMachineRow,
 } from "../../../../src/protocol/state-machines.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
@@ -62,6 +63,16 @@ describe("a backup of a trimmed log", () => {
     backUp(history, disk, history.send(), history.send(), []);
     expect(formatsOf(disk)).toEqual([FIRST_FORMAT, STATE_MACHINES_FORMAT]);
     expect(OfflineLog.open(disk)?.stateMachines()).toEqual(history.rowsAt());
+  });
+
+  it("keeps the version of a state machine whose upgrade record was trimmed", () => {
+    const [history, disk] = [new StateMachineHistory(), new FakeDisk()];
+    const id = history.change({ type: "create", name: "a" });
+    const upgrade = history.change({ type: "upgrade", id, version: 2 });
+    backUp(history, disk, upgrade + 1, history.snapshot(id), history.rowsAt());
+    backUp(history, disk, history.send(), history.send(), history.rowsAt());
+    expect(formatsOf(disk)).toEqual([STATE_MACHINES_FORMAT, VERSIONS_FORMAT]);
+    expect(restored(disk).stateMachines()).toMatchObject([{ id, version: 2 }]);
   });
 
   it("gains the state machines that release 1.0.0 left out when it started the backup", () => {
@@ -153,6 +164,7 @@ const STEPS = [
   "create",
   "create",
   "delete",
+  "upgrade",
   "propose",
   "propose",
   "snapshot",
@@ -174,6 +186,8 @@ function createHistory(
     if (step === "create" && canCreate) history.change({ type: "create", name });
     else if (id === undefined) history.send();
     else if (step === "delete") history.change({ type: "delete", id });
+    else if (step === "upgrade")
+      history.change({ type: "upgrade", id, version: history.versionAt(id) + 1 });
     else if (step === "propose") history.propose(id);
     else if (step === "snapshot") history.snapshot(id, Math.max(id, history.lastIndex - lag));
     else if (step === "snapshot all" && lag < 2) for (const row of rows) history.snapshot(row.id);
