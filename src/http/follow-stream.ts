@@ -76,9 +76,7 @@ async function* generateChunks(
   feed: LogFeed,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  // Send a byte even if there are no entries yet, because Bun sends the response headers only with
-  // the first byte of the body.
-  yield* firstPage.lines.length > 0 ? slicePage(firstPage) : [KEEPALIVE];
+  yield* slicePage(firstPage);
   let { next } = firstPage;
   try {
     for await (const page of feed.subscribe(next, signal)) {
