@@ -3,7 +3,7 @@
  *
  * macOS compares each page that it loads with a hash in the file's code signature, and kills the
  * process if they differ. For Intel Macs, the bundler embeds our program in the Bun runtime but
- * keeps the runtime's original signature, which no longer matches.
+ * leaves a signature in which some hashes no longer match.
  *
  *     Mach-O header, load commands | segments ... | __LINKEDIT ... | signature
  *                                                                  ^ all bytes before this are signed

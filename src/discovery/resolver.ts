@@ -1,4 +1,4 @@
-/** Resolves host names without blocking the threads that a node needs. */
+/** Resolves host names in a way that does not delay the exit of a program. */
 
 import { execFile } from "node:child_process";
 import { lookup } from "node:dns/promises";
@@ -21,8 +21,9 @@ const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }
  * Resolves a host name with the system's resolver, which also covers /etc/hosts and mDNS names such
  * as lab-07.local.
  *
- * On Bun, the lookup runs in a child process because it can block for ten seconds. In this process,
- * it would occupy one of the few threads that also sync the log to disk. Node.js runs only clients,
+ * On Bun, the lookup runs in a child process because it can block for ten seconds, and a lookup in
+ * this process cannot be canceled. Before Bun 1.5.0, on which a program may still embed a node, it
+ * would also occupy one of the few threads that sync the log to disk. Node.js runs only clients,
  * and its `process.execPath` may be a packaged application that cannot run a script.
  */
 export function systemResolve(name: string, signal: AbortSignal): Promise<string | null> {

@@ -10,8 +10,8 @@
  *   small datagrams.
  * - Addresses are always IPv4 literals, so we bypass the resolver. A lookup would cost as much as
  *   the send, and would delay the datagram until after the current event loop iteration.
- * - Bun delivers datagrams until none is left and runs no timers meanwhile, so a flood would stop
- *   heartbeats. After a time limit, we queue further datagrams until the timers have run.
+ * - Bun delivers up to 256 datagrams before it runs timers, so a flood of large datagrams would
+ *   delay heartbeats. After a time limit, we queue further datagrams until the timers have run.
  * - If the kernel has no buffer space, we drop outgoing datagrams briefly. The layers above
  *   retransmit.
  */
