@@ -18,7 +18,9 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     const { api, node } = await startWithGateway(fixture);
     const before = processUse(node.pid).cpuSeconds;
     const request = "GET /metrics HTTP/1.1\r\nHost: x\r\n";
-    await api.exchange(`${`${request}\r\n`.repeat(10_000)}${request}Connection: close\r\n\r\n`);
+    const pipeline = `${`${request}\r\n`.repeat(19)}${request}Connection: close\r\n\r\n`;
+    const responses = await Promise.all(Array.from({ length: 500 }, () => api.exchange(pipeline)));
+    expect(responses.join("").match(/HTTP\/1.1 200 /g)).toHaveLength(10_000);
     // Compare CPU time, not elapsed time. Serving the requests would cost the node several seconds.
     expect(processUse(node.pid).cpuSeconds - before).toBeLessThan(0.5);
     expect(await api.post("after")).toMatchObject({ status: 200 });
