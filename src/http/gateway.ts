@@ -7,6 +7,7 @@ import { hostname } from "node:os";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
 import { sleep } from "../os/clock.ts";
+import { orNull } from "../os/disk.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
@@ -86,7 +87,8 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
   const outOfMemory = Promise.withResolvers<void>();
   const checkMemory = (): void => {
     budget.reclaim();
-    if (process.memoryUsage.rss() > MAX_MEMORY_BYTES) outOfMemory.resolve();
+    // The query fails if connections have used up all file descriptors.
+    if ((orNull(() => process.memoryUsage.rss()) ?? 0) > MAX_MEMORY_BYTES) outOfMemory.resolve();
     cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
   };
   let cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
