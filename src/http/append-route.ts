@@ -16,7 +16,7 @@ import { IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
  * @throws {RaftError} If the cluster does not acknowledge the append.
  */
 export async function handleAppend(
-  { client, clock }: RouteDependencies,
+  { client }: RouteDependencies,
   budget: TransferBudget,
   { req, env }: RouteContext,
 ): Promise<Response> {
@@ -44,12 +44,6 @@ export async function handleAppend(
     );
   }
   const entries = await readEntries(req.raw, env, budget);
-  // Let Bun parse the bytes after the body before anything is appended. If those bytes are invalid,
-  // for example because Content-Length is too small, Bun responds with 400 by itself and closes the
-  // connection.
-  await new Promise<void>((resolve) => clock.defer(resolve));
-  if (!env.isActive())
-    throw new Problem(400, "Nothing was appended, because the connection was closed.");
   // Disable the connection's idle timeout, because the append has its own timeout, which may be
   // longer.
   env.setIdleTimeout(0);

@@ -64,6 +64,16 @@ describe("the HTTP gateway", () => {
   it.each([
     ["a Content-Length that counts characters", "Content-Length: 5\r\n\r\nhéllö"],
     ["a trailer field", "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX-Sum: 1\r\n\r\n"],
+  ])("acknowledges the entry that it appends if a request has %s", async (_, rest) => {
+    const { index } = await api.post("before");
+    const requestStart = "POST /log HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n";
+    expect(await api.exchange(requestStart + rest)).toMatch(/^HTTP\/1.1 200 /);
+    expect(await api.post("after")).toMatchObject({ index: index + 2 });
+  });
+
+  it.each([
+    ["a chunk that is too long", "Transfer-Encoding: chunked\r\n\r\n1\r\nab\r\n0\r\n\r\n"],
+    ["an invalid trailer", "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nX \u0001\r\n\r\n"],
   ])(
     "responds with 400 and appends nothing if a request is malformed (it has %s)",
     async (_, rest) => {
