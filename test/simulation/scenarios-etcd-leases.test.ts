@@ -113,7 +113,7 @@ describe("a lease", () => {
   it("expires although the leader changes every second", async () => {
     const id = await etcd.grant(server, 4);
     await etcd.put(server, "lock", "", { lease: id });
-    const endMs = etcd.nowMs + 7_000;
+    const endMs = etcd.nowMs + 10_000;
     let elections = 0;
     for (; etcd.nowMs < endMs; elections++) {
       const nextMs = etcd.nowMs + 1_000;
@@ -173,7 +173,8 @@ describe("the expiry of many leases on three servers", () => {
     for (const machine of machines) machine.kill();
     await etcd.sim.runFor(30_000);
     for (const machine of machines) machine.start();
-    await etcd.sim.runFor(4_000);
+    // The grace period is a little longer than the outage.
+    await etcd.sim.runFor(40_000);
     expect(await remainingLeases()).toBe(0);
     expect(etcd.lastIndex - lastIndex).toBeLessThan(3 * COUNT + 10);
   });

@@ -5,7 +5,7 @@ import { type Clock, sleep } from "../../os/clock.ts";
 import { catchUp, type StoreReplica } from "./replica.ts";
 
 /** The silence after which the monitor probes. An idle replica has contact once a second. */
-const SUSPICION_MS = 1_500;
+export const SUSPICION_MS = 1_500;
 /** The time for which a probe waits. The leader is therefore lost after 3 s of silence. */
 const PROBE_TIMEOUT_MS = 1_500;
 /** The shortest pause before a probe. Some errors occur immediately, without any network delay. */

@@ -1,14 +1,23 @@
 /**
- * Measures the TTL of every lease on this server's monotonic clock.
+ * Decides when leases expire.
  *
- * A timer starts when this server applies a grant or a renewal, or when the server starts. Both are
- * later than the time at which the client sent the request, so no timer ends early.
+ * The age of a lease is the time on the `LeaseClock` since this server applied its grant or last
+ * renewal. That is later than the time at which the client sent the request, so no timer ends
+ * early. A lease expires when its age reaches its TTL plus its grace period.
+ *
+ * The grace period lets the holder reconnect after an outage. Only the longest outage since the
+ * last renewal counts, so repeated elections cannot keep a lease forever (etcd-io/etcd#9888).
+ * Neither can repeated restarts, because a new server continues from the ages that checkpoints have
+ * recorded in the store.
  */
 
-import type { MonotonicMs } from "../../base/types.ts";
+import type { LogIndex } from "../../base/types.ts";
 import { afterPendingIo, type Clock } from "../../os/clock.ts";
 import type { LeaseId } from "../messages.ts";
-import type { StoreLease } from "../store/lease-registry.ts";
+import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";
+import type { Store } from "../store/store.ts";
+import { LeaseClock } from "./lease-clock.ts";
+import { type StoreReplica, tryPropose } from "./replica.ts";
 
 /**
  * The interval at which the timers are checked. Servers start at different times, so their ticks do
@@ -17,55 +26,65 @@ import type { StoreLease } from "../store/lease-registry.ts";
 export const TICK_MS = 250;
 /** The maximum number of expiries that one server has in flight. */
 export const MAX_EXPIRY_BATCH = 500;
+/** The grace period after the shortest outage. It covers gRPC's first attempts to reconnect. */
+const MIN_GRACE_MS = 3_000;
+/** The longest grace period. gRPC waits for up to 120 s plus 20% between two attempts. */
+const MAX_GRACE_MS = 150_000;
+/**
+ * The interval between checkpoints, as a fraction of the time for which the server has run. A
+ * server that is restarted often thus records most of its time, and a stable one rarely writes.
+ */
+const CHECKPOINT_INTERVAL_FRACTION = 1 / 4;
+const MIN_CHECKPOINT_INTERVAL_MS = 500;
+const MAX_CHECKPOINT_INTERVAL_MS = 60_000;
 
 interface LeaseTimer {
   readonly lease: StoreLease;
-  readonly deadlineMs: MonotonicMs;
-  /** The number of the first tick at or after the deadline. */
+  /** The time on the lease clock at which the age of the lease equals its TTL. */
+  readonly ttlEndMs: number;
+  readonly graceMs: number;
+  /** The number of the first tick at or after the end of the grace period. */
   readonly tick: number;
 }
 
 /** The timers of all leases. Starting or canceling one takes constant time. */
 export class LeaseTimers {
   readonly #clock: Clock;
-  readonly #expire: (leases: readonly StoreLease[]) => Promise<boolean>;
-  /** The time of tick 0. */
-  readonly #originMs: MonotonicMs;
+  readonly #leaseClock: LeaseClock;
+  readonly #replica: StoreReplica;
+  readonly #store: Store;
   readonly #timers = new Map<LeaseId, LeaseTimer>();
   /** The timers that have not ended, by their tick. */
   readonly #running = new Map<number, Set<LeaseTimer>>();
-  /** The timers that have ended, oldest first. Each stays until its lease is renewed or removed. */
+  /** The timers that have ended, oldest first. */
   readonly #ended = new Set<LeaseTimer>();
+  /** The applied index, and the time on the lease clock, from which the next checkpoint counts. */
+  #unrecordedSince: { readonly index: LogIndex; readonly timeMs: number };
   /** The first tick that has not been processed. */
   #nextTick = 0;
-  /** Cancels the next tick. Null if none is scheduled, because there is no lease. */
-  #cancelTick: (() => void) | null = null;
-  #isExpiring = false;
+  #cancelTick = (): void => {};
+  #writeState: "idle" | "writing" | "failed" = "idle";
   #isClosed = false;
 
-  /**
-   * @param expire - Tries to expire leases whose timers have ended. If it resolves with true, each
-   *   of those timers has been restarted or canceled. Otherwise the next tick calls it again.
-   */
-  constructor(clock: Clock, expire: (leases: readonly StoreLease[]) => Promise<boolean>) {
+  /** Starts a timer for each lease in `store`, which must be the state of `replica`. */
+  constructor(clock: Clock, replica: StoreReplica, store: Store) {
     this.#clock = clock;
-    this.#expire = expire;
-    this.#originMs = clock.monotonicMs();
+    this.#leaseClock = new LeaseClock(clock, replica);
+    this.#replica = replica;
+    this.#store = store;
+    this.#unrecordedSince = { index: replica.appliedIndex, timeMs: 0 };
+    for (const lease of store.leases()) {
+      const age = store.leaseAge(lease.id);
+      // A wrong wall clock can change only the grace period, so it cannot shorten the TTL.
+      const graceMs = graceAfter(longestOutageMs(age, clock.wallMs()));
+      this.#set(lease, lease.ttl * 1_000 - age.ageMs, graceMs);
+    }
+    this.#scheduleTick(TICK_MS);
   }
 
   /** Starts the timer of a lease with its full TTL, and discards the lease's previous timer. */
   restart(lease: StoreLease): void {
-    this.cancel(lease.id);
-    const nowMs = this.#clock.monotonicMs();
-    const deadlineMs = nowMs + lease.ttl * 1_000;
-    const timer = { lease, deadlineMs, tick: Math.ceil(this.#ticksAt(deadlineMs)) };
-    this.#timers.set(lease.id, timer);
-    const others = this.#running.get(timer.tick);
-    if (others === undefined) this.#running.set(timer.tick, new Set([timer]));
-    else others.add(timer);
-    if (this.#cancelTick !== null) return;
-    this.#nextTick = Math.ceil(this.#ticksAt(nowMs));
-    this.#scheduleTick();
+    this.#set(lease, this.#leaseClock.nowMs() + lease.ttl * 1_000, 0);
   }
 
   /** Discards the timer of a lease, if it has one. */
@@ -79,49 +98,99 @@ export class LeaseTimers {
     if (others?.size === 0) this.#running.delete(timer.tick);
   }
 
-  /** Returns the time until the timer of a lease ends, or 0 if it has ended or does not exist. */
+  /** Returns the time until the timer of a lease ends, from 0 to its TTL, or 0 if it has none. */
   remainingMs(id: LeaseId): number {
-    const deadlineMs = this.#timers.get(id)?.deadlineMs ?? -Infinity;
-    return Math.max(0, deadlineMs - this.#clock.monotonicMs());
+    const timer = this.#timers.get(id);
+    if (timer === undefined) return 0;
+    const remainingMs = timer.ttlEndMs + timer.graceMs - this.#leaseClock.nowMs();
+    return Math.max(0, Math.min(remainingMs, timer.lease.ttl * 1_000));
   }
 
   /** Stops expiring leases. */
   close(): void {
     this.#isClosed = true;
-    this.#cancelTick?.();
+    this.#cancelTick();
   }
 
-  #ticksAt(timeMs: MonotonicMs): number {
-    return (timeMs - this.#originMs) / TICK_MS;
+  #set(lease: StoreLease, ttlEndMs: number, graceMs: number): void {
+    this.cancel(lease.id);
+    const timer = { lease, ttlEndMs, graceMs, tick: Math.ceil((ttlEndMs + graceMs) / TICK_MS) };
+    this.#timers.set(lease.id, timer);
+    const others = timer.tick < this.#nextTick ? this.#ended : this.#running.get(timer.tick);
+    if (others === undefined) this.#running.set(timer.tick, new Set([timer]));
+    else others.add(timer);
   }
 
-  #scheduleTick(): void {
-    const delayMs = this.#originMs + this.#nextTick * TICK_MS - this.#clock.monotonicMs();
+  #scheduleTick(delayMs: number): void {
     // Round up, because a timer that fires early finds nothing to do and must be set again.
-    this.#cancelTick = afterPendingIo(this.#clock, Math.max(1, Math.ceil(delayMs)), () =>
-      this.#handleTick(),
-    );
+    this.#cancelTick = afterPendingIo(this.#clock, Math.ceil(delayMs), () => this.#handleTick());
   }
 
   #handleTick(): void {
     if (this.#isClosed) return;
-    const lastTick = this.#ticksAt(this.#clock.monotonicMs());
-    for (; this.#nextTick <= lastTick; this.#nextTick++) {
+    const nowMs = this.#advance();
+    const { isRunning } = this.#leaseClock;
+    this.#scheduleTick(isRunning ? this.#nextTick * TICK_MS - nowMs : TICK_MS);
+    if (this.#writeState === "writing") return;
+    const isDue = isRunning && (this.#ended.size > 0 || this.#isCheckpointDue(nowMs));
+    // After a failure, only a successful write starts the lease clock again.
+    if (isDue || this.#writeState === "failed") void this.#checkpointAndExpire(nowMs);
+  }
+
+  /** Brings the timers up to the current time on the lease clock, and returns that time. */
+  #advance(): number {
+    const nowMs = this.#leaseClock.nowMs();
+    const outageMs = this.#leaseClock.isRunning ? this.#leaseClock.takeOutageMs() : null;
+    if (outageMs !== null) {
+      const graceMs = graceAfter(outageMs);
+      for (const timer of [...this.#timers.values()])
+        if (timer.graceMs < graceMs) this.#set(timer.lease, timer.ttlEndMs, graceMs);
+    }
+    for (; this.#nextTick * TICK_MS <= nowMs; this.#nextTick++) {
       for (const timer of this.#running.get(this.#nextTick) ?? []) this.#ended.add(timer);
       this.#running.delete(this.#nextTick);
     }
-    if (this.#timers.size === 0) this.#cancelTick = null;
-    else this.#scheduleTick();
-    if (!this.#isExpiring) void this.#expireEnded();
+    if (this.#timers.size === 0 || this.#store.checkpointIndex > this.#unrecordedSince.index)
+      this.#unrecordedSince = { index: this.#replica.appliedIndex, timeMs: nowMs };
+    return nowMs;
   }
 
-  async #expireEnded(): Promise<void> {
-    this.#isExpiring = true;
-    while (this.#ended.size > 0 && !this.#isClosed) {
+  #isCheckpointDue(nowMs: number): boolean {
+    const intervalMs = Math.min(nowMs * CHECKPOINT_INTERVAL_FRACTION, MAX_CHECKPOINT_INTERVAL_MS);
+    return nowMs - this.#unrecordedSince.timeMs >= Math.max(intervalMs, MIN_CHECKPOINT_INTERVAL_MS);
+  }
+
+  /**
+   * Writes a checkpoint, and then expires the leases whose timers have ended. The checkpoint comes
+   * first because it proves that the cluster accepts writes, and so would have accepted a renewal.
+   * It also makes this server apply all earlier renewals and the expiries of other servers.
+   */
+  async #checkpointAndExpire(nowMs: number): Promise<void> {
+    this.#writeState = "writing";
+    const { index: sinceIndex, timeMs } = this.#unrecordedSince;
+    const elapsedMs = Math.floor(nowMs - timeMs);
+    let write = tryPropose(this.#replica, [{ type: "checkpoint", sinceIndex, elapsedMs }]);
+    while ((await this.#leaseClock.observeWrite(write)) && !this.#isClosed) {
+      this.#advance();
+      if (this.#ended.size === 0 || !this.#leaseClock.isRunning) {
+        this.#writeState = "idle";
+        return;
+      }
       const batch: StoreLease[] = [];
       for (const { lease } of this.#ended) if (batch.push(lease) === MAX_EXPIRY_BATCH) break;
-      if (!(await this.#expire(batch))) break;
+      write = tryPropose(
+        this.#replica,
+        batch.map(({ id, renewalIndex }) => ({ type: "expire", id, renewalIndex })),
+      );
     }
-    this.#isExpiring = false;
+    this.#writeState = "failed";
   }
+}
+
+/**
+ * Returns the grace period after an outage. A client that backs off exponentially may wait about as
+ * long again as it has already tried (see doc/connection-backoff.md in gRPC's repository).
+ */
+function graceAfter(outageMs: number): number {
+  return Math.min(MIN_GRACE_MS + outageMs, MAX_GRACE_MS);
 }

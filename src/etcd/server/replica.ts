@@ -1,12 +1,11 @@
 /** Defines the operations that a server performs on its replica without a request by a client. */
 
 import { isRaftError, type ProposeOptions, type StateMachineReplica } from "../../index.ts";
-import { encodeCommand, type StoreResult } from "../store/commands.ts";
-import type { StoreLease } from "../store/lease-registry.ts";
+import { encodeCommand, type StoreCommand, type StoreResult } from "../store/commands.ts";
 import type { Store } from "../store/store.ts";
 
-/** The timeout of each step of an expiry. The lease timers try again after a failure. */
-const EXPIRY_TIMEOUT_MS = 2_000;
+/** The timeout of a checkpoint or an expiry. It must allow for several syncs of a slow disk. */
+const LEASE_WRITE_TIMEOUT_MS = 30_000;
 
 /** A replica of the state machine `etcd`. */
 export type StoreReplica = StateMachineReplica<Store, Uint8Array, StoreResult>;
@@ -37,28 +36,17 @@ export async function storeClusterId(
 }
 
 /**
- * Proposes the expiry of those leases that have been neither renewed nor removed in the meantime.
+ * Proposes checkpoints or expiries, and waits until the replica has applied them.
  *
- * @returns False if the cluster was unavailable, in which case some of the leases may remain.
+ * @returns False if the cluster was unavailable, in which case any of them may still be applied.
  */
-export async function expireLeases(
+export async function tryPropose(
   replica: StoreReplica,
-  leases: readonly StoreLease[],
+  commands: readonly StoreCommand[],
 ): Promise<boolean> {
-  const options = { timeoutMs: EXPIRY_TIMEOUT_MS };
+  const options = { timeoutMs: LEASE_WRITE_TIMEOUT_MS };
   try {
-    // An outdated expiry has no effect, so the read is not needed for safety. It keeps a server
-    // that lags or is cut off from appending useless commands.
-    const due = await replica.read(
-      (store) =>
-        leases.filter(({ id, renewalIndex }) => store.lease(id)?.renewalIndex === renewalIndex),
-      options,
-    );
-    await Promise.all(
-      due.map(({ id, renewalIndex }) =>
-        replica.propose(encodeCommand({ type: "expire", id, renewalIndex }), options),
-      ),
-    );
+    await Promise.all(commands.map((command) => replica.propose(encodeCommand(command), options)));
     return true;
   } catch (error) {
     if (!isRaftError(error)) throw error;

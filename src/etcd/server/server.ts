@@ -59,7 +59,7 @@ import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { LeaseTimers } from "./lease-timers.ts";
-import { catchUp, expireLeases, type StoreReplica, storeClusterId } from "./replica.ts";
+import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { WatchStream } from "./watch-stream.ts";
 
@@ -127,8 +127,7 @@ export class EtcdServer implements EtcdApi {
     const urls = { clientUrls: [clientUrl], peerUrls: [clientUrl] };
     this.#member = { id: hashToId(`${name} ${clientUrl}`), name, ...urls, isLearner: false };
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
-    this.#leaseTimers = new LeaseTimers(clock, (leases) => expireLeases(replica, leases));
-    for (const lease of store.leases()) this.#leaseTimers.restart(lease);
+    this.#leaseTimers = new LeaseTimers(clock, replica, store);
     this.#leaderMonitor = new LeaderMonitor(replica, clock, () => {
       for (const stream of this.#streams)
         if (stream.requiresLeader) stream.end(etcdError("noLeader"));

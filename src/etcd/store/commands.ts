@@ -38,6 +38,8 @@ export type StoreCommand =
   | { readonly type: "revoke"; readonly id: LeaseId }
   /** Revokes a lease if it exists and still has this `renewalIndex`, and otherwise does nothing. */
   | { readonly type: "expire"; readonly id: LeaseId; readonly renewalIndex: LogIndex }
+  /** Records that leases could be renewed for `elapsedMs` after `sinceIndex`, which is positive. */
+  | { readonly type: "checkpoint"; readonly sinceIndex: LogIndex; readonly elapsedMs: number }
   /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
   | { readonly type: "setClusterId"; readonly clusterId: string };
 
@@ -51,6 +53,7 @@ export interface StoreResponses {
   readonly renew: LeaseTtlResponse;
   readonly revoke: EmptyResponse;
   readonly expire: EmptyResponse;
+  readonly checkpoint: EmptyResponse;
   readonly setClusterId: EmptyResponse;
 }
 
@@ -70,6 +73,8 @@ const CODE = {
   renew: 7,
   revoke: 8,
   expire: 9,
+  /** An expiry with a negative index. That matches no lease, so release 1.1.0 ignores it. */
+  checkpoint: 9,
   setClusterId: 10,
 } as const;
 
@@ -190,6 +195,10 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       writer.leaseId(command.id);
       writer.integer(command.renewalIndex);
       break;
+    case "checkpoint":
+      writer.leaseId(BigInt(command.elapsedMs));
+      writer.integer(-command.sinceIndex);
+      break;
     case "setClusterId":
       writer.bytes(new TextEncoder().encode(command.clusterId));
       break;
@@ -235,8 +244,12 @@ function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "renew", id: reader.leaseId() };
     case CODE.revoke:
       return { type: "revoke", id: reader.leaseId() };
-    case CODE.expire:
-      return { type: "expire", id: reader.leaseId(), renewalIndex: reader.integer() };
+    case CODE.expire: {
+      const id = reader.leaseId();
+      const index = reader.integer();
+      if (index < 0) return { type: "checkpoint", sinceIndex: -index, elapsedMs: Number(id) };
+      return { type: "expire", id, renewalIndex: index };
+    }
     case CODE.setClusterId:
       return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
     default:

@@ -1,6 +1,6 @@
 /** Holds the leases, and the keys that are attached to each. It has no clock. */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex, WallMs } from "../../base/types.ts";
 import type { KeyValue, LeaseId } from "../messages.ts";
 import { type KeyString, toKeyString } from "./keys.ts";
 
@@ -13,9 +13,31 @@ export interface StoreLease {
   readonly renewalIndex: LogIndex;
 }
 
+/**
+ * What the log shows about the time since the last renewal of a lease. Only a server that starts
+ * reads it. No result of a command depends on it, so a replica may know less than another.
+ */
+export interface LeaseAge {
+  /** The time that checkpoints have counted. The true age is at least as high. */
+  readonly ageMs: number;
+  /** The longest period that no checkpoint has counted. */
+  readonly outageMs: number;
+  /** The leader's time at the renewal, or at the last checkpoint that counted. 0 if unknown. */
+  readonly recordedAtMs: WallMs;
+}
+
+/** The age of a lease from a snapshot that has no ages. */
+export const UNKNOWN_AGE: LeaseAge = { ageMs: 0, outageMs: 0, recordedAtMs: 0 };
+
+/** Returns the longest period between a renewal and `untilMs` that no checkpoint has counted. */
+export function longestOutageMs({ outageMs, recordedAtMs }: LeaseAge, untilMs: WallMs): number {
+  return recordedAtMs === 0 ? outageMs : Math.max(outageMs, untilMs - recordedAtMs);
+}
+
 /** The leases of a store. */
 export class LeaseRegistry {
   readonly #leases = new Map<LeaseId, StoreLease>();
+  readonly #ages = new Map<LeaseId, LeaseAge>();
   /** The attached keys of each lease that has had any. */
   readonly #keys = new Map<LeaseId, Set<KeyString>>();
 
@@ -40,13 +62,35 @@ export class LeaseRegistry {
   }
 
   /** Adds a lease, or replaces it after a renewal. */
-  set(lease: StoreLease): void {
+  set(lease: StoreLease, age: LeaseAge): void {
     this.#leases.set(lease.id, lease);
+    this.#ages.set(lease.id, age);
+  }
+
+  /** Returns the recorded age of a lease. */
+  ageOf(id: LeaseId): LeaseAge {
+    return this.#ages.get(id) ?? UNKNOWN_AGE;
+  }
+
+  /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */
+  addAge(sinceIndex: LogIndex, elapsedMs: number, nowMs: WallMs): void {
+    for (const { id, renewalIndex } of this.#leases.values()) {
+      if (renewalIndex > sinceIndex) continue;
+      const age = this.ageOf(id);
+      const outageMs = longestOutageMs(age, nowMs - elapsedMs);
+      this.#ages.set(id, { ageMs: age.ageMs + elapsedMs, outageMs, recordedAtMs: nowMs });
+    }
+  }
+
+  /** Gives every lease its full TTL again. */
+  resetAges(): void {
+    for (const [id, age] of this.#ages) this.#ages.set(id, { ...age, ageMs: 0 });
   }
 
   /** Removes a lease. */
   delete(id: LeaseId): void {
     this.#leases.delete(id);
+    this.#ages.delete(id);
     this.#keys.delete(id);
   }
 

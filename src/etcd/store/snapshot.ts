@@ -3,9 +3,10 @@
  * logs and backups, so a change to the format needs a new version. README.md describes the format.
  */
 
+import type { LogIndex } from "../../base/types.ts";
 import type { KeyValue, Revision } from "../messages.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
-import type { StoreLease } from "./lease-registry.ts";
+import type { LeaseAge, StoreLease } from "./lease-registry.ts";
 import type { StoreContents } from "./store.ts";
 
 const FORMAT_VERSION = 1;
@@ -18,6 +19,9 @@ type SnapshotHeader = readonly [
   revision: Revision,
   compactRevision: Revision,
   leaseCount: number,
+  // The rest is present after the first checkpoint. Release 1.1.0 ignores it.
+  checkpointIndex?: LogIndex,
+  leaseAges?: Uint8Array,
 ];
 
 /** Returns the values of a snapshot: a header, and blocks of leases and versions. */
@@ -30,7 +34,10 @@ export function encodeSnapshot(contents: StoreContents): unknown[] {
     compactRevision,
     leases.length,
   ];
-  const values: unknown[] = [header];
+  const { checkpointIndex, leaseAges } = contents;
+  const values: unknown[] = [
+    checkpointIndex === 0 ? header : [...header, checkpointIndex, encodeAges(leaseAges)],
+  ];
   const writer = new BinaryWriter();
   for (const lease of leases) {
     writer.leaseId(lease.id);
@@ -62,7 +69,8 @@ export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreCo
       "Cannot load the snapshot of the key-value store: its format is unknown. " +
         "If a newer release of raft wrote the snapshot, upgrade this server.",
     );
-  const [, clusterId, revision, compactRevision, leaseCount] = header as unknown as SnapshotHeader;
+  const [, clusterId, revision, compactRevision, leaseCount, checkpointIndex = 0, ages] =
+    header as unknown as SnapshotHeader;
   const leases: StoreLease[] = [];
   const versions: KeyValue[] = [];
   for (const block of blocks) {
@@ -79,5 +87,28 @@ export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreCo
         lease: reader.leaseId(),
       });
   }
-  return { clusterId, revision, compactRevision, leases, versions };
+  const leaseAges = ages === undefined ? [] : decodeAges(ages);
+  return { clusterId, revision, compactRevision, leases, leaseAges, checkpointIndex, versions };
+}
+
+function encodeAges(ages: readonly LeaseAge[]): Uint8Array {
+  const writer = new BinaryWriter();
+  for (const { ageMs, outageMs, recordedAtMs } of ages) {
+    writer.integer(ageMs);
+    writer.integer(outageMs);
+    writer.integer(recordedAtMs);
+  }
+  return writer.take();
+}
+
+function decodeAges(bytes: Uint8Array): LeaseAge[] {
+  const ages: LeaseAge[] = [];
+  const reader = new BinaryReader(bytes);
+  while (!reader.isAtEnd)
+    ages.push({
+      ageMs: reader.integer(),
+      outageMs: reader.integer(),
+      recordedAtMs: reader.integer(),
+    });
+  return ages;
 }

@@ -1,6 +1,7 @@
 /** Implements the key-value store: the reads, and the effect of each command. */
 
 import { assert } from "../../base/assert.ts";
+import type { LogIndex } from "../../base/types.ts";
 import type { ApplyContext } from "../../index.ts";
 import type { EtcdErrorName } from "../errors.ts";
 import type {
@@ -23,7 +24,7 @@ import type {
 import type { StoreCommand, StoreResult } from "./commands.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "./keys.ts";
-import { LeaseRegistry, type StoreLease } from "./lease-registry.ts";
+import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   MAX_TXN_READ_BYTES,
@@ -40,6 +41,9 @@ import { isReadOnlyTxn } from "./validation.ts";
 export interface StoreContents extends KeySpaceContents {
   readonly clusterId: string | null;
   readonly leases: readonly StoreLease[];
+  /** The ages in the order of `leases`, or an empty list if they are unknown. */
+  readonly leaseAges: readonly LeaseAge[];
+  readonly checkpointIndex: LogIndex;
 }
 
 /** The effects of one command. Later commands do not change this object. */
@@ -64,6 +68,7 @@ export class Store {
   readonly #keys: KeySpace;
   readonly #leases = new LeaseRegistry();
   #clusterId: string | null;
+  #checkpointIndex: LogIndex;
   /** The revision that the writes of the current command get. */
   #writeRevision: Revision = 0;
   /** The lease that the current command has granted or renewed. */
@@ -76,7 +81,9 @@ export class Store {
     this.#limits = limits;
     this.#keys = new KeySpace(contents);
     this.#clusterId = contents?.clusterId ?? null;
-    for (const lease of contents?.leases ?? []) this.#leases.set(lease);
+    this.#checkpointIndex = contents?.checkpointIndex ?? 0;
+    for (const [position, lease] of contents?.leases.entries() ?? [])
+      this.#leases.set(lease, contents?.leaseAges[position] ?? UNKNOWN_AGE);
     for (const kv of contents?.versions ?? [])
       if (kv.lease !== 0n && this.#keys.get(toKeyString(kv.key)) === kv) this.#leases.attach(kv);
   }
@@ -94,6 +101,11 @@ export class Store {
   /** The ID from the latest `setClusterId` command, or null before the first. */
   get clusterId(): string | null {
     return this.#clusterId;
+  }
+
+  /** The log index of the last checkpoint that took effect, or 0 before the first. */
+  get checkpointIndex(): LogIndex {
+    return this.#checkpointIndex;
   }
 
   /** The size of the current versions and the leases, in bytes. */
@@ -140,6 +152,11 @@ export class Store {
     return this.#leases.list();
   }
 
+  /** Returns the age of a lease, as far as checkpoints have recorded it. */
+  leaseAge(id: LeaseId): LeaseAge {
+    return this.#leases.ageOf(id);
+  }
+
   /** Returns the keys that are attached to a lease, in byte order. */
   leaseKeys(id: LeaseId): Uint8Array[] {
     return this.#attachedVersions(id).map(({ key }) => key);
@@ -147,7 +164,10 @@ export class Store {
 
   /** Returns the contents as they are now, for a snapshot. */
   contents(): StoreContents {
-    return { ...this.#keys.contents(), clusterId: this.#clusterId, leases: this.leases() };
+    const { clusterId, checkpointIndex } = this;
+    const leases = this.leases();
+    const leaseAges = leases.map(({ id }) => this.leaseAge(id));
+    return { ...this.#keys.contents(), clusterId, leases, leaseAges, checkpointIndex };
   }
 
   /** Applies a command, and retains its byte arrays. A command that fails changes nothing. */
@@ -199,7 +219,7 @@ export class Store {
         const { id } = command;
         const lease = this.lease(id);
         if (lease === null) return { header: this.#header(), id, ttl: 0 };
-        return this.#setLease({ id, ttl: lease.ttl, renewalIndex: context.index });
+        return this.#setLease(id, lease.ttl, context);
       }
       case "revoke":
         if (this.lease(command.id) === null) return "leaseNotFound";
@@ -209,7 +229,16 @@ export class Store {
         if (this.lease(command.id)?.renewalIndex === command.renewalIndex)
           this.#removeLease(command.id);
         return { header: this.#header() };
+      case "checkpoint":
+        // If the period began before the previous checkpoint, a part of it has been counted.
+        if (command.sinceIndex >= this.#checkpointIndex) {
+          this.#leases.addAge(command.sinceIndex, command.elapsedMs, context.timeMs);
+          this.#checkpointIndex = context.index;
+        }
+        return { header: this.#header() };
       case "setClusterId":
+        // The old cluster may have acknowledged renewals that this log lacks.
+        if (this.#clusterId !== command.clusterId) this.#leases.resetAges();
         // The old cluster may have used revisions that this log lacks. Each took a command, and the
         // indexes of a restored or recovered log continue after a gap, so the index exceeds them.
         if (this.#clusterId !== null && this.#clusterId !== command.clusterId)
@@ -290,11 +319,8 @@ export class Store {
     if (ttl > MAX_LEASE_TTL_SECONDS) return "leaseTtlTooLarge";
     if (this.lease(id) !== null) return "leaseExists";
     if (this.#freeBytes < OVERHEAD_BYTES) return "noSpace";
-    return this.#setLease({
-      id: id === 0n ? this.#chooseLeaseId(context) : id,
-      ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS),
-      renewalIndex: context.index,
-    });
+    const grantedId = id === 0n ? this.#chooseLeaseId(context) : id;
+    return this.#setLease(grantedId, Math.max(ttl, MIN_LEASE_TTL_SECONDS), context);
   }
 
   /**
@@ -307,10 +333,11 @@ export class Store {
     return id;
   }
 
-  #setLease(lease: StoreLease): StoreResult<"grant"> {
-    this.#leases.set(lease);
+  #setLease(id: LeaseId, ttl: number, { index, timeMs }: ApplyContext): StoreResult<"grant"> {
+    const lease = { id, ttl, renewalIndex: index };
+    this.#leases.set(lease, { ageMs: 0, outageMs: 0, recordedAtMs: timeMs });
     this.#renewedLease = lease;
-    return { header: this.#header(), id: lease.id, ttl: lease.ttl };
+    return { header: this.#header(), id, ttl };
   }
 
   #removeLease(id: LeaseId): void {

@@ -68,6 +68,9 @@ export class SimulatedEtcdFixture {
     const snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: 1_000 };
     const program = await this.sim.connect({ snapshotLimits });
     const { client, simClient } = program;
+    // A starting server compares its wall clock with the leader's times in the log.
+    const wallMs = this.sim.scenario.machine(1).wallClockOffsetMs + this.nowMs;
+    simClient.process.jumpWallClock(wallMs - simClient.process.clock.wallMs());
     const identity = { name: simClient.host, clientUrl: "http://127.0.0.1:2379" };
     const options = { client, clock: simClient.process.clock, limits: this.limits, ...identity };
     return { ...program, api: await this.sim.wait(EtcdServer.start(options)) };

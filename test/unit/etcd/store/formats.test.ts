@@ -69,6 +69,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["07 41 bfffffff1f", { type: "renew", id: -1n }],
   ["08 0007", { type: "revoke", id: 7n }],
   ["09 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
+  ["09 00a80f c001", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
   ["0a 026964", { type: "setClusterId", clusterId: "id" }],
 ];
 
@@ -160,6 +161,15 @@ describe("a snapshot", () => {
     fixture.store = fixture.definition.restore(GOLDEN_SNAPSHOT);
     expect([fixture.list({ revision: 4 }), fixture.list()]).toEqual([["a=1"], ["a=3"]]);
     expect(fixture.store.leaseKeys(7n)).toEqual([bytes("a")]);
+  });
+
+  it("has the ages of the leases at the end of its header after a checkpoint", () => {
+    const { store, definition } = new StoreFixture();
+    store.apply({ type: "grant", id: 7n, ttl: 5 }, { index: 12, timeMs: 1 });
+    store.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3 }, { index: 13, timeMs: 9 });
+    const golden = [[1, null, 1, -1, 1, 13, fromHex("03 05 09")], fromHex("0007 05 0c")];
+    expect(definition.snapshot(store)).toEqual(golden);
+    expect(definition.restore(golden).contents()).toEqual(store.contents());
   });
 
   it("is rejected if its version is unknown", () => {
