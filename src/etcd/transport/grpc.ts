@@ -48,8 +48,6 @@ export function createGrpcServer(registry: CallRegistry): Http2Server {
     streamResetBurst: UNLIMITED,
     streamResetRate: UNLIMITED,
   };
-  // The flow-control windows keep their default of 64 KiB. After `setLocalWindowSize`, Bun stops
-  // updating the windows of the streams, so larger requests would never arrive.
   const server = createServer(options);
   server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // A failed stream also emits `close`, which ends its call.
@@ -175,8 +173,7 @@ function reject(stream: ServerHttp2Stream, error: EtcdError, extra?: OutgoingHtt
 function stopRequests(stream: ServerHttp2Stream): void {
   if (stream.readableEnded) return;
   stream.resume();
-  // Closing the stream now would discard the trailers, which have only been queued.
-  setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR));
+  stream.close(constants.NGHTTP2_NO_ERROR);
 }
 
 function formatStatus({ status, message }: EtcdError): OutgoingHttpHeaders {

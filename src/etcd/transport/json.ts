@@ -145,13 +145,13 @@ class JsonChannel implements Channel {
   }
 
   write(bytes: Uint8Array, onWritten: () => void): void {
-    this.#prepareWrite(200);
+    this.#sendHeaders(200);
     this.output.write(bytes, onWritten);
   }
 
   succeed(bytes: Uint8Array | null): void {
     if (bytes !== null) return sendJson(this.output, 200, bytes);
-    this.#prepareWrite(200);
+    this.#sendHeaders(200);
     this.output.end();
   }
 
@@ -167,7 +167,7 @@ class JsonChannel implements Channel {
       http_status: STATUS_CODES[httpStatus],
       code: status,
     };
-    this.#prepareWrite(httpStatus);
+    this.#sendHeaders(httpStatus);
     this.output.end(`${JSON.stringify({ error: details })}\n`);
   }
 
@@ -175,8 +175,7 @@ class JsonChannel implements Channel {
     this.input.socket.destroy();
   }
 
-  #prepareWrite(httpStatus: number): void {
-    combineWrites(this.output);
+  #sendHeaders(httpStatus: number): void {
     if (!this.output.headersSent) this.output.writeHead(httpStatus, JSON_HEADERS);
   }
 }
@@ -191,18 +190,7 @@ function sendError(
 }
 
 function sendJson(response: ServerResponse, httpStatus: number, body: Uint8Array): void {
-  combineWrites(response);
   response.writeHead(httpStatus, { ...JSON_HEADERS, "content-length": body.length }).end(body);
-}
-
-/**
- * Sends all writes of this tick with one system call. Bun would otherwise use one for the headers,
- * and three for each chunk.
- */
-function combineWrites({ socket }: ServerResponse): void {
-  if (socket === null || socket.writableCorked > 0) return;
-  socket.cork();
-  process.nextTick(() => socket.uncork());
 }
 
 function ignore(): void {}

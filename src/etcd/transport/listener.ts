@@ -149,15 +149,14 @@ class Connections {
     socket.once("data", (chunk: Buffer) => {
       const bytes = Buffer.concat([received, chunk]);
       const start = bytes.toString("latin1", 0, HTTP2_PREFIX.length);
+      if (start !== HTTP2_PREFIX && HTTP2_PREFIX.startsWith(start))
+        return this.#selectProtocol(socket, bytes);
+      socket.unshift(bytes);
       if (start === HTTP2_PREFIX) {
         // A gRPC client may connect long before its first call.
         this.#stopTimer(socket);
         this.#grpc.emit("connection", socket);
-      } else if (HTTP2_PREFIX.startsWith(start)) return this.#selectProtocol(socket, bytes);
-      else this.#json.emit("connection", socket);
-      // Bun's HTTP/2 parser reads from the native socket, so it would miss bytes that were put back
-      // with `unshift`.
-      socket.emit("data", bytes);
+      } else this.#json.emit("connection", socket);
     });
   }
 
