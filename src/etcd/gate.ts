@@ -15,7 +15,7 @@ const MAX_WAITING_CALLS = 1_024;
 /**
  * Forwards each call to the current server. If there is none, the call waits, and fails without any
  * effect unless one starts in time. A stream that does not require a leader waits without a limit,
- * as in etcd.
+ * as in etcd, unless no server can start before an operator acts.
  */
 export class ApiGate {
   /** The methods for the transports. */
@@ -25,7 +25,8 @@ export class ApiGate {
   readonly #clock: Clock;
   readonly #waiting = new Set<(server: EtcdApi) => void>();
   #server: EtcdApi | null = null;
-  #refusal = etcdError("noLeader");
+  /** The reason why no server can start before an operator acts, or null if there is none. */
+  #lastingRefusal: EtcdError | null = null;
   #demand = (): void => {};
 
   constructor(clock: Clock) {
@@ -64,10 +65,18 @@ export class ApiGate {
     for (const proceed of this.#waiting) proceed(server);
   }
 
-  /** Makes calls wait, and fail with `refusal` if no server starts in time. */
-  shut(refusal: EtcdError = etcdError("noLeader")): void {
+  /**
+   * Makes calls wait, and fail if no server starts in time.
+   *
+   * @param lastingRefusal - The error of those calls, if the cause will not end by itself.
+   */
+  shut(lastingRefusal: EtcdError | null = null): void {
     this.#server = null;
-    this.#refusal = refusal;
+    this.#lastingRefusal = lastingRefusal;
+  }
+
+  get #refusal(): EtcdError {
+    return this.#lastingRefusal ?? etcdError("noLeader");
   }
 
   #forward<T>(call: EtcdCall, invoke: (server: EtcdApi) => Promise<T>): Promise<T> {
@@ -100,7 +109,8 @@ export class ApiGate {
         held.length = 0;
         handler = started;
       },
-      (error) => stream.end(error),
+      // etcd's Go client reports "no leader", but silently retries after any other refusal.
+      (error) => stream.end(call.requiresLeader ? etcdError("noLeader") : error),
     );
     return {
       handleRequest: (request) => deliver((to) => to.handleRequest(request)),
@@ -113,7 +123,11 @@ export class ApiGate {
     };
   }
 
-  /** Calls `onOpen` or `onFailure` later. Returns a function that cancels the wait. */
+  /**
+   * Calls `onOpen` or `onFailure` later. Returns a function that cancels the wait.
+   *
+   * @param waitMs - Null to wait for as long as there is no lasting refusal.
+   */
   #wait(
     waitMs: number | null,
     onOpen: (server: EtcdApi) => void,
@@ -124,17 +138,21 @@ export class ApiGate {
       return this.#clock.after(0, () => onFailure(this.#refusal));
     const cancel = (): void => {
       this.#waiting.delete(proceed);
-      cancelTimer?.();
+      cancelTimer();
     };
     const proceed = (server: EtcdApi): void => {
       cancel();
       onOpen(server);
     };
-    const fail = (): void => {
+    const handleTimeout = (): void => {
+      if (waitMs === null && this.#lastingRefusal === null) {
+        cancelTimer = this.#clock.after(MAX_GATE_WAIT_MS, handleTimeout);
+        return;
+      }
       cancel();
       onFailure(this.#refusal);
     };
-    const cancelTimer = waitMs === null ? null : this.#clock.after(waitMs, fail);
+    let cancelTimer = this.#clock.after(waitMs ?? MAX_GATE_WAIT_MS, handleTimeout);
     this.#waiting.add(proceed);
     return cancel;
   }

@@ -33,7 +33,7 @@ export const kvCommand: RaftCommand = {
     "A put without --ttl makes an expiring key permanent, as in etcd. To renew a key, put it again with --ttl before it expires. Add --if-value with the same value, so that you do not overwrite another client's change.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal. With --prefix, it prints one line per key: the key, a tab and the value, always escaped. Reads are linearizable.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
-    "`kv watch KEY` prints one line per change until you press Ctrl-C or --count is reached: the revision, put or delete, the key and the new value, escaped and separated by tabs. If the server restarts, the watch resumes without losing or repeating a change. If that is impossible, it exits with code 8.",
+    "`kv watch KEY` prints one line per change until you press Ctrl-C or --count is reached: the revision, put or delete, the key and the new value, escaped and separated by tabs. If the server restarts, stops responding or cannot reach a leader, the watch says so on standard error, and later resumes without losing or repeating a change. If that is impossible, it exits with code 8.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. Servers also do this automatically.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],

@@ -19,7 +19,7 @@ const RESPONSE_GRACE_MS = 2_000;
 /** The gRPC status codes with which the server rejects a request that can never succeed. */
 const REJECTIONS: ReadonlySet<number> = new Set([3, 5, 7, 8, 9, 11, 12]);
 /** The texts with which the server refuses a request for now, without applying it. */
-const NO_LEADER = "etcdserver: no leader";
+export const NO_LEADER = "etcdserver: no leader";
 const BUSY = "etcdserver: too many requests";
 const NO_SPACE = "etcdserver: mvcc: database space exceeded";
 const LEASE_NOT_FOUND = "etcdserver: requested lease not found";

@@ -2,10 +2,10 @@
 
 import type { Readable } from "node:stream";
 import { printable, printableJson } from "../../base/text.ts";
-import { sleep } from "../../os/clock.ts";
+import { type Clock, sleep } from "../../os/clock.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { callServer, type KvServer, sendRequest } from "./connection.ts";
+import { callServer, type KvServer, NO_LEADER, readJson, sendRequest } from "./connection.ts";
 import type { FindServer } from "./find-server.ts";
 import {
   fieldJson,
@@ -18,6 +18,9 @@ import {
 import type { KvRequest } from "./request.ts";
 
 const RECONNECT_DELAY_MS = 200;
+/** The interval at which a watch checks that its server still responds. */
+const PROBE_INTERVAL_MS = 2_000;
+const CONNECTION_LOST = "The connection to the etcd server was lost. Waiting for a server.";
 
 interface EventJson {
   readonly type?: "PUT" | "DELETE";
@@ -32,6 +35,12 @@ interface WatchJson {
   readonly compact_revision?: string;
   readonly cancel_reason?: string;
   readonly events?: readonly EventJson[];
+}
+
+/** One line of the response. A line with an error is the last. */
+interface WatchLine {
+  readonly result?: WatchJson;
+  readonly error?: { readonly message?: string };
 }
 
 /**
@@ -55,10 +64,15 @@ export async function watchKeys(
   if (terminal.stderrIsTerminal)
     terminal.printMessage(`Watching from revision ${nextRevision}. Press Ctrl-C to stop.`);
   let isConnected = true;
+  const onInterrupted = (text: string): void => {
+    if (isConnected) terminal.printMessage(text);
+    isConnected = false;
+  };
   let remaining = request.count ?? Infinity;
   for (;;) {
     const create = { ...range, start_revision: nextRevision, progress_notify: true };
-    for await (const message of server === null ? [] : openWatch(server, create, context)) {
+    const messages = server === null ? [] : openWatch(server, create, context, onInterrupted);
+    for await (const message of messages) {
       throwIfIncomplete(message, header, nextRevision);
       if (!isConnected) terminal.printMessage(`Resumed at revision ${nextRevision}.`);
       isConnected = true;
@@ -73,9 +87,7 @@ export async function watchKeys(
       const reached = Number(events.at(-1)?.kv.mod_revision ?? message.header.revision);
       nextRevision = Math.max(nextRevision, reached + 1);
     }
-    if (isConnected)
-      terminal.printMessage("The connection to the etcd server was lost. Waiting for a server.");
-    isConnected = false;
+    onInterrupted(CONNECTION_LOST);
     await sleep(clock, RECONNECT_DELAY_MS);
     server = await findServer().catch((error: unknown) => {
       if (error instanceof CommandError) return null;
@@ -84,22 +96,61 @@ export async function watchKeys(
   }
 }
 
-/** Yields the messages of one watch, until the connection fails or ends. */
+/**
+ * Yields the messages of one watch, until the connection fails or ends.
+ *
+ * @param onInterrupted - Receives a message for the user if the cause of the end is known.
+ */
 async function* openWatch(
-  { port }: KvServer,
+  server: KvServer,
   create: object,
-  { signal }: CommandContext,
+  { clock, signal }: CommandContext,
+  onInterrupted: (text: string) => void,
 ): AsyncGenerator<WatchJson> {
+  const ended = new AbortController();
+  const abort = AbortSignal.any([signal, ended.signal]);
+  void untilUnresponsive(server, clock, abort).then(() => ended.abort());
   try {
-    const response = await sendRequest(port, "/v3/watch", { create_request: create }, signal);
+    // Without this header, a server that is cut off would keep the watch open and send no events.
+    const headers = { "grpc-metadata-hasleader": "true" };
+    const body = { create_request: create };
+    const response = await sendRequest(server.port, "/v3/watch", body, abort, headers);
     for await (const line of completeLines(response)) {
-      const { result } = JSON.parse(line) as { result?: WatchJson };
+      const { result, error } = JSON.parse(line) as WatchLine;
+      if (error?.message === NO_LEADER)
+        onInterrupted("The etcd server cannot reach a leader of the cluster. Waiting for one.");
       if (result === undefined) return;
       yield result;
     }
   } catch {
     // The caller connects again after any failure but Ctrl-C.
     signal.throwIfAborted();
+    if (ended.signal.aborted)
+      onInterrupted("The etcd server does not respond. Waiting for a server.");
+  } finally {
+    ended.abort();
+  }
+}
+
+/**
+ * Resolves when a request to the server times out, or when `signal` is aborted. A frozen server
+ * keeps its connections open, so its watches look like those of keys that do not change.
+ */
+async function untilUnresponsive(
+  { port, timeoutMs }: KvServer,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    await sleep(clock, PROBE_INTERVAL_MS, signal);
+    if (signal.aborted) return;
+    const timeout = AbortSignal.timeout(timeoutMs);
+    try {
+      await readJson(await sendRequest(port, "/raft", null, timeout));
+    } catch {
+      // If the server has exited, the watch's own connection shows that.
+      if (timeout.aborted) return;
+    }
   }
 }
 

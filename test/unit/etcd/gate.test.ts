@@ -2,6 +2,7 @@
 
 import { describe, expect, it, vi } from "vitest";
 import type { EtcdApi, StreamHandler } from "../../../src/etcd/api.ts";
+import { EtcdError, GRPC_STATUS } from "../../../src/etcd/errors.ts";
 import { ApiGate, MAX_GATE_WAIT_MS } from "../../../src/etcd/gate.ts";
 import type { WatchRequest } from "../../../src/etcd/messages.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
@@ -53,6 +54,20 @@ describe("ApiGate", () => {
     await time.run(MAX_GATE_WAIT_MS);
     expect(stream.end.mock.calls).toMatchObject([[{ message: NO_LEADER }]]);
   });
+
+  it.each([
+    [false, "raft: upgrade this server"],
+    [true, NO_LEADER],
+  ])(
+    "ends a waiting stream if no server can start (requires a leader: %s)",
+    async (requiresLeader, message) => {
+      const { time, gate, stream } = setUp();
+      gate.api.watch(stream, { ...CALL, requiresLeader });
+      gate.shut(new EtcdError(GRPC_STATUS.unavailable, "raft: upgrade this server"));
+      await time.run(MAX_GATE_WAIT_MS);
+      expect(stream.end.mock.calls).toMatchObject([[{ message }]]);
+    },
+  );
 
   it("does not forward a stream that its client has closed", () => {
     const { gate, server, stream, watch } = setUp();
