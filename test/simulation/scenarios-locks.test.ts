@@ -103,6 +103,24 @@ describe("a lock", () => {
   });
 });
 
+describe.each(["lock", "consumer"] as const)("the lease of a %s", (kind) => {
+  it("can be renewed after an outage that exceeds its TTL, and expires otherwise", async () => {
+    fixture = await ScenarioFixture.bootstrapped();
+    const runFor = (ms: number) => fixture.runFor(ms / fixture.cluster.electionTimeoutMs);
+    const client = await fixture.connectClient();
+    const { token } = acquiredLease(await settle("a lease", client.acquire("vip", kind, ANA)));
+    const renew = () => settle("a renewal", client.renew("vip", token, { ttlMs: ANA.ttlMs }));
+    const followers = fixture.cluster.others(fixture.leader()!);
+    for (const machine of followers) machine.kill();
+    await runFor(2 * ANA.ttlMs);
+    for (const machine of followers) machine.start();
+    await runFor(0.8 * ANA.ttlMs);
+    expect(await renew()).toBe(true);
+    await runFor(1.1 * ANA.ttlMs);
+    expect(await renew()).toBe(false);
+  });
+});
+
 describe("a consumer", () => {
   it("is refused an offset beyond the end of the log without waiting for the timeout", async () => {
     fixture = await ScenarioFixture.bootstrapped();
