@@ -12,6 +12,9 @@ import {
 } from "../support/etcd/kube-apiserver-fixture.ts";
 
 const CONFIG_MAPS = "/api/v1/namespaces/default/configmaps";
+const DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments";
+const PODS = "/api/v1/namespaces/default/pods";
+const SERVICE_ACCOUNTS = "/api/v1/namespaces/default/serviceaccounts";
 const SECRETS = "/api/v1/namespaces/default/secrets";
 const CACHED_SECRET_READS =
   /^apiserver_watch_cache_consistent_read_total\{fallback="false",.*resource="secrets",success="true"/;
@@ -24,19 +27,28 @@ const WRITER_COUNT = 4;
 const CONSISTENT_READ_COUNT = 3;
 /** The number of objects that the test creates before it kills the leader, and again afterward. */
 const OBJECTS_PER_PHASE = 60;
+const DEPLOYMENT_COUNT = 200;
+const REPLICAS = 5;
+/** The time that the controllers may take for all Deployments on a busy machine. */
+const ROLLOUT_TIMEOUT_MS = 200_000;
 
 /** Log messages which show that etcd lacks a feature, or gave an inconsistent response. */
 const STORAGE_COMPLAINT =
   /Unimplemented|RequestWatchProgress feature is not supported|Failed to (check|parse).*version|Cache consistency check failed|PrevKv=nil/i;
 
-/** Creates a ConfigMap. Retries after a failure, whose outcome is unknown. */
-async function createConfigMap(kubernetes: KubeApiserverFixture, name: string): Promise<void> {
+/** Creates an object in a collection. Retries after a failure, whose outcome is unknown. */
+async function create(
+  kubernetes: KubeApiserverFixture,
+  path: string,
+  name: string,
+  fields: object = {},
+): Promise<void> {
   let attempts = 0;
-  const create = async () => {
-    const status = await kubernetes.statusOf("POST", CONFIG_MAPS, { metadata: { name } });
+  const isCreated = async () => {
+    const status = await kubernetes.statusOf("POST", path, { metadata: { name }, ...fields });
     return status === CREATED || (attempts++ > 0 && status === CONFLICT);
   };
-  await until(`the ConfigMap ${name} is created`, create, TIMEOUT_MS);
+  await until(`${path}/${name} is created`, isCreated, TIMEOUT_MS);
 }
 
 describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400_000 }, () => {
@@ -66,7 +78,7 @@ describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400
       while (names.length < 2 * OBJECTS_PER_PHASE) {
         const name = `map-${names.length}`;
         if (names.push(name) === OBJECTS_PER_PHASE) await killLeader();
-        await createConfigMap(kubernetes, name);
+        await create(kubernetes, CONFIG_MAPS, name);
       }
     };
     await Promise.all(Array.from({ length: WRITER_COUNT }, write));
@@ -85,14 +97,14 @@ describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400
     });
 
     const { revision } = await kubernetes.list(CONFIG_MAPS);
-    await createConfigMap(kubernetes, "before-compaction");
+    await create(kubernetes, CONFIG_MAPS, "before-compaction");
     const oldList = `${CONFIG_MAPS}?resourceVersion=${revision}&resourceVersionMatch=Exact`;
     const isGone = async () => (await kubernetes.statusOf("GET", oldList)) === GONE;
     await until(`revision ${revision} is compacted`, isGone, TIMEOUT_MS, 250);
     await expect(survivor.post("kv/range", { key: btoa("any"), revision })).rejects.toThrow(
       "required revision has been compacted",
     );
-    await createConfigMap(kubernetes, "after-compaction");
+    await create(kubernetes, CONFIG_MAPS, "after-compaction");
     names.push("before-compaction", "after-compaction");
 
     // The watch has delivered each object exactly once, in the order of the revisions.
@@ -112,3 +124,54 @@ describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400
     expect(kubernetes.process.lines.filter((line) => STORAGE_COMPLAINT.test(line))).toEqual([]);
   });
 });
+
+const noControllersReason =
+  noKubeApiserverReason ??
+  (Bun.which("kube-controller-manager") === null
+    ? "needs the kube-controller-manager command"
+    : null);
+if (noControllersReason !== null) console.warn(`skipped: Deployments (${noControllersReason})`);
+
+describe.skipIf(noControllersReason !== null)(
+  "kube-controller-manager",
+  { timeout: 500_000 },
+  () => {
+    it("creates the 1,000 Pods of 200 Deployments", async () => {
+      const { fixture, urls } = await startEtcdCluster(
+        createFixture(),
+        3,
+        "--election-timeout",
+        "1s",
+      );
+      const kubernetes = await KubeApiserverFixture.start(
+        fixture,
+        `--etcd-servers=${urls.join(",")}`,
+      );
+      await create(kubernetes, SERVICE_ACCOUNTS, "default");
+      const manager = kubernetes.startControllers(fixture, ["deployment", "replicaset"]);
+      const createDeployment = (name: string) => {
+        const labels = { app: name };
+        const template = { metadata: { labels }, spec: { containers: [{ name, image: "none" }] } };
+        const spec = { replicas: REPLICAS, selector: { matchLabels: labels }, template };
+        return create(kubernetes, DEPLOYMENTS, name, { spec });
+      };
+      await Promise.all(
+        Array.from({ length: DEPLOYMENT_COUNT }, (_, at) => createDeployment(`app-${at}`)),
+      );
+
+      // A status counts the Pods only if the watches of Deployments, ReplicaSets and Pods all
+      // deliver.
+      let completeCount = 0;
+      const isComplete = async () => {
+        const { items } = await kubernetes.list(DEPLOYMENTS);
+        completeCount = items.filter(({ status }) => status?.replicas === REPLICAS).length;
+        return completeCount === DEPLOYMENT_COUNT;
+      };
+      const formatFailure = () =>
+        `all Deployments have their Pods, not only ${completeCount}:\n${manager.lines.slice(-5).join("\n")}`;
+      await until(formatFailure, isComplete, ROLLOUT_TIMEOUT_MS, 2_000);
+      expect((await kubernetes.list(PODS)).items).toHaveLength(DEPLOYMENT_COUNT * REPLICAS);
+      expect(kubernetes.process.lines.filter((line) => STORAGE_COMPLAINT.test(line))).toEqual([]);
+    });
+  },
+);

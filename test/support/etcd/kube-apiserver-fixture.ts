@@ -19,6 +19,7 @@ if (noKubeApiserverReason !== null) console.warn(`skipped: Kubernetes (${noKubeA
 export interface KubernetesObject {
   /** `resourceVersion` is the etcd revision of the object's latest change. */
   readonly metadata: { readonly name: string; readonly resourceVersion: string };
+  readonly status?: { readonly replicas?: number };
 }
 
 /** One line of the response to a watch request. */
@@ -72,6 +73,29 @@ export class KubeApiserverFixture {
       return (await this.statusOf("GET", "/readyz").catch(() => null)) === 200;
     };
     await until(formatFailure, isReady, START_TIMEOUT_MS, 250);
+  }
+
+  /** Starts `kube-controller-manager` for this API server, with the given controllers. */
+  startControllers(fixture: ProcessFixture, controllers: readonly string[]): RunningProcess {
+    const path = join(fixture.directory, "kubeconfig.json");
+    const name = "test";
+    const config = {
+      clusters: [{ name, cluster: { server: this.#url, "insecure-skip-tls-verify": true } }],
+      users: [{ name, user: { token: this.#token } }],
+      contexts: [{ name, context: { cluster: name, user: name } }],
+      "current-context": name,
+    };
+    writeFileSync(path, JSON.stringify(config));
+    const args = [
+      `--kubeconfig=${path}`,
+      `--controllers=${controllers.join(",")}`,
+      "--secure-port=0",
+      "--leader-elect=false",
+      // The default of 20 requests per second would cause no bursts.
+      "--kube-api-qps=1000",
+      "--kube-api-burst=1000",
+    ];
+    return fixture.start(args, { program: "kube-controller-manager" });
   }
 
   /** Sends a request, and returns the HTTP status of the response. */
