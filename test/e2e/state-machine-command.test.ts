@@ -76,9 +76,9 @@ describe("raft state-machine list", () => {
       `(state machine ${idle.id} upgraded to version 2)`,
     );
     expect((await fixture.mustRun(["state-machine", "list"])).split("\n")).toEqual([
-      expect.stringMatching(/^NAME +ID +VERSION +SNAPSHOT +AGE +RETAINED LOG +STATUS$/),
-      expect.stringMatching(`^bank +${bank.id} +1 +300 kB +\\d+m?s +60\\d kB +ok$`),
-      expect.stringMatching(`^idle +${idle.id} +2 +none +- +60\\d kB +ok$`),
+      expect.stringMatching(/^NAME +ID +VERSION +SNAPSHOT +AGE +RETAINED LOG +ENTRIES$/),
+      expect.stringMatching(`^bank +${bank.id} +1 +300 kB +\\d+m?s +60\\d kB +complete$`),
+      expect.stringMatching(`^idle +${idle.id} +2 +none +- +60\\d kB +complete$`),
       "",
     ]);
     const { snapshot, retainedBytes } = (await client.stateMachines())[0]!;

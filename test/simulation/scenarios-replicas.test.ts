@@ -531,3 +531,42 @@ describe("StateMachineReplica.close", () => {
     expect(apply).not.toHaveBeenCalled();
   });
 });
+
+describe("a malformed command", () => {
+  it.each([
+    ["throws", () => BigInt("x"), /BigInt/],
+    ["returns false", () => false, /it returned false/],
+    ["returns a reason", () => "too bad", /too bad/],
+    ["returns a promise", () => Promise.reject(new Error("late")), /must return a boolean/],
+  ])("is not appended if validate %s", async (_, reject, reason) => {
+    const validate = (line: string) => line !== "bad" || (reject() as never);
+    const { replica } = await fixture.replicate({ ...JOURNAL, validate });
+    const error = await fixture.failure(replica.propose("bad"));
+    expect(error).toMatchObject({
+      code: "INVALID_ARGUMENT",
+      summary: expect.stringMatching(reason),
+    });
+    expect(error.summary).toContain("The command is 'bad'");
+    expect(await fixture.propose(replica, "good")).toEqual([1]);
+    expect(replica.appliedIndex).toBe(replica.id + 1);
+  });
+
+  it("is applied if it is in the log, so that replicas with different checks do not diverge", async () => {
+    const { replica } = await fixture.replicate({ ...JOURNAL, validate: () => false });
+    await fixture.appendCommand(replica.id, "bad");
+    expect(await fixture.lines(replica)).toEqual(["bad"]);
+  });
+
+  it("appears in the error of apply with its index, as it was proposed", async () => {
+    const command = { amount: 5n, note: "x".repeat(9_000) };
+    const apply = (_: Journal, changed: typeof command): void => {
+      changed.amount = 0n;
+      throw new Error("no account");
+    };
+    const replica = await fixture.wait(fixture.admin.replicate("bank", { ...JOURNAL, apply }));
+    const { details, summary } = await fixture.failure(replica.propose(command));
+    expect(details).toEqual({ index: replica.id + 1, command });
+    expect(summary).toContain(`index ${replica.id + 1}: no account\nThe command is { amount: 5n,`);
+    expect(summary.length).toBeLessThan(500);
+  });
+});

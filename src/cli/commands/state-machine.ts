@@ -22,7 +22,7 @@ export const stateMachineCommand: RaftCommand = {
   notes: [
     "A state machine is created by the first program that replicates it with the client library. This command only manages existing ones. To learn how to write one, read the guide `raft help state-machines`.",
     "`state-machine list` shows the state machines, oldest first. It is the default if you give no subcommand. ID is the log index at which the state machine was created. VERSION is the highest version with which a replica has started; older replicas cannot run. SNAPSHOT and AGE are the size and the age of its latest snapshot. RETAINED LOG is the part of the log that cannot be trimmed until a replica writes a newer snapshot. All state machines share one log, so these sizes overlap.",
-    "A state machine is incomplete if the log lacks entries that a replica needs in order to start. This can happen only after `raft restore` or `raft recover`.",
+    "ENTRIES says incomplete if the log lacks entries that a replica needs in order to start. This can happen only after `raft restore` or `raft recover`. The command does not check that a replica is running or can apply the entries, because nodes never run your code.",
     "`state-machine delete NAME` permanently deletes the state and stops all replicas. The command asks for confirmation. It needs the cluster key, not a client key, and it works even if the disks are full. A program that replicates the name afterward creates a new state machine, which starts from the initial state.",
   ],
   positionals: { usage: "[list | delete NAME]", min: 0, max: 2, choices: ["list", "delete"] },

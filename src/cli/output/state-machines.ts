@@ -34,7 +34,8 @@ export function formatStateMachineTable(
       snapshot === null ? "-" : formatDuration(nowMs - snapshot.timeMs, "short"),
     ),
     right("RETAINED LOG", ({ retainedBytes }) => formatSize(retainedBytes)),
-    left("STATUS", (row) => (isIncomplete(row) ? "incomplete" : "ok"), {
+    // Nodes never run a definition, so they cannot know whether a replica can apply this log.
+    left("ENTRIES", (row) => (isIncomplete(row) ? "incomplete" : "complete"), {
       color: (row) => (isIncomplete(row) ? "red" : null),
     }),
   ];

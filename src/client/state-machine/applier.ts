@@ -193,19 +193,22 @@ export class Applier<State extends object, Command, Result> {
     // The proposer of such a command stops at the upgrade record, and reports it as not applied.
     if (Math.max(prefix.version, FIRST_VERSION) < this.#version) return;
     let result: Result;
-    let toError = decodeFailedError;
+    let isDecoded = false;
     try {
       // The proposing replica also applies the decoded command and not the caller's object, so that
       // all replicas see exactly the same value.
       const command = decodeValue(bytes, start, end) as Command;
-      toError = applyFailedError;
+      isDecoded = true;
       result = this.#definition.apply(this.state, command, { index, timeMs });
       if (result instanceof Promise) {
         result.catch(() => {});
         throw new TypeError("apply() returned a promise, but it must be synchronous");
       }
     } catch (cause) {
-      const error = toError(this.row.name, index, cause);
+      // Decode the command again, because `apply` may have changed it.
+      const error = isDecoded
+        ? applyFailedError(this.row.name, index, decodeValue(bytes, start, end), cause)
+        : decodeFailedError(this.row.name, index, cause);
       this.#listener.onFailed(prefix, error);
       throw error;
     }

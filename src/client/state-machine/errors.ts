@@ -1,20 +1,47 @@
 /** Builds the errors of state machines and their replicas. */
 
-import { messageOf } from "../../base/text.ts";
+import { inspect } from "node:util";
+import { messageOf, printable } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { MAX_STATE_MACHINES, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { RaftError, reworded } from "../errors.ts";
 import { outcomeUnknownError } from "../failures.ts";
 
+/** The length at which a message cuts off a command, in characters. */
+const MAX_SHOWN_COMMAND_LENGTH = 300;
+
 const UNKNOWN_OUTCOME_ADVICE =
   "The command is applied at most once, possibly later. Propose it again only if it has an ID by which apply() recognizes a duplicate.";
 
 /** Returns the error of a replica that could not apply the command at `index`. */
-export function applyFailedError(name: string, index: LogIndex, cause: unknown): RaftError {
-  const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}`;
+export function applyFailedError(
+  name: string,
+  index: LogIndex,
+  command: unknown,
+  cause: unknown,
+): RaftError {
+  const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}\nThe command is ${formatCommand(command)}`;
   const advice =
-    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica. To reject a command, apply() must return a result that says so, instead of throwing.";
-  return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
+    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica. To reject a command, apply() must return a result that says so, instead of throwing. To keep malformed commands out of the log, define validate().";
+  return new RaftError("APPLY_FAILED", summary, { details: { index, command }, advice, cause });
+}
+
+/** Returns the error for a command that the definition's `validate` has rejected. */
+export function invalidCommandError(command: unknown, cause: unknown): RaftError {
+  const summary = `invalid argument: validate() rejected the command: ${messageOf(cause)}\nThe command is ${formatCommand(command)}`;
+  const advice = "Nothing was proposed. Correct the command.";
+  return new RaftError("INVALID_ARGUMENT", summary, { advice, cause });
+}
+
+function formatCommand(command: unknown): string {
+  const text = inspect(command, {
+    depth: 4,
+    maxArrayLength: 16,
+    compact: true,
+    breakLength: Infinity,
+  });
+  const isCut = text.length > MAX_SHOWN_COMMAND_LENGTH;
+  return printable(text.slice(0, MAX_SHOWN_COMMAND_LENGTH)) + (isCut ? "..." : "");
 }
 
 /** Returns the error of a replica that has read a command which no `propose` could have written. */
@@ -22,7 +49,11 @@ export function decodeFailedError(name: string, index: LogIndex, cause: unknown)
   const summary = `the replica of state machine "${name}" has stopped, because it cannot decode the command at index ${index}: ${messageOf(cause)}`;
   const advice =
     "No replica can pass this command. Find the program that appended it, then delete the state machine or restore the cluster from an earlier backup.";
-  return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
+  return new RaftError("APPLY_FAILED", summary, {
+    details: { index, command: undefined },
+    advice,
+    cause,
+  });
 }
 
 /** Returns the error for a state that could not be turned into a snapshot. */

@@ -13,7 +13,7 @@ import { RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions, RULES } from "../validation.ts";
 import { Applier } from "./applier.ts";
-import { readFailedError, replicaClosedError } from "./errors.ts";
+import { invalidCommandError, readFailedError, replicaClosedError } from "./errors.ts";
 import { followLog } from "./log-follower.ts";
 import { Proposals } from "./proposals.ts";
 import { ReadBarrier } from "./read-barrier.ts";
@@ -80,6 +80,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * The program may then call `replicate` again. It need not handle the rejection.
    */
   readonly closed: Promise<void>;
+  readonly #definition: StateMachine<State, Command, Result>;
   readonly #group: SessionGroup;
   readonly #applier: Applier<State, Command, Result>;
   readonly #proposals: Proposals<Result>;
@@ -102,6 +103,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     const { row, definition, initialState, group, limits, options } = setup;
     this.name = row.name;
     this.id = row.id;
+    this.#definition = definition;
     this.#group = group;
     this.#lastContactMs = group.rpc.clock.monotonicMs();
     this.closed = new Promise((resolve, reject) => {
@@ -169,8 +171,9 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * @param command - Plain data that is at most about 1 MiB when encoded.
    * @throws {RaftError} If `isRetryable` is true, the command was not applied and never will be, so
    *   it is safe to propose it again. After `OUTCOME_UNKNOWN`, it is applied at most once, possibly
-   *   later. `INVALID_ARGUMENT` if the command is too large or not plain data. `APPLY_FAILED` if
-   *   `apply` threw an error, for this command or an earlier one.
+   *   later. `INVALID_ARGUMENT` if the command is too large or not plain data, or if `validate`
+   *   rejects it. `APPLY_FAILED` if `apply` threw an error, for this command or an earlier one.
+   *   `STATE_MACHINE_UPGRADED` if a newer version has started; the command was not applied.
    *
    * @example
    * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
@@ -179,6 +182,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     return new Promise((resolve, reject) => {
       if (options !== undefined) checkOptions(options, PROPOSE_OPTION_RULES);
       this.#throwIfRefusing();
+      this.#validate(command);
       this.#proposals.add(command, options, resolve, reject);
     });
   }
@@ -323,6 +327,20 @@ export class StateMachineReplica<State extends object, Command, Result> {
       const { timeoutMs = this.#group.timeoutMs, signal } = options;
       this.#barrier.add({ onReached, onFailed: reject, timeoutMs, signal });
     });
+  }
+
+  #validate(command: Command): void {
+    try {
+      const result: unknown = this.#definition.validate?.(command);
+      if (result === undefined || result === true) return;
+      if (result === false) throw new Error("it returned false");
+      if (result instanceof Promise) result.catch(() => {});
+      throw new Error(
+        typeof result === "string" ? result : "it must return a boolean, a string or nothing",
+      );
+    } catch (cause) {
+      throw invalidCommandError(command, cause);
+    }
   }
 
   #throwIfRefusing(): void {

@@ -41,6 +41,15 @@ export interface StateMachine<State extends object, Command, Result> {
    */
   initial(): State;
   /**
+   * Checks a command in `propose`, before it is appended. To reject the command, throw an error, or
+   * return false or a reason. `propose` then fails with `INVALID_ARGUMENT`. To accept it, return
+   * true or nothing.
+   *
+   * Reject every command that would make `apply` throw, because such a command would stop all
+   * replicas. The function must be synchronous. It is not called for the commands in the log.
+   */
+  validate?(command: Command): boolean | string | void;
+  /**
    * Applies a committed command by mutating `state`, and returns the result for the proposer.
    *
    * The function must be synchronous and deterministic. It must not depend on a clock, on random
@@ -158,6 +167,7 @@ export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> 
       Number.isInteger(value) && Number(value) >= FIRST_VERSION && Number(value) <= MAX_VERSION,
   },
   initial: required(SYNCHRONOUS_FUNCTION),
+  validate: SYNCHRONOUS_FUNCTION,
   apply: required(SYNCHRONOUS_FUNCTION),
   snapshot: SYNCHRONOUS_FUNCTION,
   restore: SYNCHRONOUS_FUNCTION,

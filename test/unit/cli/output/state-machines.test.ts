@@ -20,8 +20,8 @@ describe("formatStateMachineTable", () => {
     const text = formatStateMachineTable(rows, 100, 180_000, new CommandSuggestions("raft"));
     const [table, ...warnings] = text.split("\n\n");
     expect(table?.split("\n")).toEqual([
-      "NAME     ID  VERSION  SNAPSHOT  AGE  RETAINED LOG  STATUS",
-      "bank      2        1      5 MB   3m         32 MB  ok",
+      "NAME     ID  VERSION  SNAPSHOT  AGE  RETAINED LOG  ENTRIES",
+      "bank      2        1      5 MB   3m         32 MB  complete",
       "counter  98        1      none    -         32 MB  incomplete",
     ]);
     expect(warnings).toEqual([
