@@ -48,7 +48,12 @@ import { type Entry, Session } from "./session.ts";
 import { ReplicaSet } from "./state-machine/replica-set.ts";
 import type { StateMachineReplica } from "./state-machine/replica.ts";
 import { SNAPSHOT_LIMITS } from "./state-machine/snapshot-limits.ts";
-import { deleteStateMachine, listStateMachines, type TableAccess } from "./state-machine/table.ts";
+import {
+  checkNotReserved,
+  deleteStateMachine,
+  listStateMachines,
+  type TableAccess,
+} from "./state-machine/table.ts";
 import {
   type ReplicateOptions,
   STATE_MACHINE_NAME_RULE,
@@ -196,7 +201,8 @@ export class RaftClient extends AdminClient {
    * of one name and version must use an equivalent definition. A higher `version` upgrades the
    * state machine, which stops all older replicas. A cluster has up to 16 state machines.
    *
-   * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit.
+   * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit. The
+   *   name "etcd" is reserved for the key-value store.
    * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0 (1.2.0 for a
    *   version above 1), or `BUSY` if a member that is down postpones the upgrade.
    *   `STATE_MACHINE_UPGRADED` if the definition's version is too low. `TOO_MANY_STATE_MACHINES`,
@@ -237,6 +243,7 @@ export class RaftClient extends AdminClient {
    *
    * @returns The state machine as it was before the deletion.
    * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
+   *   `INVALID_ARGUMENT` for the key-value store, which only `raft state-machine delete` deletes.
    *
    * @example
    * await client.deleteStateMachine("counter");
@@ -247,7 +254,8 @@ export class RaftClient extends AdminClient {
   ): Promise<StateMachineStatus> {
     checkArgument("name", name, STATE_MACHINE_NAME_RULE);
     checkOptions(options, DELETE_STATE_MACHINE_OPTION_RULES);
-    const { id, ...callOptions } = options;
+    const { id, allowReserved, ...callOptions } = options;
+    checkNotReserved(name, allowReserved);
     return deleteStateMachine(this.#tableAccess(callOptions), name, id);
   }
 

@@ -92,6 +92,12 @@ export interface DeleteStateMachineOptions extends CallOptions {
    * the call fails with `STATE_MACHINE_NOT_FOUND`. Default: the one that has the name now.
    */
   readonly id?: LogIndex;
+  /**
+   * Permits the name of the key-value store. Only raft's own commands set this option.
+   *
+   * @internal
+   */
+  readonly allowReserved?: boolean;
 }
 
 /** The options of `send`. */
@@ -217,6 +223,7 @@ export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration
 export const DELETE_STATE_MACHINE_OPTION_RULES: Rules<DeleteStateMachineOptions> = {
   ...CALL_OPTION_RULES,
   id: RULES.index,
+  allowReserved: RULES.boolean,
 };
 
 /** The validation rules for `ConnectOptions`. */

@@ -246,9 +246,11 @@ export function checkPayloads(bytes: Uint8Array, maxEntryBytes: number): number 
   return offset === bytes.length ? count : "unexpected bytes after the last payload";
 }
 
-/** Returns a view of the payload in a valid payload array that has exactly one entry. */
-export function onlyPayloadOf(payloads: Uint8Array): Uint8Array {
-  return payloads.subarray(payloads.length - payloadLength(payloads, 5));
+/** Returns a view of the first payload in a valid payload array. */
+export function firstPayloadOf(payloads: Uint8Array): Uint8Array {
+  const length = payloadLength(payloads, 5);
+  const start = 5 + payloadHeaderBytes(length);
+  return payloads.subarray(start, start + length);
 }
 
 /** Returns the length of the payload at `offset`, or -1 if its header is not canonical. */

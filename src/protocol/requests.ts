@@ -8,6 +8,7 @@
 import { readId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import {
+  addedField,
   bytes,
   choice,
   transform,
@@ -160,8 +161,14 @@ export const requests = variants({
   listStateMachines: [16, {}],
   /** Adds a state machine to the table, unless the name is taken or the table is full. */
   createStateMachine: [17, { name: stateMachineName }],
-  /** Removes the state machine `id` from the table. `name` is only for the node's log. */
-  deleteStateMachine: [18, { id: stateMachineId, name: stateMachineName }],
+  /**
+   * Removes the state machine `id` from the table. `name` is only for the node's log. The key-value
+   * store is removed only if `isReserved` is true, which release 1.1.0 cannot decode.
+   */
+  deleteStateMachine: [
+    18,
+    { id: stateMachineId, name: stateMachineName, isReserved: addedField(bool, false) },
+  ],
   /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
   stateMachineAppend: [
     19,

@@ -47,6 +47,12 @@ export const MAX_VERSION = 65_535;
 /** The maximum number of state machines in a cluster. */
 export const MAX_STATE_MACHINES = 16;
 
+/** The name of the key-value store's state machine, which other programs must not use. */
+export const RESERVED_NAME = "etcd";
+
+/** The start of every message that rejects a use of {@link RESERVED_NAME}. */
+export const RESERVED_NAME_REASON = `the name "${RESERVED_NAME}" is reserved for the key-value store`;
+
 /** Reports whether a value is a valid state machine name. The rule is that for cluster names. */
 export function isStateMachineName(value: unknown): value is string {
   return isClusterName(value);
@@ -116,6 +122,11 @@ export type StateMachineTable = ValueOf<typeof stateMachineTable>;
 
 /** The table of a log in which no state machine has ever been created. */
 export const NO_STATE_MACHINES: StateMachineTable = { rows: [], lastDeleteIndex: 0 };
+
+/** Returns the ID of the key-value store's state machine, or null if the table has none. */
+export function reservedIdOf({ rows }: StateMachineTable): LogIndex | null {
+  return rows.find(({ name }) => name === RESERVED_NAME)?.id ?? null;
+}
 
 /** The schema of the payload of a create, snapshot, delete or upgrade record. */
 export const stateMachineChange = variants({

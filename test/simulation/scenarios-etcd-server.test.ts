@@ -303,12 +303,48 @@ describe("the identity of a server", () => {
   it("changes if the state machine is deleted, which stops the server and its streams", async () => {
     const before = await statusOf(server);
     const { stream } = etcd.watch(server, createWatch("a"));
-    await wait(etcd.sim.admin.deleteStateMachine("etcd"));
+    await wait(etcd.sim.admin.deleteStateMachine("etcd", { allowReserved: true }));
     const reason = await etcd.sim.failure(server.api.stopped);
     expect(reason.code).toBe("STATE_MACHINE_DELETED");
     expect(stream.outcome).toBe("etcdserver: server stopped");
     expect(await outcomeOf(statusOf(server))).toBe("14 etcdserver: server stopped");
     const after = await statusOf(await etcd.startServer());
     expect(after.header.clusterId).not.toBe(before.header.clusterId);
+  });
+});
+
+describe("another program that uses the name of the store", () => {
+  const FOREIGN = { initial: () => ({}), apply: (_state: object, _command: unknown) => null };
+  /** Starts a replica that can append what release 1.1.0 let any program append. */
+  const intrude = () => wait(etcd.sim.admin.replicate("etcd", FOREIGN, { allowReserved: true }));
+
+  it("cannot replicate, upgrade or delete the state machine", async () => {
+    const { admin } = etcd.sim;
+    const { lastIndex } = etcd;
+    for (const call of [
+      () => admin.replicate("etcd", FOREIGN),
+      () => admin.replicate("etcd", { ...FOREIGN, version: 2 }),
+      () => admin.deleteStateMachine("etcd"),
+    ])
+      expect((await etcd.sim.failure(call())).summary).toContain('"etcd" is reserved');
+    expect(etcd.lastIndex).toBe(lastIndex);
+  });
+
+  it("has no effect with a command in the log that is not a byte array", async () => {
+    const foreign = await intrude();
+    for (const command of [{ type: "put" }, "put", 1, undefined, [1], Uint16Array.of(1)])
+      await wait(foreign.propose(command));
+    expect((await etcd.put(server, "a", "1")).header.revision).toBe(2);
+    expect(await etcd.list(await etcd.startServer())).toEqual(["a=1"]);
+  });
+
+  it("stops the server with an unknown byte array, which may be a newer command", async () => {
+    await wait((await intrude()).propose(Uint8Array.of(63)));
+    expect((await etcd.sim.failure(server.api.stopped)).summary).toContain("code 63 is unknown");
+  });
+
+  it("is named as the cause if its snapshot is in the log", async () => {
+    await wait((await intrude()).snapshot());
+    await expect(etcd.startServer()).rejects.toThrow("Another program has replaced the snapshot");
   });
 });

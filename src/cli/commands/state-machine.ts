@@ -116,7 +116,7 @@ async function deleteByName(
       return EXIT.notApplied;
   }
   // Pass the ID, because the name may belong to a new state machine by the time the user answers.
-  const deleted = await client.deleteStateMachine(name, { id: row.id });
+  const deleted = await client.deleteStateMachine(name, { id: row.id, allowReserved: true });
   const text = isJson
     ? JSON.stringify({ cluster, deleted: stateMachineJson(deleted, firstIndex) })
     : `Deleted state machine "${name}" (ID ${row.id}).`;

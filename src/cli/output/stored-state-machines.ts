@@ -6,7 +6,11 @@
 import { formatList } from "../../base/lists.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
-import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import {
+  incompleteReasonOf,
+  RESERVED_NAME,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
 import type { StoredStateMachines } from "../../storage/offline/inspect.ts";
 
 /** Returns the state machines of which no replica could start from the log. */
@@ -32,7 +36,7 @@ export function formatComplete(stored: StoredStateMachines | null): readonly str
 
 /** Reports whether one of the state machines is the key-value store of the etcd servers. */
 export function hasKeyValueStore(rows: readonly { readonly name: string }[] = []): boolean {
-  return rows.some(({ name }) => name === "etcd");
+  return rows.some(({ name }) => name === RESERVED_NAME);
 }
 
 /** Returns a reminder of `--etcd`, which suggested commands omit, if the log has the store. */

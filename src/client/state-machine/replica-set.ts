@@ -10,7 +10,7 @@ import { incompleteError, replicaClosedError, upgradedError } from "./errors.ts"
 import { decodeValue, encodeValue } from "./plain-data.ts";
 import { StateMachineReplica } from "./replica.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
-import { findOrCreate, type TableAccess, upgradeStateMachine } from "./table.ts";
+import { checkNotReserved, findOrCreate, type TableAccess, upgradeStateMachine } from "./table.ts";
 import {
   REPLICATE_OPTION_RULES,
   type ReplicateOptions,
@@ -49,6 +49,7 @@ export class ReplicaSet {
     checkArgument("name", name, STATE_MACHINE_NAME_RULE);
     checkDefinition(definition);
     checkOptions(options, REPLICATE_OPTION_RULES);
+    checkNotReserved(name, options.allowReserved);
     if (this.#isClosed) throw replicaClosedError(name);
     options.signal?.throwIfAborted();
     const controller = new AbortController();

@@ -6,12 +6,14 @@ import { formatToVersion, versionToFormat } from "../../protocol/format.ts";
 import type { StateMachineRequest } from "../../protocol/requests.ts";
 import {
   MAX_STATE_MACHINES,
+  RESERVED_NAME,
+  RESERVED_NAME_REASON,
   STATE_MACHINES_FORMAT,
   type StateMachineStatus,
   VERSIONS_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { ResponseTo } from "../call.ts";
-import { ignoreRaftError, RaftError, RETRY_WILL_FAIL } from "../errors.ts";
+import { ignoreRaftError, isRaftError, RaftError, RETRY_WILL_FAIL } from "../errors.ts";
 import { rejectionOf } from "../failures.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { ClusterStatus } from "../types.ts";
@@ -25,6 +27,19 @@ export interface TableAccess {
   /** The timeout of each request. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Keeps a program from changing the key-value store by using its name by mistake.
+ *
+ * @throws {RaftError} `INVALID_ARGUMENT` if the name is reserved and the caller has not allowed it.
+ */
+export function checkNotReserved(name: string, isAllowed = false): void {
+  if (name !== RESERVED_NAME || isAllowed) return;
+  throw new RaftError("INVALID_ARGUMENT", `invalid argument: ${RESERVED_NAME_REASON}`, {
+    advice:
+      "Nothing was changed. Choose another name. To use or delete the store, see 'raft help etcd'.",
+  });
 }
 
 /**
@@ -101,7 +116,12 @@ export async function deleteStateMachine(
       { advice: "Nothing was changed. Check whether you also want to delete that state machine." },
     );
   // The request has the ID, so a delayed attempt cannot delete a later state machine of that name.
-  await request(access, { type: "deleteStateMachine", id: row.id, name });
+  const body = { type: "deleteStateMachine", id: row.id, name } as const;
+  await request(access, { ...body, isReserved: name === RESERVED_NAME }).catch((error: unknown) => {
+    // A node of release 1.1.0 cannot decode the flag, and does not need it.
+    if (!isRaftError(error, "UPGRADE_REQUIRED")) throw error;
+    return request(access, { ...body, isReserved: false });
+  });
   return row;
 }
 

@@ -125,6 +125,12 @@ export interface ReplicateOptions {
    * is also reported as a process warning.
    */
   readonly onSnapshotError?: (error: RaftError) => void;
+  /**
+   * Permits the name of the key-value store. Only raft's own commands set this option.
+   *
+   * @internal
+   */
+  readonly allowReserved?: boolean;
 }
 
 /** The options of `StateMachineReplica.propose`. */
@@ -184,6 +190,7 @@ export const PROPOSE_OPTION_RULES: Rules<ProposeOptions> = {
 export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
   ...PROPOSE_OPTION_RULES,
   onSnapshotError: RULES.function,
+  allowReserved: RULES.boolean,
 };
 
 /** The validation rules for `StateReadOptions`. */

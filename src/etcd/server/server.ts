@@ -150,7 +150,10 @@ export class EtcdServer implements EtcdApi {
       if (server !== null) server.#handleChange(change);
     };
     const definition = createStoreDefinition({ onApplied, limits });
-    const replica = await client.replicate(STATE_MACHINE_NAME, definition, replicateOptions);
+    const replica = await client.replicate(STATE_MACHINE_NAME, definition, {
+      ...replicateOptions,
+      allowReserved: true,
+    });
     try {
       await storeClusterId(replica, client.clusterId!, replicateOptions);
       // Create the server inside the read, so that it misses no command after those it has seen.

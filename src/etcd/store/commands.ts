@@ -211,9 +211,8 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
  *
  * @throws {Error} If the value is not a command that this release knows.
  */
-export function decodeCommand(encoded: unknown): StoreCommand {
+export function decodeCommand(encoded: Uint8Array): StoreCommand {
   try {
-    if (!(encoded instanceof Uint8Array)) throw new TypeError("it is not a byte array");
     const reader = new BinaryReader(encoded);
     const command = readCommand(reader);
     if (!reader.isAtEnd) throw new RangeError("it has extra bytes");

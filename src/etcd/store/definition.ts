@@ -6,8 +6,14 @@ import { SIZE_LIMITS, type SizeLimits } from "./limits.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
-/** The name of the state machine in the cluster. */
+/** The name of the state machine in the cluster. The library refuses it to other programs. */
 export const STATE_MACHINE_NAME = "etcd";
+
+/** The result of a foreign command. No server has proposed it, so no client receives this. */
+const SKIPPED: StoreResult = { header: { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 } };
+
+const FOREIGN_SNAPSHOT_TEXT =
+  "Another program has replaced the snapshot of the key-value store. Restore a backup up to an index before that snapshot, or delete the store.";
 
 /** The definition of the state machine. Its commands are the results of `encodeCommand`. */
 export interface StoreDefinition extends StateMachine<Store, Uint8Array, StoreResult> {
@@ -32,6 +38,11 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
   return {
     initial: () => new Store(limits),
     apply(store, command, context) {
+      // With release 1.1.0, any program could use the name. Every command of the store is a byte
+      // array, in every release, so any other value is provably foreign. An unknown byte array may
+      // be from a newer server, and must not be skipped.
+      if (!(command instanceof Uint8Array)) return SKIPPED;
+      if (!(store instanceof Store)) throw new Error(FOREIGN_SNAPSHOT_TEXT);
       const { result, change } = store.apply(decodeCommand(command), context);
       onApplied?.(change);
       return result;

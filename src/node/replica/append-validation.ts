@@ -2,8 +2,10 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
-import { checkPayloads, minFormatOf, onlyPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
+import { checkPayloads, minFormatOf, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
+import { readPrefix, reservedIdOf, VERSIONS_FORMAT } from "../../protocol/state-machines.ts";
+import type { LogSummary } from "../../state/summary.ts";
 
 /**
  * Returns the reason why the leader must not append a request, or null if the request is valid.
@@ -20,6 +22,22 @@ export function validateAppend(request: AppendRequest, format: number): string |
   if (request.ifLast !== null) return "only user entries can have a condition";
   if (!hasControlCommand(kind)) return null;
   const isSnapshot =
-    count === 1 && decodeControlCommand(kind, onlyPayloadOf(request.payloads)) !== null;
+    count === 1 && decodeControlCommand(kind, firstPayloadOf(request.payloads)) !== null;
   return isSnapshot ? null : "invalid snapshot record";
+}
+
+/**
+ * Reports whether a valid request appends commands or chunks to the key-value store, but may come
+ * from another program.
+ *
+ * The library refuses the store's name since release 1.2.0. The library of 1.1.0 does not, and its
+ * payloads have version 0. The servers of 1.1.0 use that library too, so it is accepted until the
+ * format shows that all members are upgraded. One replica sends all payloads of a request.
+ */
+export function mayMisuseReservedName(request: AppendRequest, summary: LogSummary): boolean {
+  if (request.type !== "stateMachineAppend" || summary.format < VERSIONS_FORMAT) return false;
+  if (hasControlCommand(RECORD_KIND[request.kind])) return false;
+  const payload = firstPayloadOf(request.payloads);
+  const prefix = readPrefix(payload, 0, payload.length);
+  return prefix?.version === 0 && prefix.id === reservedIdOf(summary.stateMachines);
 }

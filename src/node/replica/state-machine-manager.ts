@@ -15,6 +15,8 @@ import type { Response } from "../../protocol/responses.ts";
 import {
   applyStateMachineChange,
   lastIncludedIndexOf,
+  RESERVED_NAME_REASON,
+  reservedIdOf,
   type StateMachineChange,
   stateMachineChange,
   type StateMachineRow,
@@ -68,7 +70,8 @@ export class StateMachineManager {
     request: Exclude<StateMachineRequest, { type: "listStateMachines" }>,
     nowMs: MonotonicMs,
   ): PendingResponse {
-    if (request.type === "deleteStateMachine") return this.#handleDeleteRequest(request.id);
+    if (request.type === "deleteStateMachine")
+      return this.#handleDeleteRequest(request.id, request.isReserved);
     const { log, formatUpgrade } = this.#deps;
     if (!log.acceptsEntries) return immediateRejection("disk full");
     if (request.type === "upgradeStateMachine")
@@ -86,10 +89,15 @@ export class StateMachineManager {
    * Appends a delete record, unless no state machine has the ID at the end of the log. This works
    * on a full disk, because the state machine may be what keeps the log from being trimmed.
    */
-  #handleDeleteRequest(id: number): PendingResponse {
+  #handleDeleteRequest(id: number, isReserved: boolean): PendingResponse {
     // The client has seen this ID committed. If the log ends before it, this node has been deposed
     // without noticing, and must not conclude that the state machine is already deleted.
     if (id > this.#deps.log.lastIndex) return immediateRejection("busy");
+    if (!isReserved && id === reservedIdOf(this.#deps.log.state.summary.stateMachines))
+      return immediateRejection(
+        "forbidden",
+        `${RESERVED_NAME_REASON}, which only the command 'raft state-machine delete' of raft 1.2.0 or later can delete`,
+      );
     return this.#append({ type: "delete", id });
   }
 

@@ -17,7 +17,7 @@ import {
   NO_COMMAND,
 } from "../../protocol/control-command.ts";
 import {
-  onlyPayloadOf,
+  firstPayloadOf,
   readRecordHeader,
   type RecordFields,
   recordHeadersOf,
@@ -208,7 +208,7 @@ export class LogStore {
     );
     const header = this.cache.appendNew(fields, payloads);
     const command = hasControlCommand(fields.kind)
-      ? decodeControlCommand(fields.kind, onlyPayloadOf(payloads))
+      ? decodeControlCommand(fields.kind, firstPayloadOf(payloads))
       : NO_COMMAND;
     assert(command !== null, "cannot append a malformed control command");
     this.state.apply(header, command);

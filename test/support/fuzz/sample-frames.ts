@@ -182,7 +182,7 @@ export const stateMachineRows: readonly StateMachineRow[] = [
 export const stateMachineRequests: readonly Request[] = [
   { type: "listStateMachines" },
   { type: "createStateMachine", name: "bank" },
-  { type: "deleteStateMachine", id: 9, name: "bank" },
+  { type: "deleteStateMachine", id: 9, name: "bank", isReserved: false },
   ...(["command", "chunk", "snapshot"] as const).map((kind) => ({
     type: "stateMachineAppend" as const,
     clientId: hex16(0xc1),
@@ -198,6 +198,7 @@ export const stateMachineRequests: readonly Request[] = [
 /** A sample of every request that release 1.2.0 added or extended. */
 export const versionRequests: readonly Request[] = [
   { type: "upgradeStateMachine", id: 9, version: 300 },
+  { type: "deleteStateMachine", id: 9, name: "etcd", isReserved: true },
 ];
 
 /** A sample of the list of state machines. */
@@ -255,6 +256,7 @@ export const requests: readonly Request[] = [
   { type: "caller", attemptId: 7, userHost: "ana@lab-07", address: null },
   { type: "resume", successors: [hex16(0xdd)] },
   ...stateMachineRequests,
+  ...versionRequests,
   { type: "readAllKinds", from: index, maxBytes: 65_536, consistency: "stale", waitMs: 100 },
   { type: "trace", bootId: null, fromSequence: 0 },
   { type: "trace", bootId: hex16(0xbb), fromSequence: index },

@@ -330,7 +330,9 @@ const GOLDEN_LABELS: Readonly<Record<string, string>> = {
 const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
   ...frames.map(frameSample),
-  ...requests.filter((request) => !stateMachineRequests.includes(request)).map(requestSample),
+  ...requests
+    .filter((request) => ![...stateMachineRequests, ...versionRequests].includes(request))
+    .map(requestSample),
   ...responses.filter((response) => response !== stateMachineResponse).map(responseSample),
   ...beacons.map((sample) => ({
     name: `beacon ${sample.state.type === "nonMember" ? "outside" : sample.state.type}`,

@@ -120,10 +120,9 @@ describe("a command", () => {
     ["extra bytes", fromHex("05 01 00")],
     ["a truncated integer", fromHex("05 81")],
     ["a truncated key", fromHex("01 01 02 61")],
-    ["another type", { type: "put" }],
   ])("stops the replica if it has %s", (_, command) => {
     const { definition, store } = new StoreFixture();
-    const apply = () => definition.apply(store, command as Uint8Array, { index: 1, timeMs: 0 });
+    const apply = () => definition.apply(store, command, { index: 1, timeMs: 0 });
     expect(apply).toThrow(/Cannot decode a command.*upgrade this server/);
   });
 
