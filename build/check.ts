@@ -19,6 +19,11 @@ const checks: [name: string, command: string[]][] = [
   ["types of the Raft core, without runtime APIs", [bin("tsc"), "--noEmit", "-p", "src/raft"]],
   ["types of the page, with browser APIs", [bin("tsc"), "--noEmit", "-p", "src/ui/page"]],
   ["lint", [bin("oxlint"), "-c", "build/oxlint.json", "--type-aware", ...folders]],
+  // Node 20 cannot load a configuration that is written in TypeScript.
+  [
+    "architecture",
+    [process.execPath, "--bun", bin("oxlint"), "-c", "build/architecture.ts", "src"],
+  ],
   ["format", [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md"]],
   ["unused exports", [bin("knip"), "--config", "build/knip.json", "--no-progress"]],
   ["project rules", [...vitest, "--config", "test/vitest.config.ts", "test/project/tidy.test.ts"]],

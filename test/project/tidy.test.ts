@@ -8,17 +8,15 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { DOCUMENTATION_RULES } from "../support/tidy/documentation.ts";
 import { HYGIENE_RULES } from "../support/tidy/hygiene.ts";
-import { IMPORT_CYCLE_RULE } from "../support/tidy/import-cycles.ts";
-import { LAYER_RULES } from "../support/tidy/layers.ts";
 import { LAYOUT_RULES } from "../support/tidy/layout.ts";
 import type { Files } from "../support/tidy/rule.ts";
-import { SIDE_EFFECT_RULES } from "../support/tidy/side-effects.ts";
+import { SYNTAX_RULES } from "../support/tidy/syntax.ts";
 import { VOCABULARY_RULE } from "../support/tidy/vocabulary.ts";
 
 const root = join(import.meta.dirname, "../..");
 
 const RULES = [
-  ...[...LAYER_RULES, IMPORT_CYCLE_RULE, ...SIDE_EFFECT_RULES, ...LAYOUT_RULES],
+  ...[...SYNTAX_RULES, ...LAYOUT_RULES],
   ...[...DOCUMENTATION_RULES, VOCABULARY_RULE, ...HYGIENE_RULES],
 ];
 

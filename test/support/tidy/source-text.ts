@@ -1,5 +1,5 @@
 /**
- * Extracts code and imports from TypeScript source for the project rules. Regular expressions are
+ * Extracts code from TypeScript source for the project rules. Regular expressions are
  * sufficient for this, because the formatter gives all files the same layout.
  */
 
@@ -14,13 +14,6 @@ export function stripCommentsAndStrings(text: string): string {
     if (/^(from|import)/.test(match)) return match;
     return match.startsWith("/") ? match.replace(/[^\n]/g, " ") : '""';
   });
-}
-
-/** Returns the specifiers of all imports and re-exports, including dynamic imports. */
-export function importSpecifiers(text: string): string[] {
-  const pattern = /(?:^|[\s;}])(?:from|import)\s*\(?\s*"([^"\n]+)"/g;
-  const code = text.replace(/^\s*(\/\/|\/?\*).*$/gm, "");
-  return [...code.matchAll(pattern)].map((match) => match[1]!);
 }
 
 /** Returns the text of every match of a global pattern. */

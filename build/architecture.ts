@@ -1,0 +1,259 @@
+/**
+ * The oxlint configuration that enforces the architecture: no import cycles, imports that point
+ * only downward, and each kind of side effect in a few files. All other code receives those
+ * capabilities as parameters, which is what allows the simulator to replace them.
+ *
+ * This file is code instead of JSON, because an override of oxlint replaces the options of a rule,
+ * so each folder needs the sum of all its restrictions.
+ */
+import { readdirSync } from "node:fs";
+import { dirname, relative } from "node:path/posix";
+import { fileURLToPath } from "node:url";
+
+const FOUNDATION = ["protocol", "trace", "raft", "os", "base"];
+const NETWORK = ["discovery", "transport"];
+
+/** The other folders of src that each folder may import. `src/README.md` draws these layers. */
+const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  os: ["base"],
+  raft: ["base"],
+  trace: ["raft", "base"],
+  protocol: ["trace", "raft", "base"],
+  state: ["protocol", "raft", "base"],
+  storage: ["state", ...FOUNDATION],
+  transport: FOUNDATION,
+  discovery: ["transport", ...FOUNDATION],
+  bench: FOUNDATION,
+  // The examples import the package by its name, as a user's program does.
+  examples: [],
+  // The etcd server also imports src/index.ts, so that it uses only what any program can use.
+  etcd: ["os", "base"],
+  diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
+  node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
+  lookup: ["storage", "transport", ...FOUNDATION],
+  client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
+  supervisor: ["client", ...FOUNDATION],
+  library: ["node", "client", "transport", ...FOUNDATION],
+  http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],
+  ui: ["client", ...FOUNDATION],
+  sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
+  cli: [
+    ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
+    ...["etcd", "ui", "storage", "state", ...NETWORK, ...FOUNDATION],
+  ],
+};
+
+/** The other subfolders of src/etcd that each of its subfolders may import. */
+const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  store: [],
+  server: ["store"],
+  transport: [],
+};
+
+/** The folders whose code uses neither the runtime nor asynchronous functions. */
+const PURE = ["raft/", "base/", "trace/", "ui/portable/", "etcd/store/"];
+const BROWSER = ["ui/page/", "ui/portable/"];
+
+const RUNTIME_GLOBALS = [
+  ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],
+  ...["crypto", "setTimeout", "setInterval", "setImmediate", "queueMicrotask"],
+];
+
+/** Something that code must not use. Paths are relative to src, and folders end with a slash. */
+interface Restriction {
+  readonly message: string;
+  /** The folders to which it applies. The default is all but the examples, which are programs. */
+  readonly within?: readonly string[];
+  /** The files and folders that are exempt. */
+  readonly except?: readonly string[];
+  /** The files and folders that must not be imported. */
+  readonly paths?: readonly string[];
+  readonly allowTypeImports?: boolean;
+  /** Forbidden modules, as a pattern of `no-restricted-imports`. */
+  readonly modules?: { regex?: string; group?: string[]; importNamePattern?: string };
+  /** Forbidden properties, as `object.property`, or as `.property` for any object. */
+  readonly properties?: readonly string[];
+}
+
+const SOURCE_DIRECTORY = fileURLToPath(new URL("../src/", import.meta.url));
+
+const SIDE_EFFECTS: readonly Restriction[] = [
+  {
+    message: "Only the socket classes may open a UDP socket.",
+    except: ["transport/udp-socket.ts", "discovery/multicast-socket.ts"],
+    modules: { regex: "^(node:)?dgram$" },
+    properties: ["Bun.udpSocket"],
+  },
+  {
+    message: "Only the servers and raft kv may use HTTP or TCP.",
+    except: ["http/gateway.ts", "ui/server.ts", "etcd/transport/", "cli/kv/connection.ts"],
+    modules: { regex: "^(node:)?(https?|net|http2|tls)$" },
+    properties: ["Bun.serve", "Bun.listen", "Bun.connect"],
+  },
+  {
+    message: "Only src/os may access files.",
+    except: ["os/"],
+    modules: { regex: "^(node:)?fs(/promises)?$" },
+    properties: ["Bun.file", "Bun.write"],
+  },
+  {
+    message: "Only src/os and the directory lock may call native code or SQLite.",
+    except: ["os/", "storage/directory/lock.ts"],
+    modules: { regex: "^bun:(ffi|sqlite)$" },
+  },
+  {
+    message: "Take a Clock as a parameter.",
+    // The web page runs in a browser, so the simulator never runs it.
+    except: ["os/clock.ts", "ui/page/"],
+    properties: ["Date.now", "performance.now", "process.hrtime", "Bun.nanoseconds"],
+  },
+  {
+    message: "Take a Random or an Entropy as a parameter.",
+    except: ["os/entropy.ts"],
+    modules: { regex: "^(node:)?crypto$", importNamePattern: "^(random|getRandomValues)" },
+    properties: [
+      ...["Math.random", ".getRandomValues", ".randomBytes", ".randomInt"],
+      ...[".randomUUID", ".randomUUIDv7", ".randomFill", ".randomFillSync"],
+    ],
+  },
+  {
+    message: "Only main.ts may exit the process.",
+    except: ["cli/main.ts"],
+    properties: ["process.exit", "process.abort", "process.reallyExit"],
+  },
+];
+
+const RESTRICTIONS: readonly Restriction[] = [
+  ...SIDE_EFFECTS,
+  ...layersOf("", ALLOWED_IMPORTS),
+  ...layersOf("etcd/", ALLOWED_ETCD_IMPORTS),
+  {
+    message: "Import the file that defines it.",
+    except: ["etcd/"],
+    within: foldersIn(""),
+    paths: ["index.ts"],
+  },
+  {
+    message: "No layer may import this.",
+    within: foldersIn(""),
+    paths: ["server.ts", "../test/", "../build/"],
+  },
+  {
+    message: "Take the version as a parameter.",
+    except: ["cli/", "library/"],
+    paths: ["../package.json"],
+  },
+  {
+    message: "Pure code must not use the runtime.",
+    within: PURE,
+    paths: ["os/"],
+    modules: { regex: "^(node|bun):" },
+  },
+  {
+    message: "The core must not import a package.",
+    within: ["raft/", "trace/"],
+    modules: packagesExcept(),
+  },
+  {
+    // msgpackr's decoder is pure, and only sees bytes that src/base has already validated.
+    message: "src/base may import no package but msgpackr's decoder.",
+    within: ["base/"],
+    modules: packagesExcept("msgpackr/unpack"),
+  },
+  {
+    message: "The web page may import only code that runs in a browser.",
+    within: BROWSER,
+    paths: [...entriesIn(""), ...entriesIn("ui/")].filter(
+      (path) => ![...BROWSER, "ui/", "trace/", "base/", "raft/"].includes(path),
+    ),
+    modules: packagesExcept("preact", "preact/hooks"),
+  },
+  {
+    message: "The web page may import only the types of the core.",
+    within: BROWSER,
+    paths: ["raft/"],
+    allowTypeImports: true,
+  },
+  {
+    message: "Node 20 lacks this function.",
+    within: [""],
+    except: ["cli/", "http/", "bench/", "supervisor/", "os/posix/", "etcd/transport/"],
+    properties: ["Map.groupBy", "Object.groupBy", ".withResolvers", "Array.fromAsync"],
+  },
+];
+
+const exemptFiles = RESTRICTIONS.flatMap(({ except = [] }) => except).filter(
+  (path) => !path.endsWith("/"),
+);
+
+/** The configuration. The overrides for single files come after those for their folders. */
+export default {
+  plugins: ["import", "oxc", "node"],
+  categories: { correctness: "off" },
+  rules: {
+    // Imports of types count, because they tie files together too.
+    "import/no-cycle": ["error", { ignoreTypes: false }],
+    "import/extensions": ["error", "ignorePackages", { checkTypeImports: true }],
+  },
+  overrides: [...withSubfolders(""), ...new Set(exemptFiles)].map(overrideFor),
+};
+
+/** Returns the rules for one file, or for the files that are directly in one folder. */
+function overrideFor(path: string) {
+  const glob = path.endsWith(".ts") ? path : `${path}*`;
+  const isIn = (prefixes: readonly string[]) => prefixes.some((prefix) => path.startsWith(prefix));
+  const restrictions = RESTRICTIONS.filter(
+    ({ within, except = [] }) => (within ? isIn(within) : !isIn(["examples/"])) && !isIn(except),
+  );
+  const toPattern = (target: string) =>
+    relative(dirname(`/src/${glob}`), `/src/${target}`) + (target.endsWith("/") ? "/**" : "");
+  const patterns = restrictions.flatMap(({ message, paths, modules, allowTypeImports = false }) => [
+    ...(paths ? [{ message, group: paths.map(toPattern), allowTypeImports }] : []),
+    ...(modules ? [{ message, ...modules }] : []),
+  ]);
+  const properties = restrictions.flatMap(({ message, properties: names = [] }) =>
+    names.map((name) => {
+      const [object, property] = name.split(".");
+      return { message, property, ...(object && { object }) };
+    }),
+  );
+  const rules = {
+    "no-restricted-imports": ["error", { patterns }],
+    "no-restricted-properties": ["error", ...properties],
+    ...(isIn(PURE) && {
+      "no-restricted-globals": ["error", ...RUNTIME_GLOBALS],
+      "oxc/no-async-await": "error",
+      "node/no-top-level-await": "error",
+    }),
+  };
+  return { files: [`**/src/${glob}`], rules };
+}
+
+/** Forbids each subfolder of `parent` to import the other subfolders that `allowed` omits. */
+function layersOf(parent: string, allowed: typeof ALLOWED_IMPORTS): Restriction[] {
+  const nameOf = (folder: string) => folder.slice(parent.length, -1);
+  return foldersIn(parent).map((from, _, folders) => ({
+    message: `src/${from} may import only the layers that build/architecture.ts lists for it.`,
+    within: [from],
+    paths: folders.filter((to) => to !== from && !allowed[nameOf(from)]?.includes(nameOf(to))),
+  }));
+}
+
+function packagesExcept(...names: string[]): { regex: string; group: string[] } {
+  return { regex: "^[^.]", group: names.map((name) => `!${name}`) };
+}
+
+function entriesIn(folder: string): string[] {
+  return readdirSync(SOURCE_DIRECTORY + folder, { withFileTypes: true }).map(
+    (entry) => `${folder}${entry.name}${entry.isDirectory() ? "/" : ""}`,
+  );
+}
+
+function foldersIn(folder: string): string[] {
+  return entriesIn(folder).filter((path) => path.endsWith("/"));
+}
+
+function withSubfolders(folder: string): string[] {
+  return [folder, ...foldersIn(folder).flatMap(withSubfolders)];
+}

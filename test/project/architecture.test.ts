@@ -1,0 +1,127 @@
+/**
+ * Runs oxlint with `build/architecture.ts` on examples, so that a rule cannot stop detecting
+ * violations unnoticed. `npm run check` applies the rules to the project.
+ */
+import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+import type { Files } from "../support/tidy/rule.ts";
+
+const root = join(import.meta.dirname, "../..");
+
+/** For each kind of side effect, a file that may have it, and a line of code that has it. */
+const SIDE_EFFECTS = [
+  ["src/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
+  ["src/http/gateway.ts", 'import { createServer } from "node:http";'],
+  ["src/os/a.ts", 'import { readFileSync } from "node:fs";'],
+  ["src/os/a.ts", 'import { dlopen } from "bun:ffi";'],
+  ["src/os/clock.ts", "const nowMs = Date.now();"],
+  ["src/os/entropy.ts", 'import { randomBytes } from "node:crypto";'],
+  ["src/cli/main.ts", "process.exit(1);"],
+] as const;
+
+const INVALID: readonly Files[] = [
+  { "src/raft/a.ts": 'import { b } from "../storage/b.ts";' },
+  { "src/base/a.ts": 'import type { b } from "../raft/b.ts";' },
+  { "src/storage/a.ts": 'export { b } from "../transport/b.ts";' },
+  { "src/node/a.ts": 'const b = await import("../cli/b.ts");' },
+  { "src/raft/a.ts": 'import { unpack } from "msgpackr/unpack";' },
+  { "src/base/a.ts": 'import { pack } from "msgpackr/pack";' },
+  { "src/transport/a.ts": 'import {\n  a,\n  b,\n} from "../node/b.ts";' },
+  { "src/cli/a.ts": 'import { b } from "../../test/b.ts";' },
+  { "src/cli/a.ts": 'import { b } from "./b";' },
+  { "src/etcd/server/a.ts": 'import { b } from "../../client/b.ts";' },
+  { "src/etcd/server/a.ts": 'import { b } from "../transport/b.ts";' },
+  { "src/etcd/transport/a.ts": 'import { b } from "../store/b.ts";' },
+  { "src/etcd/store/a.ts": 'import { b } from "../../os/b.ts";' },
+  { "src/http/a.ts": 'import { b } from "../index.ts";' },
+  { "src/ui/a.ts": 'import { b } from "../cli/b.ts";' },
+  { "src/trace/a.ts": 'import { b } from "../os/b.ts";' },
+  { "src/trace/a.ts": 'import { h } from "preact";' },
+  { "src/ui/page/a.tsx": 'import { b } from "../html.ts";' },
+  { "src/ui/portable/a.ts": 'import { b } from "../collector.ts";' },
+  { "src/ui/page/live/a.ts": 'import type { B } from "../../../client/b.ts";' },
+  { "src/ui/page/a.tsx": 'import { b } from "../../raft/b.ts";' },
+  { "src/ui/page/a.tsx": 'import { b } from "node:fs";' },
+  { "src/raft/a.ts": "const now = Date.now();" },
+  { "src/raft/a.ts": "const t = setTimeout(f, 1);" },
+  { "src/base/a.ts": "const b = Buffer.alloc(1);" },
+  { "src/base/a.ts": 'import { crc32 } from "node:zlib";' },
+  { "src/raft/a.ts": "const r = Math.random();" },
+  { "src/etcd/store/a.ts": "const now = Date.now();" },
+  { "src/trace/a.ts": "const now = performance.now();" },
+  { "src/client/a.ts": "const groups = Map.groupBy(items, keyOf);" },
+
+  {
+    "src/node/a.ts": 'import { b } from "./b.ts";',
+    "src/node/b.ts": 'export { c } from "./replica/c.ts";',
+    "src/node/replica/c.ts": 'import type { A } from "../a.ts";',
+  },
+  { "src/raft/a.ts": "async function a() { await b; }" },
+  { "src/raft/a.ts": "export const a = await b;" },
+  { "src/client/a.ts": "const { now } = Date;" },
+  { "src/os/clock.ts": "process.exit(1);" },
+  ...SIDE_EFFECTS.map(([, code]) => ({ "src/client/a.ts": code })),
+];
+
+const VALID: readonly Files[] = [
+  { "src/raft/a.ts": 'import { assert } from "../base/assert.ts";' },
+  { "src/cli/commands/a.ts": 'import { b } from "../../node/b.ts";' },
+  { "src/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
+  { "src/etcd/server/a.ts": 'import { b } from "../../index.ts";' },
+  { "src/etcd/server/a.ts": 'import { b } from "../store/b.ts";' },
+  { "src/etcd/a.ts": 'import { b } from "./transport/b.ts";' },
+  {
+    "src/ui/page/a.tsx":
+      'import { b } from "preact/hooks";\nimport { c } from "../portable/api.ts";',
+  },
+  { "src/ui/page/a.tsx": 'import type { B } from "../../raft/b.ts";' },
+  { "src/ui/page/live/a.tsx": 'import { b } from "../../../trace/b.ts";' },
+  { "src/raft/a.ts": "// A comment may mention Date.now().\nconst process1 = 1;" },
+  { "src/node/a.ts": "const b = Buffer.alloc(1);" },
+  { "src/cli/a.ts": "const groups = Map.groupBy(items, keyOf);" },
+
+  {
+    "src/node/a.ts": 'import { b } from "./b.ts";\nimport { c } from "./c.ts";',
+    "src/node/b.ts": 'import { c } from "./c.ts";',
+    "src/node/c.ts": "",
+  },
+  ...SIDE_EFFECTS.map(([path, code]) => ({
+    [path]: code,
+    "src/client/a.ts": `// ${code}`,
+    "src/examples/a.ts": code,
+  })),
+];
+
+describe("the lint rules for the architecture", () => {
+  const directory = temporaryDirectory("architecture", afterAll);
+  const examples = [...INVALID, ...VALID];
+  let diagnostics: { filename: string; code?: string }[];
+  const diagnosticsOf = (example: Files) =>
+    diagnostics.filter(({ filename }) => filename.startsWith(`${examples.indexOf(example)}/`));
+
+  beforeAll(() => {
+    for (const [index, example] of examples.entries()) {
+      for (const [path, text] of Object.entries(example)) {
+        const file = join(directory, String(index), path);
+        mkdirSync(dirname(file), { recursive: true });
+        writeFileSync(file, text);
+      }
+    }
+    const oxlint = ["--bun", join(root, "node_modules/.bin/oxlint")];
+    const args = [...oxlint, "-c", join(root, "build/architecture.ts"), "--format=json"];
+    const { stdout } = spawnSync(process.execPath, args, { cwd: directory, encoding: "utf8" });
+    ({ diagnostics } = JSON.parse(stdout));
+  });
+
+  it.each(INVALID)("reject %j", (example) => {
+    // A syntax error has no code.
+    expect(diagnosticsOf(example)[0]?.code).toBeDefined();
+  });
+
+  it.each(VALID)("accept %j", (example) => {
+    expect(diagnosticsOf(example)).toEqual([]);
+  });
+});

@@ -1,0 +1,46 @@
+/** Rules about code that oxlint cannot express. `build/architecture.ts` has the others. */
+
+import { forEachFile, type Rule } from "./rule.ts";
+import { findAll, stripCommentsAndStrings } from "./source-text.ts";
+
+/** The rules. oxlint's `no-restricted-imports` does not distinguish static and dynamic imports. */
+export const SYNTAX_RULES: readonly Rule[] = [
+  {
+    title: "src/cli loads src/etcd only on demand",
+    check: forEachFile(/^src\/cli\/.*\.ts$/, (text) =>
+      findAll(text, /^(import|export) (?!type )[^;]*\.\.\/etcd\/[^;]*;/gm),
+    ),
+    invalid: [{ "src/cli/a.ts": 'import {\n  a,\n  type B,\n} from "../etcd/run.ts";' }],
+    valid: [
+      { "src/cli/a.ts": 'import type { A } from "../etcd/run.ts";' },
+      { "src/cli/a.ts": 'const { a } = await import("../etcd/run.ts");' },
+    ],
+  },
+  {
+    title: "src/cli loads the web page only on demand",
+    check: forEachFile(/^src\/cli\/(?!ui\/).*\.ts$/, (text) =>
+      findAll(text, /^import (?!type )[^;]*\/ui\/(html|server|serve-page)\.ts";/gm),
+    ),
+    invalid: [{ "src/cli/commands/a.ts": 'import { a } from "../ui/serve-page.ts";' }],
+    valid: [{ "src/cli/commands/a.ts": 'const { a } = await import("../../ui/html.ts");' }],
+  },
+  {
+    title: "code that the simulator runs does not read the clock with new Date()",
+    check: forEachFile(/^src\/(?!examples\/|ui\/page\/|os\/clock\.ts).*\.tsx?$/, (text) =>
+      findAll(stripCommentsAndStrings(text), /\bnew Date\(\)/g),
+    ),
+    invalid: [{ "src/client/a.ts": "const now = new Date();" }],
+    valid: [{ "src/client/a.ts": "const time = new Date(timeMs);" }],
+  },
+  {
+    title: "the web page never inserts text as HTML",
+    check: forEachFile(/^src\/ui\/page\/.*\.tsx?$/, (text) =>
+      findAll(text, /(inner|outer|insertAdjacent)HTML|document\.write/gi),
+    ),
+    invalid: [
+      { "src/ui/page/a.tsx": "<p dangerouslySetInnerHTML={{ __html: text }} />" },
+      { "src/ui/page/a.ts": "element.innerHTML = text;" },
+    ],
+    valid: [{ "src/ui/page/a.tsx": "<p>{text}</p>" }],
+  },
+];
