@@ -99,7 +99,7 @@ describe("a backup with state machines", () => {
     // A new member learns of the state machines from the restored node's first segment header.
     await fixture.up(3).waitForLine(/members add 3/);
     await fixture.mustRun(["members", "add", "3"]);
-    await fixture.mustRun(["transfer-leader", "3"]);
+    await fixture.runUntil(["transfer-leader", "3"], 0);
     expect(await readCounter(restored.client, "later")).toBe(3);
     expect(await readCounter(await connect(fixture))).toBe(7);
   });

@@ -55,13 +55,14 @@ describe("a cluster with wrong wall clocks", () => {
       for (const id of IDS) {
         const clock = fakeClockEnv(fixture, id, hours[id - 1]!);
         const env = { LD_PRELOAD: library ?? "", NO_FAKE_STAT: "1", ...clock };
-        fixture.start(["up", "--id", String(id)], { env });
+        // A short stall of the machine must not look like an election that the clock has caused.
+        fixture.start(["up", "--id", String(id), "--election-timeout", "1s"], { env });
       }
       await fixture.ready();
       expect(fixture.node(1).lines[0]).toMatch(/^1970-/);
       expect(fixture.node(3).lines[0]).toMatch(/^212\d-/);
       for (const id of IDS) {
-        await fixture.mustRun(["transfer-leader", String(id)]);
+        await fixture.runUntil(["transfer-leader", String(id)], 0);
         const leader = await fixture.leader();
         for (const offsetHours of [7, hours[id - 1]!]) {
           setClock(fixture, id, offsetHours);

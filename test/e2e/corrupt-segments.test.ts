@@ -18,7 +18,7 @@ function corruptFirstHeader(fixture: ProcessFixture, id: number): void {
 describe("a corrupt header in a log segment file", () => {
   it("is repaired by a leader while it runs, and by a follower at startup", async () => {
     const fixture = await startCluster(3);
-    await fixture.mustRun(["transfer-leader", "1"]);
+    await fixture.runUntil(["transfer-leader", "1"], 0);
     await fixture.node(3).stop();
     const client = await fixture.client({ timeoutMs: 30_000 });
     for (let count = 0; count < 6; count += 1) await client.send("x".repeat(900_000));

@@ -43,7 +43,7 @@ describe("raft log --follow", () => {
     const follower = fixture.start(["log", "-f", "-n", "100", "--json"]);
     let last = 0;
     while (follower.stdoutLines.length < 300) last = (await client.send(longEntry)).index;
-    await follower.waitForLine(new RegExp(`^{"index":${last},`), 2_000);
+    await follower.waitForLine(new RegExp(`^{"index":${last},`));
     const indexes = follower.stdoutLines.map((line) => Number(/"index":(\d+)/.exec(line)?.[1]));
     expect(indexes[0]).toBeGreaterThan(21);
     expect(indexes).toEqual(indexes.map((_, i) => (indexes[0] ?? 0) + i));

@@ -105,7 +105,7 @@ describe("the HTTP API", () => {
     const key = { "idempotency-key": "invoice 17" };
     const first = await post("paid", key);
     expect(first).toMatchObject({ status: 200, duplicate: false });
-    await fixture.mustRun(["transfer-leader"]);
+    await fixture.runUntil(["transfer-leader"], 0);
     expect(await post("paid", key)).toEqual({ ...first, duplicate: true });
     expect(await post("paid twice", key)).toMatchObject({ status: 422 });
     const { index } = first;

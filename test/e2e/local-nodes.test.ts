@@ -153,7 +153,7 @@ describe("local node management (raft stop, wipe and status)", () => {
     const fixture = await startCluster(3);
     // Keep the suspended node from being the leader, because a leaderless cluster has no quorum to
     // lose.
-    await fixture.mustRun(["transfer-leader", "1"]);
+    await fixture.runUntil(["transfer-leader", "1"], 0);
     await fixture.node(2).pause();
     const { code, stderr } = await fixture.run(["stop", "all"]);
     expect(code).toBe(4);

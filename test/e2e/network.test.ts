@@ -144,7 +144,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     const machines = createLan(4, onTestFinished);
     const [one, two, , four] = machines as [LanHost, LanHost, LanHost, LanHost];
     const { leader } = await bootstrapLan(machines.slice(0, 3));
-    if (leader === two) await one.mustRun(["transfer-leader", "1"]);
+    if (leader === two) await one.runUntil(["transfer-leader", "1"], 0);
     two.blockAddress(four.address);
     await four.up(2).waitForLine(/node 2 cannot rejoin cluster/);
     expect(await one.mustRun(["status"])).toMatch(

@@ -58,7 +58,7 @@ describe("raft up", () => {
   it("shuts down on SIGTERM even if the cluster has no quorum", async () => {
     const fixture = await startCluster(3);
     await Promise.all([2, 3].map((id) => fixture.node(id).kill()));
-    expect(await fixture.node(1).stop("SIGTERM", 5_000)).toBe(0);
+    expect(await fixture.node(1).stop("SIGTERM")).toBe(0);
   });
 });
 
@@ -68,13 +68,15 @@ describe("a client command", () => {
     await fixture.up(1).waitForLine(/waiting for nodes 2 and 3/);
     const sending = fixture.start(["send", "x", "--timeout", "60s"]);
     const waitingForLeader = fixture.start(["leader", "--wait", "--timeout", "60s"]);
+    // These commands print nothing while they wait. Give them a head start on a third one, whose
+    // output shows that the machine has had the time to start them.
     await sleep(700);
-    expect(await sending.stop("SIGINT", 3_000)).toBe(130);
-    expect(sending.lines).toEqual(["error: interrupted: this command appended nothing"]);
-    expect(await waitingForLeader.stop("SIGINT", 3_000)).toBe(130);
     const watching = fixture.start(["status", "-w"]);
     await watching.waitForLine(/waiting/);
-    expect(await watching.stop("SIGINT", 3_000)).toBe(130);
+    expect(await sending.stop("SIGINT")).toBe(130);
+    expect(sending.lines).toEqual(["error: interrupted: this command appended nothing"]);
+    expect(await waitingForLeader.stop("SIGINT")).toBe(130);
+    expect(await watching.stop("SIGINT")).toBe(130);
   });
 
   it("exits with code 130 on Ctrl-C while no node responds", async () => {

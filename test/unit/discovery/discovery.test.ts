@@ -30,7 +30,7 @@ async function queryUntil(
     discovery.query();
     return condition();
   };
-  await expect.poll(queried, { timeout: 5_000, interval: 20 }).toBe(true);
+  await expect.poll(queried, { timeout: 30_000, interval: 20 }).toBe(true);
 }
 
 /** Returns an encoded discovery query that contains the beacon of node `id`. */

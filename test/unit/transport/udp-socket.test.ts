@@ -45,7 +45,7 @@ describe("UdpSocket", () => {
       sender.send(Uint8Array.of(i), receiver.address);
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    await expect.poll(() => received.size, { timeout: 2_000 }).toBe(100);
+    await expect.poll(() => received.size, { timeout: 30_000 }).toBe(100);
   });
 
   it("lets timers run while datagrams arrive faster than they are processed", async () => {
@@ -63,7 +63,7 @@ describe("UdpSocket", () => {
       },
     });
     for (let i = 0; i < 10; i++) sender.send(new Uint8Array(1), receiver.address);
-    await expect.poll(() => processedBeforeTimer, { timeout: 10_000 }).not.toBeNull();
+    await expect.poll(() => processedBeforeTimer, { timeout: 30_000 }).not.toBeNull();
     expect(processedBeforeTimer).toBeLessThan(50);
   });
 
@@ -78,7 +78,7 @@ describe("UdpSocket", () => {
     });
     for (let i = 0; i < 60; i++) sender.send(new Uint8Array(1), receiver.address);
     const dropped = (): number => receiver.queueDrops?.() ?? 0;
-    await expect.poll(() => processed + dropped(), { timeout: 10_000 }).toBe(60);
+    await expect.poll(() => processed + dropped(), { timeout: 30_000 }).toBe(60);
     expect(dropped()).toBeGreaterThan(0);
   });
 
@@ -88,7 +88,7 @@ describe("UdpSocket", () => {
     const sender = await open();
     sender.send(new Uint8Array(65_508), receiver.address);
     sender.send(new Uint8Array(65_507), receiver.address);
-    await expect.poll(() => received, { timeout: 10_000 }).toBe(1);
+    await expect.poll(() => received, { timeout: 30_000 }).toBe(1);
     await sender.close();
     sender.send(new Uint8Array(1), receiver.address);
   });

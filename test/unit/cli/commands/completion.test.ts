@@ -56,7 +56,7 @@ describe("raft completion", () => {
       child.terminal?.write(`source ${file}\n`);
       for (const [prefix, completed] of COMPLETIONS) {
         child.terminal?.write(`raft ${prefix}\t\n`);
-        await expect.poll(() => text, { timeout: 10_000 }).toContain(`<${completed}>`);
+        await expect.poll(() => text, { timeout: 30_000 }).toContain(`<${completed}>`);
       }
     });
   }

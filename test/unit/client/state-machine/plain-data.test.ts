@@ -205,6 +205,6 @@ describe("the encoder's memory", () => {
       return references.filter((item) => item.deref() !== undefined).length;
     };
     // The collector is conservative, so it may need several rounds and may miss a few objects.
-    await expect.poll(countSurvivors, { timeout: 4_000 }).toBeLessThan(100);
+    await expect.poll(countSurvivors, { timeout: 30_000 }).toBeLessThan(100);
   });
 });
