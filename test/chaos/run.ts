@@ -45,7 +45,7 @@ import {
 
 const HOUR_MINUTES = 60;
 /** The time after which a campaign without a time limit is considered to hang. */
-const HANG_TIMEOUT_SECONDS = 600;
+const HANG_TIMEOUT_SECONDS = 1_200;
 /**
  * The time that a campaign gets after its time limit to finish the trials in progress. A campaign
  * that takes longer is considered to hang.

@@ -26,9 +26,9 @@ export interface BugResult {
   readonly suiteResults: readonly SuiteResult[];
 }
 
-/** Reports whether every suite that ran detected the bug. */
+/** Reports whether a suite ran, and every suite that ran detected the bug. */
 export function isDetected({ suiteResults }: BugResult): boolean {
-  return suiteResults.every(({ failedCheck }) => failedCheck !== null);
+  return suiteResults.length > 0 && suiteResults.every(({ failedCheck }) => failedCheck !== null);
 }
 
 const BUILD_SCRIPT = "build/build.ts";
@@ -61,6 +61,18 @@ const SKIPPED_OUTPUT = /^skipped +.*cannot run on this machine/m;
  */
 const FAILURE_OUTPUT =
   /^(?:not ok \d+ - \S+ > |seed .*\n +|(?:BROKEN|FAILED) +)(.*?)(?: # time=.*)?$/m;
+/** Failures that show a broken patch or a busy machine, and say nothing about the suite. */
+const UNRELATED_FAILURES = [
+  /ReferenceError|is not defined|is not a function|Cannot find (module|package)/,
+  /(Test|Hook|set-up) timed out|a round could not be run/,
+  /^FAILED .*: [\w-]+ (exited with code|was stopped by a signal)/m,
+];
+
+/** Returns the name of the check that detected a bug in a suite's output, or null if none did. */
+export function findFailedCheck(output: string): string | null {
+  if (UNRELATED_FAILURES.some((pattern) => pattern.test(output))) return null;
+  return FAILURE_OUTPUT.exec(output)?.[1] ?? null;
+}
 
 /**
  * Tests each bug against its suites.
@@ -155,7 +167,7 @@ async function runSuite(directory: string, suite: string): Promise<SuiteResult |
       throw new Error(`cannot build the patched copy for campaign ${suite}`);
   }
   if (SKIPPED_OUTPUT.test(output)) return null;
-  const failedCheck = FAILURE_OUTPUT.exec(output)?.[1] ?? null;
+  const failedCheck = findFailedCheck(output);
   return { suite, failedCheck, seconds: (performance.now() - startedMs) / 1_000 };
 }
 
