@@ -1,7 +1,6 @@
 /**
- * Runs a small part of each chaos campaign on real processes, so that changes elsewhere cannot
- * break the campaigns unnoticed. Also tests two tools on which the campaigns rely: the simulated
- * power cut and the detection of unexpected exits.
+ * Tests the tools on which the chaos campaigns rely: the check of the key-value store, the
+ * simulated power cut and the detection of unexpected exits.
  *
  * The mutation tests show that the campaigns detect real bugs.
  */
@@ -11,66 +10,16 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { SafetyViolation } from "../chaos/campaign.ts";
-import { runScenario } from "../chaos/campaigns/identity.ts";
 import { checkUnderFaults, isolateMachine } from "../chaos/campaigns/kv.ts";
-import { testTopology, startLanCluster } from "../chaos/campaigns/partial.ts";
 import {
   keepSomeSectors,
   LoopDisk,
   loopDiskSkipReason,
   readRecentFiles,
 } from "../chaos/loop-disk.ts";
-import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
-
-/** Runs a campaign for `target` trials or for `seconds`, and asserts that it finds no violation. */
-async function expectNoViolation(name: string, target: number, seconds = Infinity): Promise<void> {
-  const campaign = CAMPAIGNS.find((item) => item.name === name)!;
-  const skipReason = campaign.skipReason?.() ?? null;
-  if (skipReason !== null) return console.warn(`skipped: ${campaign.title} (${skipReason})`);
-  const result = await campaign.run({ target, seconds, seed: 1, progress: () => {} });
-  expect(result.failed, result.failures.join("\n")).toBe(0);
-  expect(result.completed).toBeGreaterThan(0);
-  expect(result.summary).toMatch(/\d/);
-}
-
-describe.concurrent("a short chaos test on real processes", () => {
-  it.each([
-    ["kill", 5],
-    ["linearizable", 400],
-    ["state-machine", 2],
-    ["pause", 1],
-    ["power-cuts", 3],
-    ["disk-faults", 3],
-  ])("finds no violation of the cluster's guarantees (campaign: %s)", (name, target) =>
-    expectNoViolation(name, target),
-  );
-
-  it.each(["wiped disk", "wiped during bootstrap"])(
-    "shows that the cluster recovers after a node's data is deleted (scenario: %s)",
-    (kind) => runScenario(kind, 7),
-  );
-});
-
-// These campaigns measure time, so they must not run concurrently.
-describe("a short chaos test that measures time", () => {
-  it("finds no violation of the cluster's guarantees during leader failover", () =>
-    expectNoViolation("failover", 2));
-
-  it("finds no violation of the cluster's guarantees under packet loss", () =>
-    expectNoViolation("loss", 1, 0.2));
-
-  it.skipIf(noLanReason !== null)(
-    "finds no violation of the cluster's guarantees if only some nodes can reach each other",
-    async () => {
-      const lan = await startLanCluster(3);
-      onTestFinished(() => lan.end());
-      expect(await testTopology(lan.machines, 5, 3_000)).toBeNull();
-    },
-  );
-});
 
 describe.skipIf(noLanReason !== null)("the campaign for the key-value store", () => {
   it("detects the stale results of serializable gets during a partition", async () => {

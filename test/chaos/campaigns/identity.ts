@@ -81,7 +81,7 @@ export const identityCampaign: Campaign = {
  *
  * @throws {Error} If a check fails. The message includes the output of all nodes.
  */
-export async function runScenario(scenario: string, seed: number): Promise<void> {
+async function runScenario(scenario: string, seed: number): Promise<void> {
   const fixtures = [new IdentityFixture()];
   const addFixture = (): IdentityFixture => {
     const other = new IdentityFixture({ cluster: fixtures[0]!.cluster });

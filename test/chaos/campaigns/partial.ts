@@ -91,7 +91,7 @@ export const partialCampaign: Campaign = {
 };
 
 /** Starts a cluster in network namespaces, which can be reused for several topologies. */
-export async function startLanCluster(size: number): Promise<LanFixture> {
+async function startLanCluster(size: number): Promise<LanFixture> {
   const lan = buildLan(size);
   try {
     await bootstrapLan(lan.machines, "--election-timeout", `${ELECTION_TIMEOUT_MS}ms`);
@@ -105,14 +105,9 @@ export async function startLanCluster(size: number): Promise<LanFixture> {
 /**
  * Applies a random topology, checks that the leader is stable, and restores all links.
  *
- * @param stableMs - The time for which the leader must not change.
  * @returns A description of the failure and the topology, or null if the check passed.
  */
-export async function testTopology(
-  machines: readonly LanHost[],
-  seed: number,
-  stableMs = STABLE_MS,
-): Promise<string | null> {
+async function testTopology(machines: readonly LanHost[], seed: number): Promise<string | null> {
   const random = seededRandom(seed);
   const shuffledHosts = shuffled(random, machines);
   const majority = shuffledHosts.slice(0, Math.floor(machines.length / 2) + 1);
@@ -128,7 +123,7 @@ export async function testTopology(
     }
   };
   const flapping = shape === "flapping" ? flap() : null;
-  const failure = await checkStableLeader(majority, random, stableMs).catch(String);
+  const failure = await checkStableLeader(majority, random).catch(String);
   state.isStopped = true;
   await flapping;
   for (const machine of machines) machine.dropIncomingFrom([]);
@@ -141,7 +136,6 @@ export async function testTopology(
 async function checkStableLeader(
   majority: readonly LanHost[],
   random: Random,
-  stableMs: number,
 ): Promise<string | null> {
   await sleep(SETTLE_MS);
   const leader = () => pick(random, majority).mustRun(["leader", "--wait", "--timeout", "20s"]);
@@ -155,9 +149,9 @@ async function checkStableLeader(
     if (code !== 0)
       return `an append on node ${host.id} failed with exit code ${code}: ${stderr.trim()}`;
     noteIfSlow("a write in a partly connected network (ms)", elapsedMs, TARGET_APPEND_MS);
-    await sleep(stableMs / (APPENDS_PER_TOPOLOGY + 1));
+    await sleep(STABLE_MS / (APPENDS_PER_TOPOLOGY + 1));
   }
-  await sleep(Math.max(0, startedMs + stableMs - performance.now()));
+  await sleep(Math.max(0, startedMs + STABLE_MS - performance.now()));
   for (const [position, machine] of majority.entries()) {
     const lines = machine.node(machine.id).lines.slice(linesBefore[position]);
     const changed = lines.find((line) => LEADER_CHANGED.test(line));
