@@ -14,7 +14,12 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    # A run takes about 20 minutes on two cores. The limit only ends a run that hangs.
+    # CI fails if a test is skipped, so it needs the Debian packages that `.ci/run` names. The
+    # privileges let the tests create network namespaces and mount file systems on loop devices.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init --volume /dev:/dev --sysctl net.ipv6.conf.all.disable_ipv6=0
+    # The limit only ends a run that hangs.
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -22,13 +27,11 @@ jobs:
           # The upgrade tests build the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - name: Take over the checkout, because Git refuses that of another user
+        run: chown -R root:root .
+      - uses: mamba-org/setup-micromamba@v2
         with:
-          node-version: 20
-      - name: Install actionlint, which checks these workflows
-        run: |
-          go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-          echo "$(go env GOPATH)/bin" >> "$GITHUB_PATH"
-      # Root lets the tests install packages, create network namespaces and mount file systems.
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - name: Run all checks and tests
-        run: sudo env "PATH=$PATH" .ci/run
+        run: .ci/run

@@ -47,17 +47,18 @@ describe("the build script", () => {
     expect(buildProgram("console.log('another');").output).toMatch(/Built another/);
   });
 
-  it.each([
+  it.for([
     ["exits with an error", "console.log('raft'); process.exit(3);", /does not run.*exit 3/],
     ["cannot be bundled", "import { x } from './not-there.ts'; console.log(x);", /not-there/],
-    ...(hasStrace ? UNTRUSTED_FILES : []).map((name) => [
+    ...UNTRUSTED_FILES.map((name) => [
       `accesses ${name} in its working directory`,
       `import { existsSync } from "node:fs"; console.log(existsSync("${name}") ? "yes" : "no");`,
       new RegExp(`must not trust.*${name}`),
     ]),
   ] as [string, string, RegExp][])(
     "fails and leaves no executable for a faulty program (one that %s)",
-    (_, program, message) => {
+    ([fault, program, message], { skip }) => {
+      skip(fault.startsWith("accesses") && !hasStrace);
       const result = createBuilder()(program);
       expect(result).toMatchObject({ code: 1, hasExecutable: false });
       expect(result.output).toMatch(message);

@@ -256,33 +256,43 @@ const prlimit = Bun.which("prlimit");
 if (prlimit === null) console.warn("skipped: the file descriptor limit (there is no prlimit)");
 
 describe("a node started with --http", () => {
-  it("keeps running if the HTTP port is in use or connections exhaust the file descriptors", async () => {
-    const [occupiedPort = 0] = await freePorts(1);
-    const other = createServer();
-    await new Promise<void>((resolve) => other.listen(occupiedPort, "127.0.0.1", () => resolve()));
-    const limited = createFixture();
-    const wrapper = prlimit === null ? [] : [prlimit, "--nofile=1000"];
-    const running = limited.start(["up", "--id", "1", "--size", "1", "--http", `${occupiedPort}`], {
-      wrapper,
-    });
-    await running.waitForLine(/cannot start the HTTP gateway .* already in use/);
-    await running.ready();
-    await new Promise<void>((resolve) => other.close(() => resolve()));
-    await running.waitForLine(/serving the log at http/);
-    const response = await fetch(`http://127.0.0.1:${occupiedPort}/log`, {
-      method: "POST",
-      body: "hello",
-    });
-    expect(response.status).toBe(200);
-    const idleSockets = Array.from({ length: 3_000 }, () => openRaw("GET /log HTT", occupiedPort));
-    await until(
-      "over 1,000 connections are open",
-      () => idleSockets.filter((socket) => !socket.connecting).length > 1_000,
-    );
-    await limited.mustRun(["send", "goes on"]);
-    for (const connection of idleSockets) connection.destroy();
-    const livez = () => fetch(`http://127.0.0.1:${occupiedPort}/livez`).catch(() => null);
-    await until("the gateway responds again", async () => (await livez())?.ok);
-    expect(await running.stop()).toBe(0);
-  });
+  it.skipIf(prlimit === null)(
+    "keeps running if the HTTP port is in use or connections exhaust the file descriptors",
+    async () => {
+      const [occupiedPort = 0] = await freePorts(1);
+      const other = createServer();
+      await new Promise<void>((resolve) =>
+        other.listen(occupiedPort, "127.0.0.1", () => resolve()),
+      );
+      const limited = createFixture();
+      const wrapper = [prlimit!, "--nofile=1000"];
+      const running = limited.start(
+        ["up", "--id", "1", "--size", "1", "--http", `${occupiedPort}`],
+        {
+          wrapper,
+        },
+      );
+      await running.waitForLine(/cannot start the HTTP gateway .* already in use/);
+      await running.ready();
+      await new Promise<void>((resolve) => other.close(() => resolve()));
+      await running.waitForLine(/serving the log at http/);
+      const response = await fetch(`http://127.0.0.1:${occupiedPort}/log`, {
+        method: "POST",
+        body: "hello",
+      });
+      expect(response.status).toBe(200);
+      const idleSockets = Array.from({ length: 3_000 }, () =>
+        openRaw("GET /log HTT", occupiedPort),
+      );
+      await until(
+        "over 1,000 connections are open",
+        () => idleSockets.filter((socket) => !socket.connecting).length > 1_000,
+      );
+      await limited.mustRun(["send", "goes on"]);
+      for (const connection of idleSockets) connection.destroy();
+      const livez = () => fetch(`http://127.0.0.1:${occupiedPort}/livez`).catch(() => null);
+      await until("the gateway responds again", async () => (await livez())?.ok);
+      expect(await running.stop()).toBe(0);
+    },
+  );
 });

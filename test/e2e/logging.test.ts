@@ -35,7 +35,9 @@ function waitForEvent(running: RunningProcess, name: string, term?: number): Pro
 }
 
 describe("JSON logs", () => {
-  it("record the main events of an incident, such as a crash, an election and the loss of the quorum", async () => {
+  it("record the main events of an incident, such as a crash, an election and the loss of the quorum", async ({
+    skip,
+  }) => {
     const fixture = createFixture(JSON_LOGS);
     await fixture.bootstrap(3, "--election-timeout", "600ms");
     const first = await fixture.leader();
@@ -79,7 +81,10 @@ describe("JSON logs", () => {
       ]),
     );
 
-    if (!hasJq) return console.log("jq is not installed: the examples of the guide were not run");
+    if (!hasJq) {
+      console.warn("skipped: the examples of the logging guide (jq is not installed)");
+      skip();
+    }
     for (const [i, { running }] of fixture.starts.entries())
       writeFileSync(join(fixture.directory, `${i}.log`), `${running.lines.join("\n")}\n`);
     const guide = readFileSync(new URL("../../src/docs/logging.md", import.meta.url), "utf8");

@@ -12,6 +12,7 @@ import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { formatClosingLines, outcomesOfCampaigns } from "../runner/results.ts";
 import { SETUP_FAILURE } from "../runner/retry.ts";
 import { PROPERTY_SEED_VARIABLE, REGRESSION_SEEDS } from "../runner/seeds.ts";
+import { checkSkip } from "../runner/skips.ts";
 import { regressionStage, runStage, testStage } from "../runner/stages.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -150,6 +151,19 @@ describe("the summary at the end of a test run", () => {
       ...["flaky: campaign pause", "  no leader", "failed: campaign kill", "  entry 7 is lost"],
       "2 passed, 1 failed, 1 skipped",
     ]);
+  });
+});
+
+describe("checkSkip", () => {
+  it.each([
+    ["true", "test/e2e/etcd-patroni.test.ts > Patroni fails over", "failed"],
+    ["true", "campaign power-cuts", "failed"],
+    ["true", "test/e2e/other-platforms.test.ts > runs (platform: arm64)", "failed"],
+    ["true", "test/e2e/other-platforms.test.ts > runs (platform: Windows)", "skipped"],
+    ["", "campaign power-cuts", "skipped"],
+  ])("with CI=%j, counts the skip of %j as %s", (ci, name, state) => {
+    vi.stubEnv("CI", ci);
+    expect(checkSkip({ name, state: "skipped" }).state).toBe(state);
   });
 });
 

@@ -15,6 +15,7 @@ import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { runScript, parseInteger } from "../support/command-line.ts";
 import { formatClosingLines } from "./results.ts";
 import { PROPERTY_SEED_VARIABLE } from "./seeds.ts";
+import { checkSkip } from "./skips.ts";
 import { campaignStage, runStage, testStage, vitestCommand } from "./stages.ts";
 
 /**
@@ -43,7 +44,9 @@ await runScript(import.meta.url, async () => {
         [PROPERTY_SEED_VARIABLE]: seed,
       }),
       campaignStage(`campaigns with seed ${seed}`, "--only", campaigns.join(), "--seed", seed),
-    ].flatMap(runStage);
+    ]
+      .flatMap(runStage)
+      .map(checkSkip);
     console.log(`\n${formatClosingLines(outcomes)}`);
     if (outcomes.every(({ state }) => state !== "failed")) continue;
     console.log(

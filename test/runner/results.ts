@@ -6,7 +6,7 @@ export interface Outcome {
   readonly name: string;
   /** `flaky` means that the set-up timed out, and that the test passed when it was run again. */
   readonly state: "passed" | "flaky" | "failed" | "skipped";
-  /** The first error of a test that failed or was flaky. */
+  /** The first error of a test that failed or was flaky, or the reason why CI may skip it. */
   readonly error?: string | undefined;
 }
 
@@ -65,14 +65,16 @@ export function outcomesOfCampaigns(report: CampaignReport): Outcome[] {
 }
 
 /**
- * Returns a line for each flaky or failed test, and then the totals. Flaky tests count as passed.
+ * Returns a line for each allowed skip and each flaky or failed test, and then the totals. Flaky
+ * tests count as passed.
  */
 export function formatClosingLines(outcomes: readonly Outcome[]): string {
   const withState = (state: Outcome["state"]) => outcomes.filter((each) => each.state === state);
   const [flaky, failed] = [withState("flaky"), withState("failed")];
   const passed = withState("passed").length + flaky.length;
+  const excused = withState("skipped").filter(({ error }) => error !== undefined);
   return [
-    ...[...flaky, ...failed].map(
+    ...[...excused, ...flaky, ...failed].map(
       ({ state, name, error = "" }) => `${state}: ${name}\n  ${error.split("\n")[0]}`,
     ),
     `${passed} passed, ${failed.length} failed, ${withState("skipped").length} skipped`,
