@@ -272,7 +272,10 @@ class CampaignRunner {
 
   #add(run: CampaignRun): void {
     this.#runs.push(run);
-    console.log(`${verdictOf(run).padEnd(13)} ${run.campaign.title}: ${formatResult(run)}`);
+    const { campaign, result, elapsedSeconds } = run;
+    const text = `${campaign.title}: ${formatResult(run)} (${Math.round(elapsedSeconds)} s)`;
+    console.log(`${verdictOf(run).padEnd(13)} ${text}`);
+    if (typeof result !== "string") for (const failure of result.failures) console.log(failure);
   }
 
   #interrupt(signal: keyof typeof SIGNAL_EXIT_CODES): void {
@@ -295,9 +298,6 @@ class CampaignRunner {
 }
 
 function printSummary(runs: readonly CampaignRun[]): void {
-  for (const { result } of runs) {
-    if (typeof result !== "string") for (const failure of result.failures) console.log(failure);
-  }
   for (const [verdict, meaning] of Object.entries(VERDICTS)) {
     const count = runs.filter((run) => verdictOf(run) === verdict).length;
     if (count > 0) console.log(`${count} ${verdict}. ${meaning}`);

@@ -1,13 +1,15 @@
 /**
  * Complements Vitest's minimal reporter, which prints only failures and totals.
  *
- * This reporter prints a dot for each finished file. At the end it prints each distinct note that
- * the tests logged: why a test was skipped (`skipped: …`), or a missed speed target (`slow: …`).
+ * This reporter prints a dot for each finished file, and each failure as it happens. At the end it
+ * prints each distinct note that the tests logged: why a test was skipped (`skipped: …`), or a
+ * missed speed target (`slow: …`). In CI, it also lists the files that took longest.
  */
 import type { Reporter } from "vitest/node";
 
 const NOTE = /^(skipped|slow): /;
 const DOTS_PER_LINE = 80;
+const MAX_LISTED_FILES = 15;
 
 /** Creates the reporter, which writes to standard output. */
 export function progressReporter(): Reporter {
@@ -17,12 +19,26 @@ export function progressReporter(): Reporter {
     onUserConsoleLog({ content }) {
       for (const line of content.split("\n")) if (NOTE.test(line)) notes.add(line);
     },
+    onTestCaseResult(test) {
+      const { state, errors } = test.result();
+      if (state !== "failed") return;
+      const messages = errors.map(({ message }) => `  ${message.split("\n")[0]}`);
+      console.log(
+        [`\nFAILED ${test.module.relativeModuleId} > ${test.fullName}`, ...messages].join("\n"),
+      );
+    },
     onTestModuleEnd(module) {
       const mark = module.state() === "failed" ? "F" : ".";
       process.stdout.write(++files % DOTS_PER_LINE === 0 ? `${mark}\n` : mark);
     },
-    onTestRunEnd() {
+    onTestRunEnd(modules) {
       console.log(["", ...[...notes].toSorted()].join("\n"));
+      if (!process.env["CI"]) return;
+      const longest = modules.toSorted((a, b) => b.diagnostic().duration - a.diagnostic().duration);
+      for (const file of longest.slice(0, MAX_LISTED_FILES))
+        console.log(
+          `${Math.round(file.diagnostic().duration / 1_000)} s  ${file.relativeModuleId}`,
+        );
     },
   };
 }
