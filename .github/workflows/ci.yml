@@ -7,6 +7,11 @@ on:
   pull_request:
   # The release workflow calls this one before it publishes anything.
   workflow_call:
+    inputs:
+      script:
+        description: The npm script that runs the tests
+        type: string
+        default: test:full
 
 permissions:
   contents: read
@@ -34,4 +39,6 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - name: Run all checks and tests
-        run: .ci/run
+        env:
+          SCRIPT: ${{ inputs.script || 'test:full' }}
+        run: .ci/run "$SCRIPT"

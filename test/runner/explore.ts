@@ -40,7 +40,7 @@ await runScript(import.meta.url, async () => {
   for (let round = 0; round < rounds; round++) {
     const seed = String(firstSeed + round * SEEDS_PER_ROUND);
     const outcomes = [
-      testStage(`property tests with seed ${seed}`, vitestCommand("--project", "quick:unit"), {
+      testStage(`property tests with seed ${seed}`, vitestCommand("--project", "*:unit*"), {
         [PROPERTY_SEED_VARIABLE]: seed,
       }),
       campaignStage(`campaigns with seed ${seed}`, "--only", campaigns.join(), "--seed", seed),
