@@ -5,12 +5,21 @@
  * Node. `npm run test:full` also runs those named `full:*`. Projects with the same `groupOrder` run
  * at the same time.
  */
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { progressReporter } from "./runner/reporter.ts";
 import { SETUP_FAILURE } from "./runner/retry.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
+
+/** Tests of one class or function, and checks of the project itself. */
+const units = "test/{unit,project}/**/*.test.ts";
+
+/** Unit tests that replace modules, which only Vite's module loader can do. */
+const mocking = [...new Bun.Glob(units).scanSync(root)].filter((file) =>
+  /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(root + file, "utf8")),
+);
 
 /** Simulations of whole clusters, and randomized searches. `npm run test:unit` omits them. */
 const simulations = ["test/{simulation,fuzz}/*.test.ts"];
@@ -44,6 +53,8 @@ const exclusive = [
 const common = {
   pool: "threads",
   environment: "node",
+  // Bun loads TypeScript itself, with much less CPU time than Vite needs.
+  experimental: { viteModuleRunner: false, nodeLoader: false },
   setupFiles: "test/runner/property-seed.ts",
   testTimeout: 180_000,
   hookTimeout: 60_000,
@@ -69,7 +80,15 @@ export default defineConfig({
       {
         ...common,
         name: "quick:unit",
-        include: ["test/{unit,project}/**/*.test.ts"],
+        include: [units],
+        exclude: mocking,
+        sequence: { groupOrder: 0 },
+      },
+      {
+        ...common,
+        name: "full:unit-mocking",
+        include: mocking,
+        experimental: { viteModuleRunner: true },
         sequence: { groupOrder: 0 },
       },
       {
