@@ -16,6 +16,16 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 /** Tests of one class or function, and checks of the project itself. */
 const units = "test/{unit,project}/**/*.test.ts";
 
+/** Unit tests that take several seconds. `npm test` omits them. */
+const longUnits = [
+  "test/unit/client/{admin,reader-properties,state-machine/plain-data}.test.ts",
+  "test/unit/etcd/transport/grpc.test.ts",
+  "test/unit/node/replica/lease-manager.test.ts",
+  "test/unit/storage/{log/disk-reader,offline/backup,offline/state-machines}.test.ts",
+  "test/unit/transport/{codec,endpoint}.test.ts",
+  "test/unit/ui/collector.test.ts",
+];
+
 /** Unit tests that replace modules, which only Vite's module loader can do. */
 const mocking = [...new Bun.Glob(units).scanSync(root)].filter((file) =>
   /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(root + file, "utf8")),
@@ -24,19 +34,18 @@ const mocking = [...new Bun.Glob(units).scanSync(root)].filter((file) =>
 /** Simulations of whole clusters, and randomized searches. `npm run test:unit` omits them. */
 const simulations = ["test/{simulation,fuzz}/*.test.ts"];
 
-/** The longest simulations. `npm test` omits them. */
-const longSimulations = ["test/simulation/{costs,determinism,storage-*}.test.ts"];
+/** The simulations of `npm test`: a few seeds, a few scenarios, and the checkers themselves. */
+const quickSimulations = [
+  "test/simulation/{few-seeds,raft-random}.test.ts",
+  "test/simulation/scenarios-{etcd-server,locks,lost-response,promotion}.test.ts",
+  "test/simulation/{invariants,kv-history,linearizability}.test.ts",
+];
 
 /** All tests that start the compiled executable. */
 const endToEnd = ["test/e2e/*.test.ts"];
 
-/** The end-to-end tests of the main paths. */
-const mainPaths = [
-  "test/e2e/readme.test.ts",
-  "test/e2e/{cli-output,election,status}.test.ts",
-  "test/e2e/{send-stdin,follow,library,http,lock,with-lock,replicas}.test.ts",
-  "test/e2e/{backup,retention,key-change}.test.ts",
-];
+/** The end-to-end tests of `npm test`: the README's commands and the library, on real clusters. */
+const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
 
 /**
  * End-to-end tests that wait for a minute or more. Their project starts first, because Vitest
@@ -81,6 +90,13 @@ export default defineConfig({
         ...common,
         name: "quick:unit",
         include: [units],
+        exclude: [...longUnits, ...mocking],
+        sequence: { groupOrder: 0 },
+      },
+      {
+        ...common,
+        name: "full:unit",
+        include: longUnits,
         exclude: mocking,
         sequence: { groupOrder: 0 },
       },
@@ -94,11 +110,16 @@ export default defineConfig({
       {
         ...common,
         name: "quick:simulation",
-        include: simulations,
-        exclude: longSimulations,
+        include: quickSimulations,
         sequence: { groupOrder: 0 },
       },
-      { ...common, name: "full:simulation", include: longSimulations, sequence: { groupOrder: 0 } },
+      {
+        ...common,
+        name: "full:simulation",
+        include: simulations,
+        exclude: quickSimulations,
+        sequence: { groupOrder: 0 },
+      },
       { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
       { ...onExecutable, name: "full:apps", include: longWaits, sequence: { groupOrder: 1 } },
       {
