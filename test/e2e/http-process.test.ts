@@ -21,8 +21,9 @@ describe.skipIf(noProc !== null)("the HTTP gateway process", () => {
     const pipeline = `${`${request}\r\n`.repeat(19)}${request}Connection: close\r\n\r\n`;
     const responses = await Promise.all(Array.from({ length: 500 }, () => api.exchange(pipeline)));
     expect(responses.join("").match(/HTTP\/1.1 200 /g)).toHaveLength(10_000);
-    // Compare CPU time, not elapsed time. Serving the requests would cost the node several seconds.
-    expect(processUse(node.pid).cpuSeconds - before).toBeLessThan(0.5);
+    // Compare the two processes, because their CPU times depend on the machine.
+    const gatewaySeconds = processUse(gatewayPid(node)).cpuSeconds;
+    expect(processUse(node.pid).cpuSeconds - before).toBeLessThan(gatewaySeconds / 2);
     expect(await api.post("after")).toMatchObject({ status: 200 });
   });
 
