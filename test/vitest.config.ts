@@ -58,12 +58,14 @@ const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-*,raft-bench,resource-usage,simulate}.test.ts",
 ];
 
+const measuresCoverage = process.argv.includes("--coverage");
+
 // The timeouts only end a test that hangs. They leave room for a slow or busy machine.
 const common = {
   pool: "threads",
   environment: "node",
-  // Bun loads TypeScript itself, with much less CPU time than Vite needs.
-  experimental: { viteModuleRunner: false, nodeLoader: false },
+  // Bun loads TypeScript itself, with much less CPU time than Vite, but cannot instrument it.
+  experimental: { viteModuleRunner: measuresCoverage, nodeLoader: false },
   setupFiles: "test/runner/property-seed.ts",
   testTimeout: 180_000,
   hookTimeout: 60_000,
@@ -85,6 +87,16 @@ export default defineConfig({
     maxWorkers: 2,
     reporters: [progressReporter(), "minimal", ...(jsonReport ? ["json"] : [])],
     ...(jsonReport && { outputFile: { json: jsonReport } }),
+    // There is no threshold, because the report is for finding untested code. It does not include
+    // what the executable runs in the end-to-end tests.
+    coverage: {
+      provider: "istanbul",
+      include: ["src/**/*.ts"],
+      exclude: ["src/examples/**", "**/*.d.ts"],
+      reporter: ["text-summary", "html"],
+      reportsDirectory: "build/out/coverage",
+      reportOnFailure: true,
+    },
     projects: [
       {
         ...common,
