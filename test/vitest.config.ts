@@ -5,7 +5,7 @@
  * Node. `npm run test:full` also runs those named `full:*`. Projects with the same `groupOrder` run
  * at the same time.
  */
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { progressReporter } from "./runner/reporter.ts";
@@ -27,9 +27,10 @@ const longUnits = [
 ];
 
 /** Unit tests that replace modules, which only Vite's module loader can do. */
-const mocking = [...new Bun.Glob(units).scanSync(root)].filter((file) =>
-  /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(root + file, "utf8")),
-);
+const mocking = readdirSync(`${root}test`, { recursive: true, encoding: "utf8" })
+  .map((name) => `test/${name.replaceAll("\\", "/")}`)
+  .filter((file) => /^test\/(unit|project)\/.*\.test\.ts$/.test(file))
+  .filter((file) => /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(root + file, "utf8")));
 
 /** Simulations of whole clusters, and randomized searches. `npm run test:unit` omits them. */
 const simulations = ["test/{simulation,fuzz}/*.test.ts"];
