@@ -62,6 +62,8 @@ export class StateMachineModel {
   readonly tables: { readonly index: LogIndex; readonly rows: Rows }[] = [{ index: 0, rows: [] }];
   /** The first index that the trim entries retain. */
   firstRetainedIndex: LogIndex = 1;
+  /** The latest chunk of any state machine, or null. */
+  lastChunk: PrefixedPayload | null = null;
   /** The commands by serial number. */
   readonly commands = new Map<number, LoggedCommand>();
   /** The IDs of the sessions that have appended commands, chunks or snapshot records. */
@@ -148,7 +150,9 @@ export class StateMachineModel {
     machine.digests.push({ index, digest: digestOf(machine.state) });
   }
 
-  #handleChunk({ id, senderId, counter, content }: PrefixedPayload): void {
+  #handleChunk(chunk: PrefixedPayload): void {
+    const { id, senderId, counter, content } = chunk;
+    this.lastChunk = chunk;
     this.#attempts.set(senderId, [...(this.#attempts.get(senderId) ?? []), content]);
     const machine = this.#machines.get(id);
     if (machine === undefined) return;

@@ -11,7 +11,11 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
 import type { SnapshotLimits } from "../../../src/client/state-machine/snapshot-limits.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { stateMachineChange, type StateMachineRow } from "../../../src/protocol/state-machines.ts";
+import {
+  stateMachineChange,
+  type StateMachineRow,
+  VERSIONS_FORMAT,
+} from "../../../src/protocol/state-machines.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { CheckedReplica, type ReplicaEvent, type ReplicaObserver } from "./checked-replica.ts";
@@ -291,10 +295,8 @@ export class StateMachineWorkload {
   /** Returns the current version of a state machine, or sometimes the next or the previous one. */
   #drawVersion(name: string): number {
     const current = this.#observer.model().rows.find((row) => row.name === name)?.version ?? 1;
-    const version = Math.max(1, current + pick(this.#random, [-1, 0, 0, 0, 0, 0, 1, 1]));
+    const version = Math.max(1, current + pick(this.#random, [-1, 0, 0, 0, 0, 0, 0, 1]));
     this.#newestVersion = Math.max(this.#newestVersion, version);
-    // Let the snapshots of the current version race with the upgrade.
-    if (version > current) this.#snapshotEverywhere();
     return version;
   }
 
@@ -315,6 +317,7 @@ export class StateMachineWorkload {
       await this.#timer.sleep(this.#drawPause(meanMs));
       if (this.#isOver) return;
       if (this.#random() < 0.08) this.#deleteOnIsolatedLeader();
+      else if (this.#random() < 0.15) await this.#upgradeDuringSnapshot();
       else await runAdminCommand(cluster, this.#random, 0, (client) => this.#operate(client));
     }
   }
@@ -340,6 +343,31 @@ export class StateMachineWorkload {
     scheduleInFaultPhase(cluster, cluster.electionTimeoutMs * 2, () =>
       cluster.partition([leader], others, "heal"),
     );
+  }
+
+  /**
+   * Upgrades a state machine between the last chunk of a snapshot and its snapshot record. The
+   * upgrades of starting replicas almost never hit that moment.
+   */
+  async #upgradeDuringSnapshot(): Promise<void> {
+    const cluster = this.#cluster;
+    const { lastIndex } = this.#observer.model();
+    const untilMs = cluster.nowMs + cluster.electionTimeoutMs;
+    this.#snapshotEverywhere();
+    while (cluster.nowMs < untilMs) {
+      await this.#timer.sleep(1);
+      const chunk = this.#observer.model().lastChunk;
+      if (chunk === null || chunk.index <= lastIndex) continue;
+      // Only the last chunk of an attempt is short.
+      if (chunk.content.length === this.#limits.chunkBytes) continue;
+      const replica = cluster.leaders().find(({ process }) => process?.paused === false)
+        ?.node?.replica;
+      if (!replica || replica.log.state.summary.format < VERSIONS_FORMAT) return;
+      const change = { type: "upgrade", id: chunk.id, version: chunk.version + 1 } as const;
+      this.#newestVersion = Math.max(this.#newestVersion, change.version);
+      replica.proposeInternalEntry(RECORD_KIND.upgrade, encode(stateMachineChange, change));
+      return;
+    }
   }
 
   /** Runs one random command of the operator. The leader must refuse the trims that go too far. */
