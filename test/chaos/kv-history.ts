@@ -11,6 +11,7 @@
  * acknowledged renewal was sent.
  */
 import { isDeepStrictEqual } from "node:util";
+import { groupBy } from "../../src/base/lists.ts";
 import { checkRealTime, type OrderedEvent } from "../support/simulator/linearizability.ts";
 
 /** One version of a key. For a deletion, only `key` and `modRevision` are not empty or 0. */
@@ -52,14 +53,16 @@ export interface KvOperation extends KvRequest {
 /** A message of a watch. If it has no events, it is a progress notification for `revision`. */
 export interface WatchMessage {
   readonly returnNs: number;
-  /** The revision of the last event, or that of the progress notification. */
+  /** The revision after which the client would resume the watch. */
   readonly revision: number;
   readonly events: readonly KeyVersion[];
 }
 
-/** A watch from the first revision on, which its client resumed after each disconnection. */
+/** A watch, which its client resumed after each disconnection. */
 export interface WatchRecord {
   readonly prefix: string;
+  /** The revision after which the watch starts. By default, it reports all changes. */
+  readonly afterRevision?: number;
   readonly messages: readonly WatchMessage[];
 }
 
@@ -96,7 +99,7 @@ type Revisions = ReadonlyMap<number, Revision>;
 /** Returns a description of each violation. The list is empty if the history is valid. */
 export function checkKvHistory(history: KvHistory): readonly string[] {
   const revisions = new Map<number, Revision>([[EMPTY_REVISION, { keys: new Map(), changes: [] }]]);
-  for (const [number, changes] of Map.groupBy(history.changes, (each) => each.modRevision)) {
+  for (const [number, changes] of groupBy(history.changes, (each) => each.modRevision)) {
     const previous = revisions.get(number - 1);
     if (previous === undefined) return [`the list of all changes lacks revision ${number - 1}`];
     const keys = new Map(previous.keys);
@@ -183,12 +186,12 @@ function explainRevisions(
 
 /** Checks that each message has exactly the watched changes since the previous message. */
 function checkWatch(
-  { prefix, messages }: WatchRecord,
+  { prefix, afterRevision = EMPTY_REVISION, messages }: WatchRecord,
   number: number,
   revisions: Revisions,
   violations: string[],
 ): readonly OrderedEvent[] {
-  let reached = EMPTY_REVISION;
+  let reached = afterRevision;
   return messages.map(({ returnNs, revision, events }, i) => {
     const name = `message ${i + 1} of watch ${number}`;
     const text = `reported revision ${revision}`;

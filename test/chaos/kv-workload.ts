@@ -1,7 +1,7 @@
 /** Runs clients of the key-value store, and records what they see for kv-history.ts. */
 import type * as rpc from "etcd3";
 import type { Random } from "../../src/base/random.ts";
-import { between, pick, shuffled } from "../../src/sim/random-streams.ts";
+import { between, pick } from "../../src/sim/random-streams.ts";
 import { sleep, until } from "../support/e2e/wait.ts";
 import {
   DEADLINE_EXCEEDED,
@@ -16,15 +16,13 @@ import {
   type KvOperation,
   type KvRequest,
   type KvResponse,
-  type KvStep,
   type LeaseRecord,
   type WatchMessage,
 } from "./kv-history.ts";
+import { KEYS, KvRequests, READ_ALL } from "./kv-requests.ts";
 import { nowNs } from "./recorder.ts";
 import { RECOVERY_TIMEOUT_MS } from "./round.ts";
 
-/** The keys of the operations. They are few, so that operations conflict. */
-const KEYS = ["/key/a", "/key/b", "/key/c", "/key/d"];
 /** The prefixes that are watched through each server: all keys, and one key. */
 const WATCHED_PREFIXES = ["/", "/key/a"];
 const CALLERS_PER_SERVER = 4;
@@ -42,8 +40,6 @@ const PROGRESS_REQUEST_INTERVAL_MS = 100;
 /** The gRPC status code with which a server rejects a lease that has expired. */
 const NOT_FOUND = 5;
 
-const READ_ALL: KvRequest = { conditions: [], steps: [{ type: "get", key: "/" }] };
-
 /** Concurrent callers, watchers and lease holders, which run until `stop` is called. */
 export class KvWorkload {
   readonly #servers: readonly GrpcClient[];
@@ -52,11 +48,9 @@ export class KvWorkload {
   readonly #operations: KvOperation[] = [];
   readonly #watches: { readonly prefix: string; readonly messages: WatchMessage[] }[] = [];
   readonly #leases: LeaseRecord[] = [];
-  /** The latest revision of each key that a response has shown, for use in conditions. */
-  readonly #seen = new Map<string, number>();
   readonly #callers: Loops;
   readonly #watchers: Loops;
-  #nextValue = 1;
+  readonly #requests: KvRequests;
 
   /**
    * Starts the clients. The store must be empty.
@@ -66,9 +60,10 @@ export class KvWorkload {
   constructor(servers: readonly GrpcClient[], random: Random, isSerializable = false) {
     this.#servers = servers;
     this.#random = random;
+    this.#requests = new KvRequests(random);
     this.#isSerializable = isSerializable;
     const callerOf = (server: GrpcClient) => async () => {
-      await this.#call(server, this.#randomRequest());
+      await this.#call(server, this.#requests.next());
       await sleep(random() * MAX_DELAY_MS);
     };
     // Keep reading from a server that is cut off, while its other callers wait for their writes.
@@ -99,7 +94,11 @@ export class KvWorkload {
     await Promise.all(
       this.#servers.map((server, i) => {
         const put = () =>
-          this.#call(server, { conditions: [], steps: [this.#put(KEYS[0]!)] }, RECOVERY_TIMEOUT_MS);
+          this.#call(
+            server,
+            { conditions: [], steps: [this.#requests.put(KEYS[0]!)] },
+            RECOVERY_TIMEOUT_MS,
+          );
         return until(
           `server ${i + 1} acknowledges a put`,
           () => put().catch(ignoreOutage),
@@ -151,29 +150,6 @@ export class KvWorkload {
     await Promise.all([this.#callers.stop(), this.#watchers.stop()]);
   }
 
-  #randomRequest(): KvRequest {
-    const [key, other] = shuffled(this.#random, KEYS) as [string, string];
-    const unchanged = (each: string) => ({ key: each, modRevision: this.#seen.get(each) ?? 0 });
-    const getAll: KvStep = { type: "get", key: "/key/" };
-    return pick<KvRequest>(this.#random, [
-      { conditions: [], steps: [{ type: "get", key }] },
-      { conditions: [], steps: [getAll] },
-      { conditions: [], steps: [this.#put(key)] },
-      { conditions: [], steps: [{ type: "delete", key }] },
-      { conditions: [unchanged(key)], steps: [this.#put(key)] },
-      { conditions: [unchanged(key)], steps: [{ type: "get", key: other }] },
-      { conditions: [], steps: [this.#put(key), this.#put(other)] },
-      {
-        conditions: [unchanged(key), unchanged(other)],
-        steps: [{ type: "delete", key }, this.#put(other), getAll],
-      },
-    ]);
-  }
-
-  #put(key: string): KvStep {
-    return { type: "put", key, value: String(this.#nextValue++) };
-  }
-
   /** Sends a request, and records it whether or not it gets a response. */
   async #call(
     server: GrpcClient,
@@ -186,10 +162,7 @@ export class KvWorkload {
     try {
       const serializable = this.#isSerializable;
       response = await send(server, request, { timeoutMs, lease, serializable });
-      for (const { key, modRevision } of response.results.flat()) this.#seen.set(key, modRevision);
-      for (const [i, { type, key }] of request.steps.entries())
-        if (i < response.results.length && type !== "get")
-          this.#seen.set(key, type === "put" ? response.revision : 0);
+      this.#requests.handleResponse(request, response);
       return response;
     } finally {
       this.#operations.push({ ...request, callNs, response });
@@ -212,7 +185,7 @@ export class KvWorkload {
     try {
       await this.#call(
         anyServer(),
-        { conditions: [], steps: [this.#put(lease.key)] },
+        { conditions: [], steps: [this.#requests.put(lease.key)] },
         undefined,
         ID,
       );

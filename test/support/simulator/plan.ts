@@ -40,6 +40,8 @@ export interface RunPlan extends ClusterPlan {
   readonly locks: boolean;
   /** Whether the run includes replicas of state machines (state-machine-workload.ts). */
   readonly stateMachines: boolean;
+  /** Whether the run has the key-value store (store-workload.ts). `stateMachines` excludes it. */
+  readonly store: boolean;
   /** The number of requests that each client can have in flight. */
   readonly concurrency: number;
   /** The mean pause before each request of a client. */
@@ -127,6 +129,8 @@ export function swarmPlan(
     clients: between(random, 1, 4),
     locks: seed % 3 !== 0,
     stateMachines: withProbability(createRandomStream(seed, "state machines?"), 0.4),
+    // Skip the store if elections are slow, because the timers of its servers do not slow down.
+    store: timings.heartbeatMs < 1_000 && withProbability(createRandomStream(seed, "store?"), 0.6),
     concurrency: pick(random, [1, 4, 16]),
     thinkTimeMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),
     verbose: false,

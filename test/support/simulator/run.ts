@@ -11,6 +11,7 @@
  *     --intensity 6          Multiply the fault rate by this factor
  *     --quiet                Use a light workload
  *     --state-machines       Run replicas of state machines with every seed
+ *     --store                Run the key-value store with every seed instead
  *     --first                Stop at the first seed that fails
  *     --faults               Print the faults and the liveness result of each seed
  *     --verbose              Print every node event and every major fault
@@ -50,6 +51,7 @@ await runScript(import.meta.url, async () => {
       json: { type: "boolean", default: false },
       quiet: { type: "boolean", default: false },
       "state-machines": { type: "boolean", default: false },
+      store: { type: "boolean", default: false },
       first: { type: "boolean", default: false },
     },
   });
@@ -77,6 +79,7 @@ await runScript(import.meta.url, async () => {
     verbose,
     quiet,
     stateMachines: values["state-machines"],
+    store: values.store,
   };
   const startedMs = performance.now();
   const stats = new SwarmStats();

@@ -43,6 +43,7 @@ const DEFAULT_PLAN: RunPlan = {
   clients: 0,
   locks: false,
   stateMachines: false,
+  store: false,
   concurrency: 1,
   thinkTimeMs: 0,
   verbose: false,

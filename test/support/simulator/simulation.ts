@@ -12,12 +12,15 @@ import type { FaultyMachine } from "./faulty-machine.ts";
 import { checkClientHistory } from "./final-check.ts";
 import { InvariantMonitor } from "./invariant-monitor.ts";
 import { INVARIANTS } from "./invariants/index.ts";
+import type { Observations } from "./invariants/invariant.ts";
 import { LivenessChecker, type QuorumLiveness } from "./liveness.ts";
 import { LockWorkload } from "./lock-workload.ts";
 import { faultBudgetOf } from "./nemesis/fault-budget.ts";
 import { startNemeses } from "./nemesis/index.ts";
 import type { RunPlan } from "./plan.ts";
 import { type StateMachineEvent, StateMachineWorkload } from "./state-machine-workload.ts";
+import type { StoreEvent } from "./store-servers.ts";
+import { StoreWorkload } from "./store-workload.ts";
 import { Workload } from "./workload.ts";
 
 /** The result and the statistics of one simulated run. */
@@ -42,6 +45,8 @@ export interface RunOutcome {
   readonly tasksStarted: number;
   /** The number of times that each interesting event happened to state machines and replicas. */
   readonly stateMachineEvents: ReadonlyMap<StateMachineEvent, number>;
+  /** The number of times that each interesting event happened to the key-value store. */
+  readonly storeEvents: ReadonlyMap<StoreEvent, number>;
   /** The number of sends and reads by all clients. */
   readonly operations: number;
   /** The result of healing only a random quorum, or null if that check did not apply. */
@@ -76,26 +81,26 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
     onSync: (machine, path) => monitor.handleSync(machine, path),
     onLog: (message) => observer.onLog?.(message, cluster.nowMs),
   });
-  const monitor = new InvariantMonitor(cluster, INVARIANTS, (name, message) => {
-    violations.push(`${name} at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
-  });
-  const replicas = plan.stateMachines
-    ? new StateMachineWorkload(monitor.observations, (message) => {
-        violations.push(`State machines at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
-      })
-    : null;
-  const workload = new Workload(cluster, plan.faultPhaseMs, () => replicas?.sessionCount ?? 0);
+  const report = (name: string, message: string): void =>
+    void violations.push(`${name} at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
+  const monitor = new InvariantMonitor(cluster, INVARIANTS, report);
+  const { replicas, store } = createReplicaWorkloads(monitor.observations, report);
+  const workload = new Workload(
+    cluster,
+    plan.faultPhaseMs,
+    () => (replicas ?? store)?.sessionCount ?? 0,
+  );
   const lockWorkload = new LockWorkload(cluster, plan.faultPhaseMs, workload.operations);
   lockWorkload.start();
   const livenessChecker = new LivenessChecker(monitor.observations, workload, hasViolation);
   for (const machine of cluster.machines.values()) machine.start();
   workload.start();
-  replicas?.start();
+  (replicas ?? store)?.start();
   startNemeses(cluster, plan.faultPhaseMs);
   await cluster.run(plan.faultPhaseMs, hasViolation);
   const livenessReport = hasViolation() ? null : await livenessChecker.healAndCheck();
   violations.push(...(livenessReport?.violations ?? []));
-  if (!hasViolation()) await replicas?.finish(hasViolation);
+  if (!hasViolation()) await (replicas ?? store)?.finish(hasViolation);
   if (!hasViolation()) monitor.handleRunEnd();
   if (!hasViolation()) {
     violations.push(
@@ -108,7 +113,7 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
   const areAllRestored = faultBudgetOf(cluster).impaired.size === 0;
   if (!hasViolation() && plan.disasterRecovery && areAllRestored)
     await runDisasterRecovery(cluster, violations, {
-      ...(replicas !== null && { prepareCheck: (survivor) => replicas.expectRecovery(survivor) }),
+      ...(replicas && { prepareCheck: (survivor) => replicas.expectRecovery(survivor) }),
     });
   cluster.shutDown();
   return {
@@ -122,7 +127,21 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
     acknowledged: workload.acknowledged,
     tasksStarted: lockWorkload.tasksStarted,
     stateMachineEvents: replicas?.counts ?? new Map(),
+    storeEvents: store?.counts ?? new Map(),
     operations: workload.operations.length + workload.staleReads.length,
     liveness: livenessReport?.liveness ?? null,
   };
+}
+
+/** Creates at most one workload, because each expects only its own commands in the log. */
+function createReplicaWorkloads(
+  observations: Observations,
+  report: (name: string, message: string) => void,
+): { readonly replicas?: StateMachineWorkload; readonly store?: StoreWorkload } {
+  const { stateMachines, store } = observations.cluster.plan;
+  if (stateMachines)
+    return {
+      replicas: new StateMachineWorkload(observations, (text) => report("State machines", text)),
+    };
+  return store ? { store: new StoreWorkload(observations, (text) => report("Store", text)) } : {};
 }

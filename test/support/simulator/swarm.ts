@@ -7,6 +7,7 @@ import { NEMESES } from "./nemesis/index.ts";
 import { type RunPlan, swarmPlan } from "./plan.ts";
 import { type RunOutcome, type RunObserver, simulate } from "./simulation.ts";
 import type { StateMachineEvent } from "./state-machine-workload.ts";
+import type { StoreEvent } from "./store-servers.ts";
 
 /** Overrides for the plan that is derived from a seed. */
 export interface SeedOptions {
@@ -20,6 +21,8 @@ export interface SeedOptions {
   readonly quiet?: boolean;
   /** Whether to run replicas of state machines even if the seed's plan has none. */
   readonly stateMachines?: boolean;
+  /** Whether to run the key-value store, in place of any other state machines. */
+  readonly store?: boolean;
 }
 
 /** The result of a run, together with the settings that are needed to report and repeat it. */
@@ -53,6 +56,7 @@ export async function runSeed(
     verbose = false,
     quiet = false,
     stateMachines = false,
+    store = false,
   } = options;
   const nodes = options.nodes ?? clusterSizeOf(seed);
   const drawn = swarmPlan(seed, nodes, NEMESIS_NAMES, { verbose, intensity });
@@ -60,8 +64,9 @@ export async function runSeed(
   const plan: RunPlan = {
     ...drawn,
     ...(elections !== undefined && { faultPhaseMs: electionMaxMs * elections }),
-    ...(quiet && { clients: 1, concurrency: 2, thinkTimeMs: heartbeatMs * 2 }),
+    ...(quiet && { clients: 1, concurrency: 2, thinkTimeMs: heartbeatMs * 2, store: false }),
     ...(stateMachines && { stateMachines }),
+    ...(store && { store, stateMachines: false }),
   };
   const flags = Object.entries({
     seed,
@@ -73,6 +78,7 @@ export async function runSeed(
     .map(([name, value]) => ` --${name} ${value}`);
   if (quiet) flags.push(" --quiet");
   if (stateMachines) flags.push(" --state-machines");
+  if (store) flags.push(" --store");
   const outcome = await simulate(plan, observer);
   const command = `bun test/support/simulator/run.ts${flags.join("")}`;
   return { ...outcome, nodes, electionMs: electionMaxMs, command };
@@ -97,6 +103,8 @@ export class SwarmStats {
   minorFaults = 0;
   /** The number of times that each interesting event happened to state machines and replicas. */
   readonly stateMachineEvents = new Map<StateMachineEvent, number>();
+  /** The number of times that each interesting event happened to the key-value store. */
+  readonly storeEvents = new Map<StoreEvent, number>();
   operations = 0;
   acknowledged = 0;
   /** The number of runs in which nemeses injected faults and a random quorum was then healed. */
@@ -121,6 +129,8 @@ export class SwarmStats {
       this.majorFaults.set(name, (this.majorFaults.get(name) ?? 0) + count);
     for (const [name, count] of outcome.stateMachineEvents)
       this.stateMachineEvents.set(name, (this.stateMachineEvents.get(name) ?? 0) + count);
+    for (const [name, count] of outcome.storeEvents)
+      this.storeEvents.set(name, (this.storeEvents.get(name) ?? 0) + count);
     this.minorFaults += sum(outcome.minorFaults.values());
     if (liveness !== null && outcome.majorFaults.size > 0) {
       this.healed += 1;
@@ -148,6 +158,7 @@ export class SwarmStats {
       hours: Object.fromEntries(this.hours) as Readonly<Record<string, number>>,
       majorFaults: sum(this.majorFaults.values()),
       stateMachineEvents: Object.fromEntries(this.stateMachineEvents),
+      storeEvents: Object.fromEntries(this.storeEvents),
       violations: this.failures.length,
       failures: this.failures.map(
         ({ seed, command, violations }) => `seed ${seed}: ${violations[0]} (${command})`,

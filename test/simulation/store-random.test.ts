@@ -1,0 +1,26 @@
+/** Runs whole simulations in which the key-value store meets all kinds of faults. */
+
+import { describe, expect, it } from "vitest";
+import { STORE_EVENTS } from "../support/simulator/store-servers.ts";
+import { runSeed, SwarmStats } from "../support/simulator/swarm.ts";
+
+/** The earlier seeds have slow timings, and take several times as long. */
+const FIRST_SEED = 10;
+const MIN_SEEDS = Number(process.env["RAFT_SEEDS"] ?? 3);
+/** The number of further seeds that may run until each event has occurred. */
+const MAX_EXTRA_SEEDS = 20;
+const OPTIONS = { nodes: 3, elections: 40, quiet: true, store: true };
+
+describe("the key-value store under random faults", () => {
+  it(
+    "is linearizable, delivers each change to its watches, and expires no lease early",
+    { timeout: 600_000 },
+    async () => {
+      const stats = new SwarmStats();
+      const missingEvents = () => STORE_EVENTS.filter((event) => !stats.storeEvents.has(event));
+      while (stats.seeds < MIN_SEEDS + (missingEvents().length > 0 ? MAX_EXTRA_SEEDS : 0))
+        expect(stats.add(await runSeed(FIRST_SEED + stats.seeds, OPTIONS))).toBeNull();
+      expect(missingEvents()).toEqual([]);
+    },
+  );
+});

@@ -1,0 +1,56 @@
+/** Derives all changes of the key-value store from the committed log of a simulated run. */
+
+import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
+import type { KeyValue } from "../../../src/etcd/messages.ts";
+import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
+import type { SizeLimits } from "../../../src/etcd/store/limits.ts";
+import type { Store } from "../../../src/etcd/store/store.ts";
+import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import type { KeyVersion } from "../../chaos/kv-history.ts";
+import type { DurableRecord } from "./record-tree.ts";
+
+/**
+ * A store that applies the log from its first record and never loads a snapshot. It need not be
+ * trusted, because `checkKvHistory` checks each of its changes against an independent model.
+ */
+export class StoreLog {
+  readonly store: Store;
+  /** All changes in order, including those that the store has compacted. */
+  readonly changes: KeyVersion[] = [];
+  /** The IDs of the sessions that have appended commands, chunks or snapshot records. */
+  readonly sessions = new Set<string>();
+  hasSnapshot = false;
+  readonly #definition: StoreDefinition;
+  #tip: DurableRecord | null = null;
+
+  constructor(limits: SizeLimits) {
+    this.#definition = createStoreDefinition({
+      limits,
+      onApplied: ({ events }) => this.changes.push(...events.map(({ kv }) => toVersion(kv))),
+    });
+    this.store = this.#definition.initial();
+  }
+
+  /** Processes the records up to `tip`, which must descend from the previous tip. */
+  advanceTo(tip: DurableRecord | null): this {
+    const records: DurableRecord[] = [];
+    for (let at = tip; at !== null && at !== this.#tip; at = at.previous) records.push(at);
+    this.#tip = tip;
+    for (const { header, prefixedPayloads } of records.reverse()) {
+      const { kind, clientId, timeMs } = header;
+      if (prefixedPayloads.length > 0 || kind === RECORD_KIND.snapshot) this.sessions.add(clientId);
+      this.hasSnapshot ||= kind === RECORD_KIND.snapshot;
+      if (kind !== RECORD_KIND.command) continue;
+      for (const { content, index } of prefixedPayloads)
+        this.#definition.apply(this.store, decodeValue(content) as Uint8Array, { index, timeMs });
+    }
+    return this;
+  }
+}
+
+/** Converts a version of a key to the form that histories use. */
+export function toVersion(kv: KeyValue): KeyVersion {
+  const { createRevision, modRevision, version } = kv;
+  const key = String.fromCharCode(...kv.key);
+  return { key, value: String.fromCharCode(...kv.value), createRevision, modRevision, version };
+}
