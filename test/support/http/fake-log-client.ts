@@ -1,5 +1,6 @@
 /** Provides a test double for the Raft client of the HTTP gateway. */
 
+import { RaftError } from "../../../src/client/errors.ts";
 import type { SendOptions, PagesOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
 import type { LogEntry, LogPage } from "../../../src/client/types.ts";
@@ -31,6 +32,8 @@ export class FakeLogClient implements Client {
    * The error that the next call to `send`, `pages` or `leader` throws. Null if that call succeeds.
    */
   nextError: Error | null = null;
+  /** False to make `pages` fail unless the read may be stale. */
+  hasQuorum = true;
   #nextAppend = Promise.withResolvers<void>();
 
   /** Appends one entry of the given kind per payload, and wakes the reads that wait for entries. */
@@ -56,6 +59,7 @@ export class FakeLogClient implements Client {
   async *pages(options: PagesOptions = {}) {
     const isFollowing = options.follow === true;
     this.#maybeThrow();
+    if (!this.hasQuorum && options.stale !== true) throw new RaftError("NO_RESPONSE", "no leader");
     this.readCount += 1;
     const isIncluded = ({ kind }: LogEntry) => options.all === true || kind === "entry";
     let offset = typeof options.from === "number" ? options.from - 1 : 0;

@@ -241,6 +241,22 @@ describe("GET /log", () => {
     await reader.cancel();
   });
 
+  it("ends a stream that fails with the index after the last entry that it has sent", async () => {
+    const { log, request } = createFixture();
+    log.append("entry", "a");
+    const reader = (await request("/log?follow=1")).body!.getReader();
+    const read = async (): Promise<unknown> =>
+      JSON.parse(new TextDecoder().decode((await reader.read()).value));
+    expect(await read()).toMatchObject({ index: 1 });
+    log.append("entry", "b");
+    expect(await read()).toMatchObject({ index: 2 });
+    const lastLine = read();
+    // The stream performs no I/O, so it waits for the next entry after one event-loop iteration.
+    await new Promise<void>((resolve) => systemClock.defer(resolve));
+    log.failWaitingReads(new RaftError("NO_RESPONSE", "no leader"));
+    expect(await lastLine).toMatchObject({ status: 503, next: 3 });
+  });
+
   it.each(["from=0", "wait=30", "follow=yes", "n=3"])(
     "rejects an invalid query with 400: %s",
     async (query) => expect((await createFixture().request(`/log?${query}`)).status).toBe(400),
@@ -278,6 +294,13 @@ describe("the router of the HTTP gateway", () => {
     expect(await (await request("/metrics")).text()).toMatch(
       /^raft_build_info\{version="1.0.0"\} 1$/m,
     );
+  });
+
+  it("reports a node without a quorum as live but not ready", async () => {
+    const { log, request } = createFixture();
+    log.hasQuorum = false;
+    expect((await request("/livez")).status).toBe(200);
+    expect((await request("/readyz")).status).toBe(503);
   });
 
   it.each([

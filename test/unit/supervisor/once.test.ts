@@ -67,6 +67,15 @@ describe("runOnce (runs a job on at most one machine)", () => {
     },
   );
 
+  it("never releases the key of a job that has run", async () => {
+    const { time, runs, count, supervisor } = createSupervisorFixture();
+    const code = exitCodeOfRun(runOnce(supervisor, "backup"));
+    await time.run(1_000);
+    runs[0]?.finish();
+    expect(await time.settled(code)).toBe(0);
+    expect([count("release"), count("deleteLease"), count("completeJob")]).toEqual([0, 0, 1]);
+  });
+
   it("lets a running job finish and records its result even if a lease renewal fails", async () => {
     const completions: unknown[] = [];
     const { time, runs, count, supervisor } = createSupervisorFixture({
