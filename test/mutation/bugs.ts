@@ -1,5 +1,5 @@
 /**
- * Lists the bugs that mutation testing inserts. Each is a mistake that a Raft implementation can
+ * Lists the bugs that mutation testing inserts. Each is a mistake that a programmer can
  * plausibly make, written as a patch of the source code, with the suites that must detect it.
  */
 
@@ -33,6 +33,8 @@ const SIMULATOR = "simulator";
 const SIMULATOR_UNDER_LOAD = "simulator under load";
 /** The simulator with replicas of state machines in every run, and with more frequent faults. */
 const SIMULATOR_WITH_REPLICAS = "simulator with replicas";
+/** The simulator with the key-value store in every run. */
+const SIMULATOR_WITH_STORE = "simulator with the store";
 
 /** All bugs that mutation testing inserts, one at a time. */
 export const BUGS: readonly Bug[] = [
@@ -345,6 +347,182 @@ export const BUGS: readonly Bug[] = [
     find: "encode(stateMachineTable, summary.stateMachines)",
     replace: "encode(stateMachineTable, { ...summary.stateMachines, rows: [] })",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
+  },
+  {
+    name: "store-txn-read-is-stale",
+    description: "A read-only transaction is served without asking the leader.",
+    file: "src/etcd/server/server.ts",
+    find: "call, isSerializableTxn(request));",
+    replace: "call, isSerializableTxn(request) || isReadOnlyTxn(request));",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "store-unknown-outcome-refused",
+    description: "A write that may still commit fails with an error that says it had no effect.",
+    file: "src/etcd/server/failures.ts",
+    find: 'OUTCOME_UNKNOWN: "timeout"',
+    replace: 'OUTCOME_UNKNOWN: "noLeader"',
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "watch-silent-after-drain",
+    description: "A watch whose client was slow once never sends another event.",
+    file: "src/etcd/server/watch-stream.ts",
+    find: "    if (this.#lagging.size > 0) this.#hub.requestTurn(this);\n",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "watch-skips-blocked-revision",
+    description: "A watch loses the revision that arrives while its stream is full.",
+    file: "src/etcd/server/watch-stream.ts",
+    find: "this.#lagging.set(watch, revision);",
+    replace: "this.#lagging.set(watch, revision + 1);",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "watch-progress-too-early",
+    description: "A watch that lags or has not started sends a progress notification.",
+    file: "src/etcd/server/watch-stream.ts",
+    find: "if (watch.isIdle && this.#isUpToDate(watch) && !this.#isBlocked)",
+    replace: "if (watch.isIdle)",
+    detectedBy: ["test/unit/etcd/server/watch-stream.test.ts"],
+  },
+  {
+    name: "watch-ignores-compaction",
+    description: "A lagging watch skips compacted events instead of being canceled.",
+    file: "src/etcd/server/watch-stream.ts",
+    find: "if (from < history.compactRevision) {",
+    replace: "if (from < 0) {",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "lease-ttl-in-wrong-unit",
+    description: "A server expires a lease after a tenth of its TTL.",
+    file: "src/etcd/server/lease-timers.ts",
+    find: "+ lease.ttl * 1_000",
+    replace: "+ lease.ttl * 100",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "outdated-expiry-applied",
+    description: "An expiry removes a lease that was renewed after the expiry was proposed.",
+    file: "src/etcd/store/store.ts",
+    find: "this.lease(command.id)?.renewalIndex === command.renewalIndex",
+    replace: "this.lease(command.id) !== null",
+    detectedBy: ["test/unit/etcd/store/store.test.ts"],
+  },
+  {
+    name: "snapshot-detaches-leased-keys",
+    description: "A server that starts from a snapshot keeps the keys of a lease that has expired.",
+    file: "src/etcd/store/snapshot.ts",
+    find: "writer.leaseId(kv.lease);",
+    replace: "writer.leaseId(0n);",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "command-outlives-lost-lock",
+    description: "A command is not stopped when the cluster reports that its lock is lost.",
+    file: "src/supervisor/held-lease.ts",
+    find: "    this.#runningCommand?.handleLeaseLost();\n",
+    replace: "",
+    detectedBy: ["test/unit/supervisor/lock.test.ts"],
+  },
+  {
+    name: "run-once-job-released",
+    description: "A run-once job is released like a lock, although its key must stay taken.",
+    file: "src/supervisor/held-lease.ts",
+    find: 'if (this.#isLost || kind === "once") return;',
+    replace: "if (this.#isLost) return;",
+    extraEdits: [
+      {
+        file: "src/supervisor/held-lease.ts",
+        find: "{ name, kind, token }",
+        replace: "{ name, token }",
+      },
+    ],
+    detectedBy: ["test/unit/supervisor/once.test.ts"],
+  },
+  {
+    name: "consumer-skips-unfinished-entry",
+    description: "A consumer counts an entry as processed although its command was stopped early.",
+    file: "src/supervisor/consumer.ts",
+    find: "if (this.#stopping.aborted || isLost) return false;",
+    replace: "if (isLost) return false;",
+    detectedBy: ["test/unit/supervisor/consumer.test.ts"],
+  },
+  {
+    name: "consumer-trusts-failed-save",
+    description: "A consumer treats its offset as saved although the request has failed.",
+    file: "src/supervisor/consumer.ts",
+    find: ".then(() => this.#tracker.markSaved(offset))",
+    replace: ".finally(() => this.#tracker.markSaved(offset))",
+    detectedBy: ["test/unit/supervisor/consumer.test.ts"],
+  },
+  {
+    name: "http-proxy-counts-as-local",
+    description: "A gateway without a token serves remote clients through a local reverse proxy.",
+    file: "src/http/access.ts",
+    find: ".some((client) => !loopback.test(client))",
+    replace: ".slice(0, 1).some((client) => !loopback.test(client))",
+    detectedBy: ["test/unit/http/access.test.ts"],
+  },
+  {
+    name: "http-append-ignores-lock",
+    description: "The gateway appends an entry without checking its fencing token.",
+    file: "src/http/append-route.ts",
+    find: "{ ifLast, lock, requestId }",
+    replace: "{ ifLast, lock: lock && undefined, requestId }",
+    detectedBy: ["test/unit/http/routes.test.ts"],
+  },
+  {
+    name: "http-ready-without-quorum",
+    description: "/readyz reports a node as ready although it is cut off from the quorum.",
+    file: "src/http/monitoring-routes.ts",
+    find: "{ from: MAX_INDEX, node:",
+    replace: "{ stale: true, from: MAX_INDEX, node:",
+    detectedBy: ["test/unit/http/routes.test.ts"],
+  },
+  {
+    name: "http-follow-resumes-too-early",
+    description:
+      "A stream that fails tells its client to resume at entries that it has already sent.",
+    file: "src/http/follow-stream.ts",
+    find: "      ({ next } = page);\n",
+    replace: "",
+    detectedBy: ["test/unit/http/routes.test.ts"],
+  },
+  {
+    name: "backup-not-synced",
+    description: "A backup file gets its final name before its content is durable.",
+    file: "src/storage/offline/backup.ts",
+    find: "    file.fsyncSync();\n",
+    replace: "",
+    detectedBy: ["test/unit/storage/offline/backup.test.ts"],
+  },
+  {
+    name: "backup-name-not-synced",
+    description: "A backup is reported as complete although a power cut can undo its last rename.",
+    file: "src/storage/offline/backup.ts",
+    find: "    this.#disk.syncDirectory();\n",
+    replace: "",
+    detectedBy: ["test/unit/storage/offline/backup.test.ts"],
+  },
+  {
+    name: "restore-accepts-corrupt-log",
+    description: "A restore silently omits the entries that its source has lost to corruption.",
+    file: "src/storage/offline/restore.ts",
+    find: "  if (source.corruption !== null) throw source.corruption;\n",
+    replace: "",
+    detectedBy: ["test/unit/storage/offline/restore.test.ts"],
+  },
+  {
+    name: "verify-misses-lost-file",
+    description: "A backup passes verification although one of its files is missing.",
+    file: "src/storage/offline/verify.ts",
+    find: "if (!isRunning && hasLog)",
+    replace: "if (!isRunning && !isBackup && hasLog)",
+    detectedBy: ["test/unit/storage/offline/backup.test.ts"],
   },
 ];
 

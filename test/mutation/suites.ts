@@ -44,6 +44,7 @@ export const SIMULATOR_FLAGS: Readonly<Record<string, readonly string[]>> = {
   "simulator under load": [],
   // Start at seed 10, because the first seeds have slow timings and take several times as long.
   "simulator with replicas": ["--quiet", "--state-machines", "--intensity", "3", "--from", "10"],
+  "simulator with the store": ["--quiet", "--store", "--nodes", "3", "--from", "10"],
 };
 /**
  * The number of runs within which a campaign must detect a bug. A campaign gets several runs

@@ -13,7 +13,7 @@ export const mutationCampaign: Campaign = {
   name: "mutation",
   title: "Mutation testing",
   description:
-    "Checks the tests themselves. Known Raft bugs are inserted into a copy of the source code, one at a time, and the test suites that should detect each bug are run.",
+    "Checks the tests themselves. Known bugs are inserted into a copy of the source code, one at a time, and the test suites that should detect each bug are run.",
   unit: "bugs",
   targets: { ci: BUGS.length, hour: BUGS.length },
   requirement: "Each bug is detected by every suite that is listed for it.",
