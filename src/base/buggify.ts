@@ -24,6 +24,8 @@ export type BuggifySite =
   | "busy read"
   /** The leader transfers leadership for no reason. */
   | "needless transfer"
+  /** A node never lengthens its election timeout, so that faults keep causing elections. */
+  | "fixed timeout"
   /** A queue discards its finished items immediately. */
   | "early discard"
   /** The transport releases even a small buffer as soon as its lifetime ends. */

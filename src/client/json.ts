@@ -138,6 +138,8 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       rttMs: node.rttMs,
       fsyncMs: node.fsyncMs,
       longestPauseMs: node.longestPauseMs,
+      electionTimeoutMs: node.electionTimeoutMs,
+      electionTimeoutReason: node.electionTimeoutReason,
       address: node.address === null ? null : formatAddress(node.address),
       host: node.host,
       uptimeS: node.uptimeMs === null ? null : Math.floor(node.uptimeMs / 1_000),

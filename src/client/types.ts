@@ -154,6 +154,10 @@ export interface NodeStatus {
   readonly fsyncMs: number | null;
   /** The longest stall of the node's event loop since the node started, in milliseconds. */
   readonly longestPauseMs: number | null;
+  /** The election timeout in effect on the node, in milliseconds. Null before release 1.2.0. */
+  readonly electionTimeoutMs: number | null;
+  /** The delay because of which the node has lengthened its election timeout, or else null. */
+  readonly electionTimeoutReason: string | null;
   readonly address: Address | null;
   /** The name of the node's machine, such as "lab-07". */
   readonly host: string | null;

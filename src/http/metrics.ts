@@ -122,6 +122,13 @@ function addClusterMetrics(
   );
   builder.gauge("is_leader", "1 if this node is the leader, otherwise 0.", Number(isLeader));
   builder.gauge("term", "The current Raft term of this node.", report.term);
+  if (report.electionTimeout !== undefined) {
+    builder.gauge(
+      "election_timeout_seconds",
+      "The election timeout in effect on this node, which grows after false alarms.",
+      report.electionTimeout.currentMs / 1_000,
+    );
+  }
   builder.counter(
     "leader_changes_total",
     "The number of times this node has become the leader or started to follow one.",

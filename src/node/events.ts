@@ -17,6 +17,7 @@ import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { AdminRequest } from "../protocol/requests.ts";
 import type { CoreEvent } from "../raft/ready.ts";
+import type { ElectionTimeoutStatus } from "../raft/status.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
 /**
@@ -94,6 +95,8 @@ export type NodeEvent =
       readonly term: Term;
       readonly outageMs: number;
     }
+  /** This node has lengthened its election timeout after a delay, or shortened it after calm. */
+  | ({ readonly type: "timeout changed"; readonly previousMs: number } & ElectionTimeoutStatus)
   /** This leader has sent TimeoutNow to node `to`, or has aborted the leadership transfer. */
   | (Extract<CoreEvent, { type: "transfer" }> & { readonly term: Term })
   /** A new configuration was committed. */

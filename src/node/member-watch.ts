@@ -11,7 +11,7 @@ import type { Core } from "../raft/core.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { CoreStatus } from "../raft/status.ts";
-import type { Configuration, Member, RaftTimings } from "../raft/types.ts";
+import type { Configuration, Member } from "../raft/types.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
@@ -53,9 +53,8 @@ function isQuorumLoss({ type }: Diagnostic): boolean {
 /** The dependencies of `MemberWatch`. */
 export interface MemberWatchDependencies {
   readonly self: Pick<NodeIdentity, "id">;
-  readonly timings: Pick<RaftTimings, "electionMaxMs">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  readonly core: Pick<Core, "status">;
+  readonly core: Pick<Core, "status" | "timings">;
   /** Returns the highest index that a leader is known to have committed. */
   readonly leaderCommitIndex: () => LogIndex;
   readonly peers: Pick<Peers, "statusOf" | "nameOf">;
@@ -67,7 +66,8 @@ export interface MemberWatchDependencies {
 /** Reports changes of the leader, the membership and the quorum, each of them once. */
 export class MemberWatch {
   readonly #deps: MemberWatchDependencies;
-  readonly #contactTimeoutMs: number;
+  /** The election timeout that was last reported, or the configured one. */
+  #reportedTimeoutMs: number;
   readonly #startedMs: MonotonicMs;
   /** The members that this leader has reported as unreachable and that have not caught up again. */
   readonly #unreachable = new Set<NodeId>();
@@ -101,10 +101,15 @@ export class MemberWatch {
 
   constructor(deps: MemberWatchDependencies) {
     this.#deps = deps;
-    this.#contactTimeoutMs = deps.timings.electionMaxMs;
+    this.#reportedTimeoutMs = deps.core.status().electionTimeout.configuredMs;
     this.#startedMs = deps.clock.monotonicMs();
     this.#outage = { sinceMs: this.#startedMs, wasLeader: false, isReported: false };
     this.#configurationIndex = deps.core.status().configuration.index;
+  }
+
+  /** The silence after which a member counts as unreachable. */
+  get #contactTimeoutMs(): number {
+    return this.#deps.core.timings.electionMaxMs;
   }
 
   /** Emits the node events that follow from one event of the Raft core. */
@@ -206,6 +211,7 @@ export class MemberWatch {
     const status = this.#deps.core.status();
     this.#maybeReportPromotion(status);
     this.#maybeReportReplayed(status);
+    this.#maybeReportTimeout(status);
     const members = this.#memberStatuses(status, nowMs);
     if (status.role === "leader" && nowMs >= this.#graceUntilMs)
       this.#reportUnreachable(members, status, nowMs);
@@ -221,6 +227,13 @@ export class MemberWatch {
     const causes = this.#diagnoseNoLeader(members, status, nowMs);
     this.#trackQuorumLoss(causes);
     return [...problems, ...causes];
+  }
+
+  #maybeReportTimeout({ electionTimeout }: CoreStatus): void {
+    const previousMs = this.#reportedTimeoutMs;
+    if (electionTimeout.currentMs === previousMs) return;
+    this.#reportedTimeoutMs = electionTimeout.currentMs;
+    this.#deps.emit({ type: "timeout changed", previousMs, ...electionTimeout });
   }
 
   /** Explains why there is no leader, as far as unreachable voters are the cause. */

@@ -6,7 +6,6 @@
 import type { NodeId, NodeIdentity } from "../base/types.ts";
 import { sleep, type Clock } from "../os/clock.ts";
 import { votersOf } from "../raft/membership.ts";
-import type { RaftTimings } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { Peers } from "./peers.ts";
@@ -25,7 +24,6 @@ const NO_CORRUPTION: CorruptionCounts = { found: 0, repaired: 0, unrepaired: 0 }
 /** The dependencies of `collectMetrics`. */
 export interface MetricsDependencies {
   readonly self: Pick<NodeIdentity, "id">;
-  readonly timings: Pick<RaftTimings, "electionMaxMs">;
   readonly clock: Clock;
   readonly socket: Pick<UdpSocket, "queueDrops">;
   readonly endpoint: Pick<Endpoint, "counters" | "helloChanged">;
@@ -63,11 +61,11 @@ export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMet
  * last contact alone would reveal a failure only after several seconds.
  */
 async function countReachableVoters(deps: MetricsDependencies): Promise<number> {
-  const { self, peers, endpoint, scheduler, clock, timings } = deps;
+  const { self, peers, endpoint, scheduler, clock } = deps;
   const replica = deps.replica();
   if (replica === null) return 0;
   const voters = votersOf(replica.core.configuration).map(({ id }) => id);
-  const { electionMaxMs } = timings;
+  const { electionMaxMs } = replica.core.timings;
   const startedMs = clock.monotonicMs();
   const connectionTo = (id: NodeId) => peers.statusOf(id).connection;
   const isReachable = (id: NodeId): boolean =>

@@ -125,7 +125,6 @@ export class RaftNode implements RunningNode {
     const { env, socket, self } = this.#resources;
     return collectMetrics({
       self,
-      timings: this.#options.timings,
       clock: env.clock,
       socket,
       endpoint,
@@ -188,7 +187,6 @@ export class RaftNode implements RunningNode {
     this.#replica = replica;
     this.#memberWatch = new MemberWatch({
       self,
-      timings,
       clock,
       core: replica.core,
       leaderCommitIndex: () => replica.leaderCommitIndex,

@@ -153,6 +153,7 @@ export class SelfDescription {
       initialVoters: bootstrapState.effectiveVoters,
       syncMs: replica?.log.syncLatency.recent ?? directory.syncMs,
       longestPauseMs: this.#deps.pauses.longestMs,
+      electionTimeout: status?.electionTimeout,
       address: peers.localAddress(),
       userHost,
       uptimeMs: nowMs - this.#startedMs,

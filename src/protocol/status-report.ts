@@ -26,6 +26,7 @@ import {
   jsonValues,
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
+import type { ElectionTimeoutStatus } from "../raft/status.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 import {
   MAX_STATE_MACHINES,
@@ -215,6 +216,11 @@ export const nodeReport = struct({
   syncMs: nullable(finiteNumber),
   /** The longest time for which the node's event loop has stalled while it had work to do. */
   longestPauseMs: finiteNumber,
+  /** The node's election timeout. Undefined for a non-member or an older release. */
+  electionTimeout: withDefault<ElectionTimeoutStatus | undefined>(
+    struct({ currentMs: finiteNumber, configuredMs: finiteNumber, reason: nullable(messageText) }),
+    undefined,
+  ),
   address,
   userHost: messageText,
   uptimeMs: finiteNumber,

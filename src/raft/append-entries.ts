@@ -6,6 +6,7 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { commitTo } from "./commit.ts";
+import { measureLeaderSilence } from "./delays.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import type { AppendEntries, AppendEntriesReply, Heartbeat, RecordMetadata } from "./messages.ts";
 import { becomeFollower } from "./roles.ts";
@@ -83,6 +84,7 @@ export function acceptLeader(
   if (message.term === state.hardState.term && state.following.ackTo !== null) {
     const gapMs = state.nowMs - state.leaderContactMs;
     state.following.longestContactGapMs = Math.max(state.following.longestContactGapMs, gapMs);
+    measureLeaderSilence(state);
   }
   if (message.term > state.hardState.term || state.role !== "follower" || state.leader === null) {
     assert(

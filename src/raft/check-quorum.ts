@@ -4,8 +4,9 @@
  */
 
 import type { MonotonicMs, NodeId } from "../base/types.ts";
+import { measureCommitDelay, quorumContactMs } from "./delays.ts";
 import { stalledDiskMs } from "./eligibility.ts";
-import { majorityValue, votersOf } from "./membership.ts";
+import { votersOf } from "./membership.ts";
 import { formatMs, formatNodeIds } from "./reasons.ts";
 import { becomeFollower } from "./roles.ts";
 import type { CoreState, LeaderState } from "./state.ts";
@@ -30,18 +31,18 @@ export function checkQuorum(state: CoreState, leadership: LeaderState): void {
  * if the leader is the only voter.
  */
 export function quorumDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicMs {
-  const { self, configurations, timings } = state;
-  const majorityMs = majorityValue(configurations.latest, ({ id }) =>
-    id === self.id ? Infinity : (leadership.peers.get(id)?.lastContactMs ?? 0),
-  );
-  return majorityMs + timings.electionMaxMs;
+  return quorumContactMs(state, leadership) + state.timings.electionMaxMs;
 }
 
 /**
  * Makes the leader step down if its disk has stalled. Otherwise its heartbeats would keep the other
  * nodes from electing a leader that can write.
  */
-export function checkLocalDisk(state: CoreState): void {
+export function checkLocalDisk(state: CoreState, leadership: LeaderState): void {
+  if (stalledDiskMs(state) === null) return;
+  // If the followers have not committed without this disk, their disks are probably slow too, and
+  // another leader would do no better. That delay lengthens the timeout, so check again.
+  measureCommitDelay(state, leadership);
   const stalledMs = stalledDiskMs(state);
   if (stalledMs === null) return;
   const reason = `this node's disk has not completed a write for ${formatMs(stalledMs)}`;

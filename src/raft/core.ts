@@ -14,7 +14,8 @@ import {
 } from "./append-entries.ts";
 import { advanceCommitIndex } from "./commit.ts";
 import { maybePromote, proposeConfiguration } from "./configuration-change.ts";
-import { resetElectionTimer } from "./election-timer.ts";
+import { detectFalseAlarm, measureVoteSync, sampleCommitDelay } from "./delays.ts";
+import { isSyncingVote, resetElectionTimer } from "./election-timer.ts";
 import { handleRequestVoteReply, handleRequestVote } from "./election.ts";
 import { canCampaign } from "./eligibility.ts";
 import { handleInstallSnapshot } from "./install-snapshot.ts";
@@ -44,6 +45,7 @@ import type {
   CoreOptions,
   MembershipChange,
   ProposeResult,
+  RaftTimings,
   Role,
   TermRun,
   TransferStartResult,
@@ -139,6 +141,12 @@ export class Core {
     return this.#state.isLogStateKnown;
   }
 
+  /** The timings in effect. After false alarms, the election timeouts exceed the configured
+   *  ones. */
+  get timings(): RaftTimings {
+    return this.#state.timings;
+  }
+
   /** The latest time that the caller has passed to the core. */
   get nowMs(): MonotonicMs {
     return this.#state.nowMs;
@@ -174,6 +182,7 @@ export class Core {
     // A message with this node's own ID comes from a process that runs on a copy of the data
     // directory. The core ignores the message and leaves the duplicate ID to the caller.
     if (from.id === state.self.id) return null;
+    detectFalseAlarm(state, from);
     const action = dispatch(state, from, message, checksumMismatchIndex);
     assertInvariants(this.#state);
     return action;
@@ -296,7 +305,9 @@ export class Core {
   reportHardStateWriteDone(writeId: WriteId, nowMs: MonotonicMs): void {
     const state = this.#state;
     this.#advanceTime(nowMs);
+    if (isSyncingVote(state)) state.electionDeadlineMs = state.nowMs + state.electionTimeoutMs;
     state.hardState.completeWrite(writeId);
+    measureVoteSync(state, state.hardStateWriteStartedMs ?? state.nowMs);
     state.hardStateWriteStartedMs = null;
     if (state.hardState.isPending) return;
     state.outbox.releaseHeld();
@@ -332,6 +343,15 @@ export class Core {
   reportPeerRestarted(peer: NodeIdentity, nowMs: MonotonicMs): void {
     this.#advanceTime(nowMs);
     if (this.#state.leadership !== null) handlePeerRestarted(this.#state.leadership, peer);
+  }
+
+  /**
+   * Records a sign of life from a peer other than a Raft message. Followers exchange no Raft
+   * messages, so this is how they learn that a leader that they have replaced had not crashed.
+   */
+  reportPeerAlive(peer: NodeIdentity, nowMs: MonotonicMs): void {
+    this.#advanceTime(nowMs);
+    detectFalseAlarm(this.#state, peer);
   }
 
   /**
@@ -482,6 +502,7 @@ export class Core {
   takeReady(): Ready {
     const state = this.#state;
     if (state.leadership !== null) {
+      sampleCommitDelay(state, state.leadership);
       maybePromote(state, state.leadership);
       scheduleSends(state, state.leadership);
     } else maybeSendAck(state);
@@ -503,6 +524,7 @@ export class Core {
   /** Updates the core's time. Ignores an earlier time, so that the time never goes backward. */
   #advanceTime(nowMs: MonotonicMs): void {
     if (nowMs > this.#state.nowMs) this.#state.nowMs = nowMs;
+    this.#state.timeout.expireDelays(nowMs);
   }
 }
 

@@ -4,7 +4,8 @@
  */
 
 import type { LogIndex, NodeIdentity, Term } from "../base/types.ts";
-import { resetElectionTimer, electionBackoff } from "./election-timer.ts";
+import { measureLateVote } from "./delays.ts";
+import { resetElectionTimer } from "./election-timer.ts";
 import { votingDisabledReason } from "./eligibility.ts";
 import { isVoteFor } from "./hard-state.ts";
 import { isVoter } from "./membership.ts";
@@ -43,7 +44,7 @@ export function handleRequestVote(
   if (state.role === "pre-candidate") {
     becomeFollower(state, request.term, null, `voted for node ${from.id} in term ${request.term}`);
   }
-  resetElectionTimer(state, electionBackoff(state));
+  resetElectionTimer(state);
   sendVoteReply(state, from, request, decision);
 }
 
@@ -73,6 +74,7 @@ export function recordVote(
   reply: RequestVoteReply | PreVoteReply,
   isPreVote: boolean,
 ): void {
+  if (reply.result === "granted") measureLateVote(state, reply.round);
   const candidacy = state.candidacy;
   if (candidacy === null || candidacy.isPreVote !== isPreVote || candidacy.round !== reply.round)
     return;

@@ -4,7 +4,7 @@
  */
 
 import { RttEstimator } from "../base/rtt-estimator.ts";
-import type { Incarnation, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
+import type { BootId, Incarnation, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { CatchUpLimiter } from "./catch-up-limiter.ts";
 import { Inflight } from "./inflight.ts";
 
@@ -82,6 +82,8 @@ export interface Progress {
   pollRound: number;
   /** The time of the follower's last reply to a new round, or of the creation of this record. */
   lastContactMs: MonotonicMs;
+  /** The process that sent the last reply. Null until the follower replies. */
+  bootId: BootId | null;
   /** The highest commit index that the leader has sent to the follower. */
   sentCommitIndex: LogIndex;
   /** The time of the next retry. Infinity if the leader is not waiting for an acknowledgment. */
@@ -131,6 +133,7 @@ export function createProgress(
     ackedRound: 0,
     pollRound: Infinity,
     lastContactMs: nowMs,
+    bootId: null,
     sentCommitIndex: 0,
     retryAtMs: Infinity,
     retries: 0,

@@ -6,6 +6,7 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { advanceCommitIndex } from "./commit.ts";
+import { recordFollowerContact } from "./delays.ts";
 import { recordCommitIndexSent, sendHeartbeat } from "./heartbeat.ts";
 import { markLostData, provesDataLoss, maybeSendLostData } from "./lost-data.ts";
 import type { AppendEntriesReply, HeartbeatReply } from "./messages.ts";
@@ -308,7 +309,7 @@ function acceptReply(
   }
   if (reply.round > peer.ackedRound) {
     peer.ackedRound = reply.round;
-    peer.lastContactMs = state.nowMs;
+    recordFollowerContact(state, state.leadership!, peer, from);
   }
   if (!provesDataLoss(peer, peer.matchIndex, reply)) return peer;
   markLostData(state, peer, peer.matchIndex, reply.durableIndex);

@@ -17,7 +17,8 @@
 
 import { assert } from "../base/assert.ts";
 import type { NodeId, NodeIdentity, Term } from "../base/types.ts";
-import { resetElectionTimer, electionBackoff } from "./election-timer.ts";
+import { maybeSuspectFollowers, maybeSuspectLeader } from "./delays.ts";
+import { resetElectionTimer } from "./election-timer.ts";
 import { broadcastHeartbeats } from "./heartbeat.ts";
 import { majorityOf, votersOf } from "./membership.ts";
 import type { RaftMessage } from "./messages.ts";
@@ -99,7 +100,7 @@ export function becomeCandidate(
   enterTerm(state, state.hardState.term + 1, { id, incarnation, bootId });
   changeRole(state, "candidate", reason, []);
   setLeader(state, null, reason);
-  resetElectionTimer(state, electionBackoff(state));
+  resetElectionTimer(state);
   state.candidacy = {
     isPreVote: false,
     round: nextRound(state),
@@ -194,6 +195,7 @@ function becomeLeader(state: CoreState, votes: readonly NodeId[]): void {
     uncommitted: new RangeQueue(),
     proposedBytes: 0,
     lastCommitMs: -Infinity,
+    commitSample: null,
     transfer: null,
     transferFailedMs: new Map(),
     queuedReads: [],
@@ -218,8 +220,8 @@ export function setLeader(
   isNewTerm = false,
 ): void {
   const previousId = state.leader?.id ?? null;
+  maybeSuspectLeader(state);
   state.leader = leader;
-  if (leader !== null) state.lastTermWithLeader = state.hardState.term;
   if ((leader?.id ?? null) === previousId && (leader === null || !isNewTerm)) return;
   state.outbox.addEvent({
     type: "leader",
@@ -240,6 +242,7 @@ function enterTerm(state: CoreState, term: Term, vote: Vote | null): void {
 function endLeadership(state: CoreState): void {
   const leadership = state.leadership;
   assert(leadership !== null, "the leader has no leader state");
+  maybeSuspectFollowers(state, leadership);
   failReads(state, leadership);
   // An internal entry that the caller has not taken yet never reached the stored log.
   if (state.outbox.coreEntry !== null) state.log.truncateFrom(state.outbox.coreEntry.index);

@@ -4,13 +4,14 @@
 
 import { type Random, seededRandom } from "../base/random.ts";
 import type {
+  BootId,
   Incarnation,
   LogIndex,
   MonotonicMs,
   NodeId,
   NodeIdentity,
-  Term,
 } from "../base/types.ts";
+import { AdaptiveTimeout } from "./adaptive-timeout.ts";
 import { DurabilityTracker } from "./durability.ts";
 import { HardStateWriter } from "./hard-state.ts";
 import { ConfigurationHistory, isVoter } from "./membership.ts";
@@ -25,6 +26,9 @@ import type { CoreOptions, RaftLimits, RaftTimings, Role, WriteId } from "./type
 export interface CoreState {
   /** The identity of the local process. */
   readonly self: NodeIdentity;
+  /** The election timeout, which grows after false alarms. */
+  readonly timeout: AdaptiveTimeout;
+  /** The timings in effect, short for `timeout.timings`. Every timer of the core uses them. */
   readonly timings: RaftTimings;
   readonly limits: RaftLimits;
   /** The seeded random number generator for election timeouts. */
@@ -48,8 +52,10 @@ export interface CoreState {
   leader: NodeIdentity | null;
   /** The time of the last message from a leader, or when this node started or stepped down. */
   leaderContactMs: MonotonicMs;
-  /** The last term in which this node knew a leader. Initially the term recovered from disk. */
-  lastTermWithLeader: Term;
+  /** The silent processes that this node last gave up. Null once one of them is heard again. */
+  suspicion: Suspicion | null;
+  /** The start times of the elections and pre-votes that recently timed out, by their round. */
+  readonly expiredCampaigns: Map<number, MonotonicMs>;
   /** The time at which the election timer expires (§5.2). */
   electionDeadlineMs: MonotonicMs;
   /** The timeout that was chosen when the election timer was last reset, in milliseconds. */
@@ -83,6 +89,16 @@ export interface CoreState {
   lastWriteId: WriteId;
   /** The start time of the hard state write in progress. Null if there is none. */
   hardStateWriteStartedMs: MonotonicMs | null;
+}
+
+/** A silence that is either a crash or a false alarm. */
+interface Suspicion {
+  /** The silent processes. A node that has crashed returns with a different boot ID. */
+  readonly bootIds: readonly BootId[];
+  /** The time at which the silence began. */
+  readonly sinceMs: MonotonicMs;
+  /** The description of the silence for `AdaptiveTimeout.recordDelay`. */
+  readonly cause: string;
 }
 
 /** A follower's knowledge about the leader of the current term. It is reset in every new term. */
@@ -167,6 +183,8 @@ export interface LeaderState {
   proposedBytes: number;
   /** The time at which the commit index last advanced. */
   lastCommitMs: MonotonicMs;
+  /** The entry whose time to commit is being measured. Null if all entries are committed. */
+  commitSample: { readonly index: LogIndex; readonly startedMs: MonotonicMs } | null;
   transfer: LeadershipTransfer | null;
   /**
    * The time at which a leadership transfer to each node last timed out. The leader prefers other
@@ -196,7 +214,10 @@ export function createState(options: CoreOptions): CoreState {
   const runs = areTermsUnknown ? [{ firstIndex: baseIndex + 1, term: baseTerm }] : options.termRuns;
   return {
     self: options.self,
-    timings: options.timings,
+    timeout: new AdaptiveTimeout(options.timings, options.isTimeoutFixed),
+    get timings() {
+      return this.timeout.timings;
+    },
     limits: options.limits,
     random: options.random ?? seededRandom(options.seed),
     log: new TermRuns(baseIndex, baseTerm, runs, lastIndex),
@@ -210,7 +231,8 @@ export function createState(options: CoreOptions): CoreState {
     role: "follower",
     leader: null,
     leaderContactMs: options.nowMs,
-    lastTermWithLeader: options.hardState.term,
+    suspicion: null,
+    expiredCampaigns: new Map(),
     electionDeadlineMs: options.nowMs,
     electionTimeoutMs: 0,
     commitIndex: options.commitIndex,

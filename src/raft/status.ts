@@ -24,6 +24,7 @@ export interface CoreStatus {
   readonly votes: readonly NodeId[];
   /** The election timer (§5.2). Null on a leader and on a node that may not campaign. */
   readonly electionTimer: { readonly timeoutMs: number; readonly deadlineMs: MonotonicMs } | null;
+  readonly electionTimeout: ElectionTimeoutStatus;
   /** The reason why this node may not vote, as text for the user. Null if its log is usable. */
   readonly votingDisabledReason: string | null;
   /** True if this node's disk lost acknowledged entries, so that the member must be replaced. */
@@ -33,6 +34,16 @@ export interface CoreStatus {
    * is 0 on the leader.
    */
   readonly longestContactGapMs: number;
+}
+
+/** The election timeout that a node uses, which grows after false alarms and shrinks after calm. */
+export interface ElectionTimeoutStatus {
+  /** The shortest election timeout in effect, in milliseconds. */
+  readonly currentMs: number;
+  /** The value of `--election-timeout`, which is the minimum of `currentMs`. */
+  readonly configuredMs: number;
+  /** The delay that keeps the timeout long, as text for the user. Null if it is not lengthened. */
+  readonly reason: string | null;
 }
 
 /** The leader's view of how much of the log one follower has. */
@@ -64,6 +75,11 @@ export function statusOf(state: CoreState): CoreStatus {
       state.leadership === null && canCampaign(state)
         ? { timeoutMs: state.electionTimeoutMs, deadlineMs: state.electionDeadlineMs }
         : null,
+    electionTimeout: {
+      currentMs: state.timings.electionMinMs,
+      configuredMs: state.timeout.configured.electionMinMs,
+      reason: state.timeout.reason,
+    },
     votingDisabledReason: votingDisabledReason(state),
     hasLostData: state.lostRange !== null,
     longestContactGapMs: state.following.longestContactGapMs,

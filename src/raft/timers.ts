@@ -5,6 +5,8 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { checkLocalDisk, checkQuorum, quorumDeadlineMs } from "./check-quorum.ts";
+import { recordExpiredCampaign } from "./delays.ts";
+import { isSyncingVote } from "./election-timer.ts";
 import { canCampaign, diskStallDeadlineMs } from "./eligibility.ts";
 import { broadcastHeartbeats, sendCommitNotices } from "./heartbeat.ts";
 import { maybeEndYield } from "./pre-vote.ts";
@@ -25,7 +27,7 @@ const MAX_IDLE_MS = 3_600_000;
 
 /** Processes every timer that has expired by `state.nowMs`. */
 export function tick(state: CoreState): void {
-  if (state.leadership !== null) checkLocalDisk(state);
+  if (state.leadership !== null) checkLocalDisk(state, state.leadership);
   if (state.leadership !== null) checkQuorum(state, state.leadership);
   if (state.leadership !== null) tickLeader(state, state.leadership);
   else tickElection(state);
@@ -64,7 +66,9 @@ function leaderDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicM
 /** Starts a pre-vote if the election timer has expired (§5.2), or continues a running campaign. */
 function tickElection(state: CoreState): void {
   const { candidacy } = state;
+  if (isSyncingVote(state)) return;
   if (state.nowMs >= state.electionDeadlineMs) {
+    if (candidacy !== null) recordExpiredCampaign(state, candidacy.round);
     if (canCampaign(state)) return becomePreCandidate(state);
     // A node that may not campaign, such as a learner, only records that it has lost the leader.
     const reason = formatElectionTimeout(state);
@@ -79,6 +83,7 @@ function tickElection(state: CoreState): void {
 /** Returns the next deadline of a node that is not the leader, or Infinity if it has none. */
 function electionDeadlineMs(state: CoreState): MonotonicMs {
   const { candidacy, electionDeadlineMs: deadlineMs } = state;
+  if (isSyncingVote(state)) return Infinity;
   if (candidacy !== null) {
     return Math.min(deadlineMs, candidacy.resendAtMs, candidacy.yieldUntilMs ?? Infinity);
   }

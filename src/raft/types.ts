@@ -137,6 +137,8 @@ export interface CoreOptions {
   readonly isLogStateKnown?: boolean;
   readonly timings: RaftTimings;
   readonly limits: RaftLimits;
+  /** True to never lengthen the election timeout. Tests set this to provoke more elections. */
+  readonly isTimeoutFixed?: boolean;
   /** The seed for the random election timeouts. */
   readonly seed: number;
   /** The source of the random election timeouts, in place of a generator that uses `seed`. */

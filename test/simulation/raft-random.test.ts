@@ -72,7 +72,9 @@ class RandomRun {
     this.#trimsLogs = this.#random() < 0.5;
     if (this.#trimsLogs) this.#crashRate = this.#pick([0.01, 0.03]);
     const nonMembers = this.#changesMembers ? [size + 1, size + 2] : [];
-    this.#cluster = new ClusterFixture({ voters, nonMembers, seed });
+    // Most runs use fixed timeouts, because adapted timeouts prevent most elections.
+    const isTimeoutFixed = seed % 4 !== 0;
+    this.#cluster = new ClusterFixture({ voters, nonMembers, seed, isTimeoutFixed });
     this.#clients = new FakeClients(this.#cluster);
     for (const node of this.#cluster.nodes.values()) node.autoSync = this.#diskDelayRate === 0;
     const batchRate = this.#pick([0, 0.5]);
@@ -220,7 +222,8 @@ class RandomRun {
       cluster.finishHardStateWrite(node.id);
       cluster.finishLogWrite(node.id);
     }
-    this.#clients.run(8_000);
+    const timeouts = [...cluster.nodes.values()].map(({ core }) => core.timings.electionMaxMs);
+    this.#clients.run(Math.max(8_000, 4 * Math.max(...timeouts)));
     this.#clients.verify();
     // The disks in these runs never lose synced data, so no node may report a loss.
     const events = [...cluster.nodes.values()].flatMap((node) => node.events);

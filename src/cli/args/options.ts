@@ -189,7 +189,7 @@ export const FLAGS = {
   ),
   "election-timeout": valueFlag(
     "TIME",
-    "Minimum time without a heartbeat before a follower starts an election; must be the same on every node",
+    "Minimum time without a heartbeat before a follower starts an election; grows by itself after false alarms, and must be the same on every node",
     formatDurationArgument(DEFAULT_TIMINGS.electionMinMs),
   ),
   // Options of `raft send`.

@@ -199,9 +199,25 @@ function describe(
         `node ${event.peer.id} is reachable again and has caught up (${event.reachableVoters} of ${event.voters} voters are reachable)`,
         { ...peerFields(event.peer), reachableVoters: event.reachableVoters, voters: event.voters },
       );
+    case "timeout changed":
+      return describeTimeout(event);
     default:
       return describeLeadership(event);
   }
+}
+
+function describeTimeout({
+  currentMs,
+  previousMs,
+  reason,
+}: EventOf<"timeout changed">): LogMessage {
+  const change = `the election timeout from ${previousMs} ms to ${currentMs} ms`;
+  const message =
+    currentMs > previousMs
+      ? `lengthened ${change}, because ${reason}`
+      : `shortened ${change}, because the longest delays have not recurred`;
+  const fields = { timeoutMs: currentMs, ...(reason !== null && { reason }) };
+  return record("leader.timeout_changed", message, fields);
 }
 
 function describeLeadership(

@@ -43,6 +43,7 @@ export const EVENT_LEVELS = {
   "leader.transfer_requested": "info",
   "leader.transfer_started": "info",
   "leader.transfer_failed": "warn",
+  "leader.timeout_changed": "info",
   "quorum.lost": "error",
   "quorum.restored": "info",
   "quorum.data_lost": "error",

@@ -16,6 +16,7 @@ import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
 import { advice, asParagraph, formatCount, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
+import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -91,7 +92,20 @@ export function formatHealth(
     formatSummary(status).join("\n"),
     ...formatDiagnosticParagraphs(diagnostics, status, suggestions),
     ...formatPermanentLossAdvice(diagnostics, status, suggestions),
+    ...formatLengthenedTimeouts(status),
   ];
+}
+
+/** Returns a paragraph about the nodes that have lengthened their election timeout, if any. */
+function formatLengthenedTimeouts({ nodes }: ClusterStatus): readonly string[] {
+  const lines = nodes.flatMap(({ id, electionTimeoutMs, electionTimeoutReason: reason }) =>
+    reason === null
+      ? []
+      : `Node ${id} has lengthened its election timeout to ${electionTimeoutMs} ms, because ${reason}.`,
+  );
+  if (lines.length === 0) return [];
+  const outlook = `A failover can take longer until there has been no such delay for ${DELAY_MEMORY_MS / 60_000} minutes.`;
+  return [[...lines, outlook].join("\n")];
 }
 
 /**

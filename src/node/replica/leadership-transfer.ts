@@ -30,14 +30,13 @@ export const STUCK_ELECTION_TIMEOUTS = 8;
 
 type Leader = Pick<
   Core,
-  "role" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
+  "role" | "timings" | "configuration" | "commitIndex" | "matchIndexOf" | "transferLeadership"
 >;
 
 /**
  * Decides when a leader that is full, corrupt or stuck transfers leadership, and to which voter.
  */
 export class LeadershipTransfer {
-  readonly #stuckTimeoutMs: number;
   #backoffMs = MIN_BACKOFF_MS;
   #nextAttemptMs: MonotonicMs = 0;
   /**
@@ -50,9 +49,8 @@ export class LeadershipTransfer {
   /** The time since which another voter has had uncommitted entries without any commit. */
   #waitingSinceMs: MonotonicMs = 0;
 
-  constructor(localId: NodeId, electionMaxMs: number) {
+  constructor(localId: NodeId) {
     this.#lastTransferee = localId;
-    this.#stuckTimeoutMs = STUCK_ELECTION_TIMEOUTS * electionMaxMs;
   }
 
   /**
@@ -91,7 +89,7 @@ export class LeadershipTransfer {
       this.#commitIndex = commitIndex;
       this.#waitingSinceMs = nowMs;
     }
-    return nowMs - this.#waitingSinceMs >= this.#stuckTimeoutMs;
+    return nowMs - this.#waitingSinceMs >= STUCK_ELECTION_TIMEOUTS * core.timings.electionMaxMs;
   }
 
   /** Starts a transfer to the next eligible voter in rotation. Returns false if there is none. */

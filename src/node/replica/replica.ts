@@ -140,6 +140,8 @@ export class Replica {
   #catchUpActions: SendAction[] = [];
   readonly #leadershipTransfer: LeadershipTransfer;
   #nextPeriodicTasksMs: MonotonicMs = 0;
+  /** True if the last leader that this node knew was this node itself. */
+  #wasLastLeader = false;
   /** The last leader that sent corrupt records, and the time until which this node ignores it. */
   #ignoredLeader: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
@@ -150,7 +152,7 @@ export class Replica {
     this.#deps = deps;
     this.#store = store;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
-    this.#leadershipTransfer = new LeadershipTransfer(self.id, timings.electionMaxMs);
+    this.#leadershipTransfer = new LeadershipTransfer(self.id);
     this.log = log;
     this.core = new Core({
       self,
@@ -164,6 +166,7 @@ export class Replica {
       minCommitIndexToVote: store.minCommitIndexToVote,
       isLogStateKnown: log.isStateKnown,
       timings,
+      isTimeoutFixed: buggify("fixed timeout"),
       limits: DEFAULT_LIMITS,
       seed: entropy(4).reduce((seed, byte) => seed * 256 + byte, 0),
       random: deps.electionRandom,
@@ -344,6 +347,7 @@ export class Replica {
       case "trimNotice":
         return this.#divergenceCheck.handleTrimNotice(frame.firstEntry);
       case "resourceReport":
+        this.core.reportPeerAlive(peer, nowMs);
         this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
       case "repairRequest":
@@ -377,7 +381,7 @@ export class Replica {
       if (corruption !== null) {
         // Ignore this leader for two election timeouts. If a quorum receives corrupt records from
         // this leader, the quorum elects another leader during that time.
-        const { electionMaxMs } = this.#deps.timings;
+        const { electionMaxMs } = this.core.timings;
         this.#ignoredLeader = { id: peer.id, untilMs: nowMs + 2 * electionMaxMs };
         return this.#reportInvalidMessage(peer.id, "an AppendEntries request", corruption);
       }
@@ -447,14 +451,18 @@ export class Replica {
     this.#clusterClock.update(nowMs);
     this.#diskQuorum.update(nowMs);
     this.#store.hardStateStore.scrub();
-    for (const { id } of this.core.configuration.members)
-      this.#send(this.#connectionTo(id), this.#resourceReport());
+    this.#broadcastResourceReport();
     if (this.core.role !== "leader") return;
     this.#stallWatch.sample(nowMs);
     this.#formatUpgrade.maybeRaise(nowMs);
     this.#applyRetention(nowMs);
     for (const { to, frame } of this.#divergenceCheck.framesToSend())
       this.#send(this.#connectionTo(to), frame);
+  }
+
+  #broadcastResourceReport(): void {
+    for (const { id } of this.core.configuration.members)
+      this.#send(this.#connectionTo(id), this.#resourceReport());
   }
 
   /** Returns the frame that reports this node's wall clock and disk limit to another member. */
@@ -626,7 +634,11 @@ export class Replica {
         respond(isCommitted ? response : rejection("unknown", text));
       }
     }
-    if (event.type === "leader" && event.leader !== null) this.reads.handleLeaderChange(nowMs);
+    if (event.type !== "leader" || event.leader === null) return;
+    this.reads.handleLeaderChange(nowMs);
+    // A replaced leader shows at once that it is alive, so that the others can measure its silence.
+    if (this.#wasLastLeader) this.#broadcastResourceReport();
+    this.#wasLastLeader = event.leader === this.#deps.self.id;
   }
 
   /**

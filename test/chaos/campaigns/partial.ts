@@ -70,12 +70,15 @@ export const partialCampaign: Campaign = {
     const lans = new Map<number, LanFixture>();
     try {
       // The clusters are mostly idle, so eight can run concurrently. Replace a cluster after it
-      // fails.
+      // fails, and after it has lengthened a timeout, which `SETTLE_MS` does not allow for.
       const trials = await runTrials(budget, partialCampaign, 8, async (seed, worker) => {
         const lan = lans.get(worker) ?? (await startLanCluster([3, 5][worker % 2]!));
         lans.set(worker, lan);
         const failure = await testTopology(lan.machines, seed);
-        if (failure === null) return null;
+        const hasAdapted = lan.machines.some((machine) =>
+          machine.node(machine.id).lines.some((line) => line.includes("lengthened the election")),
+        );
+        if (failure === null && !hasAdapted) return null;
         lans.delete(worker);
         await lan.end();
         return failure;

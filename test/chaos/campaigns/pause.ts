@@ -13,6 +13,7 @@
  */
 import { createSocket } from "node:dgram";
 import type { Address } from "../../../src/index.ts";
+import { MAX_ADAPTED_TIMEOUT_MS } from "../../../src/raft/adaptive-timeout.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { formatNumber } from "../campaign.ts";
@@ -43,8 +44,10 @@ const GARBAGE = [
   [1_000, 1_000],
   [1_000, 40],
 ] as const;
+/** The longest wait for a new leader. It exceeds the longest adapted election timeout. */
+const MAX_FAILOVER_MS = 2 * MAX_ADAPTED_TIMEOUT_MS;
 /** The timeout of requests to the paused leader. It must be longer than the longest pause. */
-const REQUEST_TIMEOUT_MS = MAX_FAST_ELECTION_TIMEOUT_MS * MAX_PAUSE_ELECTION_TIMEOUTS + 2_000;
+const REQUEST_TIMEOUT_MS = MAX_FAILOVER_MS + 2_000;
 
 /** The campaign that checks reads and appends on a leader that was paused. */
 export const pauseCampaign = defineClusterCampaign({
@@ -60,7 +63,8 @@ export const pauseCampaign = defineClusterCampaign({
   // With more concurrent rounds, elections time out and fewer pauses are completed.
   maxConcurrentRounds: 3,
   unitsPerWorker: 4,
-  unitsPerRound: 25,
+  // Each pause lengthens the election timeout, so later pauses of one cluster would take seconds.
+  unitsPerRound: 3,
   load: { clients: 2, sendersPerClient: 3, readersPerClient: 1, maxDelayMs: 10 },
   /**
    * Creates the counters for pauses during which a new leader acknowledged an entry, and for
@@ -107,12 +111,15 @@ export const pauseCampaign = defineClusterCampaign({
         MIN_PAUSE_ELECTION_TIMEOUTS *
         (MAX_PAUSE_ELECTION_TIMEOUTS / MIN_PAUSE_ELECTION_TIMEOUTS) ** random();
       const pauseMs = timeouts * MAX_FAST_ELECTION_TIMEOUT_MS;
-      const newLeaderAck = recorder.nextSend((operation) => (operation.term ?? 0) > term, pauseMs);
+      const newLeaderAck = recorder.nextSend(
+        (operation) => (operation.term ?? 0) > term,
+        MAX_FAILOVER_MS,
+      );
       // These appends go to the paused leader, and stay in flight until some node responds.
       const operations: Promise<unknown>[] = burst(send);
       // In half of the trials, resume early. After a longer pause, the old leader steps down by
       // itself because it has had no contact with a quorum.
-      await (random() < 0.5 ? newLeaderAck : sleep(pauseMs));
+      await (random() < 0.5 ? newLeaderAck : Promise.all([newLeaderAck, sleep(pauseMs)]));
       nodes.node(id).resume();
       // Send linearizable reads to the old leader, for acknowledged entries and for the next index.
       const next = recorder.highestIndex + 1;

@@ -13,7 +13,7 @@ import { executable, withoutLogPrefix, type ProcessFixture } from "./cluster-fix
  * and the host name, and collapses runs of spaces.
  */
 export function normalizeOutput(text: string, fixture: ProcessFixture): string {
-  return withoutLogPrefix(text)
+  return withoutLogPrefix(withoutTimeoutNotice(text))
     .replaceAll(executable, "./raft")
     .replaceAll(` --cluster ${fixture.cluster}`, "")
     .replaceAll(fixture.cluster, "raft")
@@ -31,6 +31,12 @@ export function normalizeOutput(text: string, fixture: ProcessFixture): string {
     .replace(/\([0-9a-f]{8}\)/g, "(CLUSTERID)")
     .replace(/[ \t]+/g, " ")
     .trim();
+}
+
+/** Removes the paragraph of `raft status` on lengthened timeouts, which a busy machine can
+ *  cause. */
+export function withoutTimeoutNotice(text: string): string {
+  return text.replace(/\n\nNode \d+ has lengthened its election timeout[^]*?\sminutes\./, "");
 }
 
 /** Applies `normalizeOutput` to each line. */

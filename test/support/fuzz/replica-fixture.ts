@@ -205,7 +205,6 @@ function createEventLoop(
 ): EventLoop {
   const watch = new MemberWatch({
     self,
-    timings,
     clock,
     core: replica.core,
     leaderCommitIndex: () => replica.leaderCommitIndex,

@@ -381,6 +381,7 @@ export const REPORT: NodeReport = {
   initialVoters: [1, 2, 3],
   syncMs: 0.4,
   longestPauseMs: 12,
+  electionTimeout: undefined,
   address: { host: "10.0.0.1", port: 7_401 },
   userHost: "ana@lab-07",
   uptimeMs: 12_000,

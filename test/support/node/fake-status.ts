@@ -18,6 +18,7 @@ export const leaderOfThree: CoreStatus = {
   votingDisabledReason: null,
   hasLostData: false,
   votes: [],
+  electionTimeout: { currentMs: 300, configuredMs: 300, reason: null },
   electionTimer: null,
   longestContactGapMs: 0,
 };

@@ -43,6 +43,8 @@ export interface ClusterFixtureOptions {
   /** The IDs of nodes that run but are not in the initial configuration. */
   readonly nonMembers?: readonly NodeId[];
   readonly seed?: number;
+  /** True if the nodes never lengthen their election timeouts. */
+  readonly isTimeoutFixed?: boolean;
   /** The term of each entry in a node's initial log, by node ID. */
   readonly logs?: Readonly<Record<number, readonly Term[]>>;
   /** The initial term of each node, by node ID. The default is the term of its last entry. */
@@ -122,6 +124,7 @@ export class NodeFixture {
   readonly reads = new Map<number, LogIndex | null>();
   readonly events: CoreEvent[] = [];
   readonly #seed: number;
+  readonly #isTimeoutFixed: boolean;
 
   constructor(
     id: NodeId,
@@ -147,6 +150,7 @@ export class NodeFixture {
       configuration: initialConfiguration,
     };
     this.hardState = { term: options.terms?.[id] ?? terms.at(-1) ?? 0, votedFor: null };
+    this.#isTimeoutFixed = options.isTimeoutFixed ?? false;
     this.#seed = (options.seed ?? 1) * 1000 + id * 10;
     this.core = this.#startCore(nowMs);
   }
@@ -180,6 +184,7 @@ export class NodeFixture {
       commitIndex: baseIndex,
       minCommitIndexToVote: 0,
       timings: TIMINGS,
+      isTimeoutFixed: this.#isTimeoutFixed,
       limits: LIMITS,
       seed: this.#seed + this.bootCount,
       nowMs,

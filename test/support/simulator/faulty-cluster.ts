@@ -60,6 +60,14 @@ export class FaultyCluster extends SimCluster {
     return this.plan.timings.electionMaxMs;
   }
 
+  /** The maximum election timeout of the running node that has lengthened it the most. */
+  get adaptedTimeoutMs(): number {
+    const timeouts = [...this.machines.values()].map(
+      ({ node }) => node?.replica?.core.timings.electionMaxMs ?? 0,
+    );
+    return Math.max(this.electionTimeoutMs, ...timeouts);
+  }
+
   /**
    * Returns the machines whose nodes believe that they are the leader, in ascending order of term.
    */

@@ -8,6 +8,7 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
+import { MAX_ADAPTED_TIMEOUT_MS } from "../../../src/raft/adaptive-timeout.ts";
 import { majorityOf, votersOf } from "../../../src/raft/membership.ts";
 import type { Configuration, Member } from "../../../src/raft/types.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
@@ -17,6 +18,7 @@ import { FAST_DISK, type FaultyMachine } from "./faulty-machine.ts";
 import type { Observations } from "./invariants/invariant.ts";
 import { BIT_ROT_REASON } from "./nemesis/corruption.ts";
 import { faultBudgetOf } from "./nemesis/fault-budget.ts";
+import { SLOW_CONDITIONS, slowCluster } from "./nemesis/slowness.ts";
 import type { DurableRecord } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
@@ -31,6 +33,10 @@ const PROBE_COUNT = 3;
  * core treats a disk as stalled after four election timeouts, and an election follows.
  */
 const FAILOVER_DEADLINE_ELECTIONS = 4 + ELECTION_DEADLINE_ELECTIONS;
+/** The time for which a slow cluster must keep one leader, in configured election timeouts. */
+const STABLE_ELECTIONS = 16;
+/** The duration of the slow condition, in configured election timeouts. */
+const SLOW_PHASE_ELECTIONS = 60;
 
 /** The result of healing only a quorum of the nodes. */
 export interface QuorumLiveness {
@@ -232,6 +238,7 @@ export class LivenessChecker {
         ["all corruption is repaired", () => this.#repairsCorruption()],
         ["the logs are equal", () => this.#eventually(haveConverged)],
         ["a leader whose disk hangs is replaced", () => this.#replacesHungLeader()],
+        ["a slow cluster keeps a leader", () => this.#keepsLeaderWhileSlow()],
         ["the logs are equal again", () => this.#eventually(haveConverged)],
       ];
     for (const [requirement, check] of requirements) {
@@ -270,6 +277,32 @@ export class LivenessChecker {
     leader.kill();
     this.#healMachine(leader);
     return true;
+  }
+
+  /**
+   * Makes the whole cluster slow, and returns whether it reaches a term in which appends succeed
+   * for `STABLE_ELECTIONS`. Skips the check if the timeouts of this run cannot grow far enough.
+   */
+  async #keepsLeaderWhileSlow(): Promise<boolean> {
+    const cluster = this.#cluster;
+    const { plan, electionTimeoutMs } = cluster;
+    const canAdapt = 16 * plan.timings.electionMinMs <= MAX_ADAPTED_TIMEOUT_MS;
+    if (!canAdapt || !plan.nemeses.includes(slowCluster.name)) return true;
+    const untilMs = cluster.nowMs + SLOW_PHASE_ELECTIONS * electionTimeoutMs;
+    cluster.network.quality = HEALTHY_LINK;
+    pick(this.#random, Object.values(SLOW_CONDITIONS))(cluster, this.#random, untilMs);
+    const term = () => cluster.leaders().at(-1)?.node?.replica?.core.term;
+    let isStable = false;
+    while (!isStable && cluster.nowMs < untilMs - STABLE_ELECTIONS * electionTimeoutMs) {
+      const [firstTerm, endMs] = [term(), cluster.nowMs + STABLE_ELECTIONS * electionTimeoutMs];
+      const hasSent = await this.#sendSucceeds();
+      await cluster.run(endMs, () => term() !== firstTerm);
+      isStable = this.#shouldStop() || (hasSent && firstTerm !== undefined && term() === firstTerm);
+    }
+    await cluster.run(untilMs + electionTimeoutMs, this.#shouldStop);
+    this.#healNetwork();
+    for (const machine of cluster.machines.values()) machine.diskQuality = FAST_DISK;
+    return isStable;
   }
 
   /**
@@ -398,7 +431,7 @@ export class LivenessChecker {
       // error, and a real caller would then send again.
       const mayNeedRetries = this.#cluster.plan.healingLoss > 0 || this.keptDown.size > 0;
       const retryElections = mayNeedRetries ? CONVERGENCE_DEADLINE_ELECTIONS : 0;
-      const untilMs = this.#cluster.nowMs + retryElections * this.#cluster.electionTimeoutMs;
+      const untilMs = this.#cluster.nowMs + retryElections * this.#cluster.adaptedTimeoutMs;
       while (!(await this.#sendSucceeds())) if (this.#cluster.nowMs >= untilMs) return false;
     }
     return true;
@@ -406,7 +439,7 @@ export class LivenessChecker {
 
   async #sendSucceeds(): Promise<boolean> {
     let succeeded: boolean | null = null;
-    this.#workload.probe(this.#cluster.electionTimeoutMs * ELECTION_DEADLINE_ELECTIONS).then(
+    this.#workload.probe(this.#cluster.adaptedTimeoutMs * ELECTION_DEADLINE_ELECTIONS).then(
       (isAcknowledged) => (succeeded = isAcknowledged),
       () => (succeeded = false),
     );
@@ -420,7 +453,7 @@ export class LivenessChecker {
 
   /**
    * Runs the cluster until `condition` holds. Returns false if the condition does not hold within
-   * `elections` election timeouts after `fromMs`.
+   * `elections` election timeouts after `fromMs`, as the nodes have adapted them.
    */
   async #runUntil(
     condition: () => boolean,
@@ -428,10 +461,12 @@ export class LivenessChecker {
     elections: number,
   ): Promise<boolean> {
     const cluster = this.#cluster;
-    await cluster.run(
-      fromMs + elections * cluster.electionTimeoutMs,
-      () => this.#shouldStop() || condition(),
-    );
+    const isDone = (): boolean => this.#shouldStop() || condition();
+    // The timeout can still grow, because a node measures a silence only when the silence ends.
+    for (let timeoutMs = 0; timeoutMs < cluster.adaptedTimeoutMs;) {
+      timeoutMs = cluster.adaptedTimeoutMs;
+      await cluster.run(fromMs + elections * timeoutMs, isDone);
+    }
     return condition();
   }
 }

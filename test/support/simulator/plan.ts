@@ -12,6 +12,7 @@ import { HEALTHY_LINK, type LinkQuality } from "../../../src/sim/network.ts";
 import { between, pick, createRandomStream } from "../../../src/sim/random-streams.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./faulty-machine.ts";
+import { slowCluster } from "./nemesis/slowness.ts";
 
 /** The settings of one simulated run, which cover the cluster, the faults and the workload. */
 export interface RunPlan extends ClusterPlan {
@@ -102,7 +103,7 @@ export function swarmPlan(
 ): RunPlan {
   const random = createRandomStream(seed, "plan");
   const timings = timingsOf(pick(random, [50, 50, 200, 1_000]));
-  return {
+  const plan: RunPlan = {
     seed,
     nodes,
     faultPhaseMs: timings.electionMaxMs * between(random, 50, 200),
@@ -119,7 +120,10 @@ export function swarmPlan(
       ? ["free small buffer", ...OPTIONAL_BUGGIFY_SITES.filter(() => withProbability(random, 0.5))]
       : [],
     receiveBufferBytes: pick(random, [1_048_576, 1_048_576, 16_384]),
-    nemeses: drawNemeses(random, nemeses),
+    nemeses: drawNemeses(
+      random,
+      nemeses.filter((name) => name !== slowCluster.name),
+    ),
     intensity: 1,
     // Skip disaster recovery if elections are slow, because it would take as long as the rest of
     // the run.
@@ -134,8 +138,12 @@ export function swarmPlan(
     concurrency: pick(random, [1, 4, 16]),
     thinkTimeMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),
     verbose: false,
-    ...overrides,
   };
+  // Adapted timeouts prevent most elections, and elections are where most bugs are. Only a third of
+  // the runs therefore adapt during the fault phase, and those runs also get a slow cluster.
+  return withProbability(createRandomStream(seed, "adaptive timeouts?"), 1 / 3)
+    ? { ...plan, nemeses: [...plan.nemeses, slowCluster.name], ...overrides }
+    : { ...plan, buggifySites: [...plan.buggifySites, "fixed timeout"], ...overrides };
 }
 
 function drawLinkQuality(random: Random, heartbeatMs: number): LinkQuality {

@@ -26,8 +26,10 @@ class MemberWatchFixture {
   constructor(self: number, status: Partial<CoreStatus> = {}) {
     this.status = { ...leaderOfThree, ...status };
     this.#watch = new MemberWatch({
-      timings: { electionMaxMs: 600 },
-      core: { status: () => this.status },
+      core: {
+        status: () => this.status,
+        timings: { heartbeatMs: 50, electionMinMs: 300, electionMaxMs: 600 },
+      },
       leaderCommitIndex: () => this.leaderCommitIndex,
       self: { id: self },
       clock: { monotonicMs: () => 0, wallMs: () => 50_000 },

@@ -122,6 +122,7 @@ const REPORT: NodeReport = {
   initialVoters: [1, 2, 3],
   syncMs: 0.4,
   longestPauseMs: 13,
+  electionTimeout: undefined,
   address: { host: "10.0.0.1", port: 7401 },
   userHost: "ana@lab-07",
   uptimeMs: 12_000,

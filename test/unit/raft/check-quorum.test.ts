@@ -21,10 +21,11 @@ describe("Raft CheckQuorum (thesis §6.2)", () => {
     node.autoSync = false;
     node.core.propose(1, 100);
     const write = node.core.reportLogWriteStarted();
+    for (const follower of [2, 3]) node.ack(follower, 2);
     const heartbeats = (4 * TIMINGS.electionMaxMs) / TIMINGS.heartbeatMs;
     for (let i = 0; i < heartbeats; i++) {
       expect(node.core.role).toBe("leader");
-      node.replyToHeartbeat(2);
+      node.ack(2, 2);
       node.advance(50);
     }
     expect(node.core.role).toBe("follower");
@@ -35,6 +36,18 @@ describe("Raft CheckQuorum (thesis §6.2)", () => {
     node.core.reportLogWriteDone(write, node.nowMs);
     node.advance(1);
     expect(node.core.role).toBe("pre-candidate");
+  });
+
+  it("waits four times as long for its disk if the followers have not synced the entry either", () => {
+    const node = new CoreFixture().becomeLeader();
+    node.autoSync = false;
+    node.core.propose(1, 100);
+    node.core.reportLogWriteStarted();
+    node.replyRepeatedly(2, 200);
+    const reason = node.events.find((event) => event.type === "leader" && event.leader === null);
+    expect(reason).toMatchObject({
+      reason: "this node's disk has not completed a write for 9600 ms",
+    });
   });
 });
 

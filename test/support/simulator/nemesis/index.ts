@@ -12,6 +12,7 @@ import { flapping, isolatedLeader, partition } from "./network.ts";
 import { badLinks } from "./bad-links.ts";
 import { learner, operatorStop, removal, transfer, trim } from "./admin.ts";
 import { duplicateId, foreignCluster, garbage } from "./outsiders.ts";
+import { slowCluster } from "./slowness.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 /** All nemeses. Their order determines which ones a seed enables. */
@@ -44,6 +45,7 @@ export const NEMESES: readonly Nemesis[] = [
   garbage,
   isolatedLeader,
   trim,
+  slowCluster,
 ];
 
 /**
@@ -60,6 +62,7 @@ const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "busy read": 0.02,
   "needless transfer": 0.000_5,
   "early discard": 0.2,
+  "fixed timeout": 1,
   "free small buffer": 1,
 };
 

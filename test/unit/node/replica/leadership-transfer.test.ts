@@ -17,11 +17,12 @@ const ELECTION_MAX_MS = 400;
 function transferTimes(matchIndexAt: (nowMs: number) => number): readonly number[] {
   const transfers: number[] = [];
   const members = [1, 2, 3].map((id) => ({ id, role: "voter", incarnation: String(id) }));
-  const transfer = new LeadershipTransfer(1, ELECTION_MAX_MS);
+  const transfer = new LeadershipTransfer(1);
   for (let nowMs = 1; nowMs <= 10_000; nowMs += 50) {
     const core = {
       role: "leader",
       configuration: { index: 1, members },
+      timings: { electionMaxMs: ELECTION_MAX_MS },
       commitIndex: 4,
       matchIndexOf: (id: number) => (id === 1 ? null : id === 2 ? matchIndexAt(nowMs) : 4),
       transferLeadership: () => {
@@ -51,7 +52,7 @@ describe("LeadershipTransfer", () => {
       role: "leader",
       transferLeadership: (to: number) => ({ ok: transfers.push(to) > 0 }),
     } as unknown as Core;
-    const transfer = new LeadershipTransfer(2, ELECTION_MAX_MS);
+    const transfer = new LeadershipTransfer(2);
     transfer.maybeTransfer(core, [], 1);
     expect(transfers).toEqual([]);
     for (const nowMs of [2, 3, 1_002, 3_002]) transfer.maybeTransfer(core, [1, 3], nowMs);

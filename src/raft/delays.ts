@@ -1,0 +1,126 @@
+/**
+ * Measures the delays to which the election timeout adapts (adaptive-timeout.ts).
+ *
+ * | Role      | Waits for                                                  |
+ * | --------- | ---------------------------------------------------------- |
+ * | Follower  | The next message from the leader                           |
+ * | Candidate | The sync of its vote (as a voter does), and then the votes |
+ * | Leader    | The next replies from a quorum, and the commit of an entry |
+ *
+ * A silence counts only once the same process is heard again, which proves that it was a false
+ * alarm. A crashed process is never heard again, so crashes do not slow down the next failover.
+ * Delays also count if a lengthened timeout has covered them, so that the timeout stays long for as
+ * long as they recur.
+ */
+
+import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
+import { MAX_ADAPTED_TIMEOUT_MS } from "./adaptive-timeout.ts";
+import { resetElectionTimer } from "./election-timer.ts";
+import { isVoter, majorityValue } from "./membership.ts";
+import type { Progress } from "./progress.ts";
+import type { CoreState, LeaderState } from "./state.ts";
+
+const LEADER_SILENCE = "nothing arrived from the leader for";
+const QUORUM_SILENCE = "nothing arrived from a quorum for";
+
+/** Measures the time since the leader's previous message. Call this function for each message. */
+export function measureLeaderSilence(state: CoreState): void {
+  state.timeout.recordDelay(LEADER_SILENCE, state.leaderContactMs, state.nowMs);
+}
+
+/** Records a new reply from a follower, and measures the silence of the quorum if this ends it. */
+export function recordFollowerContact(
+  state: CoreState,
+  leadership: LeaderState,
+  peer: Progress,
+  { bootId }: NodeIdentity,
+): void {
+  const { timeout, nowMs } = state;
+  const wasSilent = peer.bootId === bootId && timeout.isSignificant(nowMs - peer.lastContactMs);
+  const sinceMs = wasSilent ? quorumContactMs(state, leadership) : null;
+  peer.lastContactMs = nowMs;
+  peer.bootId = bootId;
+  if (sinceMs !== null && quorumContactMs(state, leadership) > sinceMs)
+    timeout.recordDelay(QUORUM_SILENCE, sinceMs, nowMs);
+}
+
+/** Returns the latest time since which a quorum has replied, or Infinity for the only voter. */
+export function quorumContactMs(state: CoreState, leadership: LeaderState): MonotonicMs {
+  return majorityValue(state.configurations.latest, ({ id }) =>
+    id === state.self.id ? Infinity : (leadership.peers.get(id)?.lastContactMs ?? 0),
+  );
+}
+
+/** Remembers the leader that this follower is giving up, if that leader has been silent. */
+export function maybeSuspectLeader(state: CoreState): void {
+  const { leader, leaderContactMs: sinceMs } = state;
+  if (leader === null || !state.timeout.isSignificant(state.nowMs - sinceMs)) return;
+  state.suspicion = { bootIds: [leader.bootId], sinceMs, cause: LEADER_SILENCE };
+}
+
+/** Remembers the silent voters if this leader is stepping down without contact with a quorum. */
+export function maybeSuspectFollowers(state: CoreState, leadership: LeaderState): void {
+  const sinceMs = quorumContactMs(state, leadership);
+  if (!state.timeout.isSignificant(state.nowMs - sinceMs)) return;
+  const bootIds = [...leadership.peers.values()]
+    .filter(({ id, incarnation }) => isVoter(state.configurations.latest, id, incarnation))
+    .filter((peer) => peer.lastContactMs <= sinceMs && peer.state !== "lost data")
+    .flatMap(({ bootId }) => bootId ?? []);
+  state.suspicion = { bootIds, sinceMs, cause: QUORUM_SILENCE };
+}
+
+/** Measures the silence of `from` if this node had given that process up. */
+export function detectFalseAlarm(state: CoreState, from: NodeIdentity): void {
+  const { suspicion } = state;
+  if (suspicion === null || !suspicion.bootIds.includes(from.bootId)) return;
+  state.suspicion = null;
+  state.timeout.recordDelay(suspicion.cause, suspicion.sinceMs, state.nowMs);
+}
+
+/**
+ * Measures a completed write of the term and vote. The timeout covers this delay in one step,
+ * because the other voters probably need as long, and the running election must wait for them.
+ */
+export function measureVoteSync(state: CoreState, startedMs: MonotonicMs): void {
+  const { timeout, nowMs } = state;
+  if (!timeout.isSignificant(nowMs - startedMs)) return;
+  timeout.cover("a disk sync took", nowMs - startedMs, nowMs);
+  resetElectionTimer(state);
+}
+
+/** Remembers the election or pre-vote that has just timed out, because votes may still arrive. */
+export function recordExpiredCampaign(state: CoreState, round: number): void {
+  const { expiredCampaigns, nowMs } = state;
+  expiredCampaigns.set(round, state.electionDeadlineMs - state.electionTimeoutMs);
+  for (const [oldRound, startedMs] of expiredCampaigns)
+    if (nowMs - startedMs > MAX_ADAPTED_TIMEOUT_MS) expiredCampaigns.delete(oldRound);
+}
+
+/** Measures a granted vote or pre-vote if its campaign has timed out and no leader has emerged. */
+export function measureLateVote(state: CoreState, round: number): void {
+  const startedMs = state.expiredCampaigns.get(round);
+  if (startedMs !== undefined && state.leader === null)
+    state.timeout.recordDelay("a vote arrived after", startedMs, state.nowMs);
+}
+
+/**
+ * Measures the time that the leader needs to commit an entry, for one entry at a time. This time
+ * depends on the disks of a quorum, so one slow disk does not lengthen the leader's timeout.
+ */
+export function sampleCommitDelay(state: CoreState, leadership: LeaderState): void {
+  const { commitIndex, log, nowMs } = state;
+  if (leadership.commitSample !== null && commitIndex < leadership.commitSample.index) return;
+  measureCommitDelay(state, leadership);
+  leadership.commitSample =
+    log.lastIndex > commitIndex ? { index: log.lastIndex, startedMs: nowMs } : null;
+}
+
+/** Measures how long the sampled entry has waited for its commit so far. */
+export function measureCommitDelay(state: CoreState, { commitSample }: LeaderState): void {
+  if (commitSample === null) return;
+  state.timeout.recordDelay(
+    "an entry waited for its commit for",
+    commitSample.startedMs,
+    state.nowMs,
+  );
+}
