@@ -5,6 +5,7 @@ import type { Scenario } from "../scenario.ts";
 import { idleScenario } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
 import { longLogScenarios } from "./long-logs.ts";
+import { slowMachinesScenario } from "./slow-machines.ts";
 import { soakScenario } from "./soak.ts";
 import { stateMachineScenarios } from "./state-machines.ts";
 import { stressScenarios } from "./stress.ts";
@@ -18,6 +19,7 @@ export const SCENARIOS: readonly Scenario[] = [
   waitsScenario,
   idleScenario,
   ...stressScenarios,
+  slowMachinesScenario,
   soakScenario,
   ...stateMachineScenarios,
   ...kvScenarios,

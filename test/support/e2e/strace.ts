@@ -19,7 +19,11 @@ const DETACH_TIMEOUT_MS = 5_000;
  * @param fault - The fault in strace's syntax, such as `error=EIO:when=3` or `delay_enter=2000000`.
  * @returns A function that detaches strace, which removes the fault and leaves the node running.
  */
-export async function injectSyscallFault(node: RunningProcess, calls: string, fault: string) {
+export async function injectSyscallFault(
+  node: Pick<RunningProcess, "pid" | "isRunning">,
+  calls: string,
+  fault: string,
+) {
   const tracer = spawn(
     "strace",
     [
