@@ -52,7 +52,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
  * End-to-end tests that wait for a minute or more. Their project starts first, because Vitest
  * orders projects by name, so the other tests run during the wait.
  */
-const longWaits = ["test/e2e/etcd-patroni.test.ts"];
+const longWaits = ["test/e2e/{etcd-patroni,slow-disks}.test.ts"];
 
 /** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
 const exclusive = [

@@ -55,6 +55,11 @@ import {
 
 /** By default, the client stops waiting for a joining member after this long without progress. */
 export const JOIN_STALL_TIMEOUT_MS = 60_000;
+/**
+ * The default time for a change to complete after the leader has been found. A change needs several
+ * syncs in sequence, and each can take seconds on slow disks.
+ */
+const CHANGE_TIMEOUT_MS = 15_000;
 /** The default interval at which the client polls the leader while it waits for a change. */
 const POLL_INTERVAL_MS = 50;
 /**
@@ -128,11 +133,22 @@ const RETENTION_POLICY_RULES: Rules<RetentionPolicy> = {
 export class AdminClient extends LeaseClientBase {
   /** The "user@host" under which nodes and other users see this client. */
   protected readonly userHost: string;
+  readonly #isTimeoutSpecified: boolean;
 
   /** @internal */
   constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
     super(rpc, timeoutMs);
     this.userHost = userHost;
+    this.#isTimeoutSpecified = timeoutMs !== undefined;
+  }
+
+  /**
+   * Returns the deadline for a change that starts now, after the leader has been found. That is the
+   * call's `deadlineMs` if the caller has chosen a timeout.
+   */
+  #changeDeadlineMs({ timeoutMs }: CallOptions, deadlineMs: MonotonicMs): MonotonicMs {
+    const isChosen = timeoutMs !== undefined || this.#isTimeoutSpecified;
+    return isChosen ? deadlineMs : this.nowMs + CHANGE_TIMEOUT_MS;
   }
 
   /**
@@ -338,8 +354,9 @@ export class AdminClient extends LeaseClientBase {
   ): Promise<TransferResult> {
     checkArgument("to", to, orValue(RULES.nodeId, null));
     checkOptions(options, CALL_OPTION_RULES);
-    const deadlineMs = this.deadlineMs(options);
+    let deadlineMs = this.deadlineMs(options);
     const before = await this.#findLeader(deadlineMs);
+    deadlineMs = this.#changeDeadlineMs(options, deadlineMs);
     if (before.id === to) return { ...before, wasAlreadyLeader: true };
     let failureReason = "no other voter took over before the timeout";
     let nextAttemptMs = -Infinity;
@@ -447,8 +464,9 @@ export class AdminClient extends LeaseClientBase {
   ): Promise<LogIndex> {
     checkOptions(policy, RETENTION_POLICY_RULES, "policy");
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
-    const deadlineMs = this.deadlineMs(options);
+    let deadlineMs = this.deadlineMs(options);
     const { retention } = await this.#leaderReport(deadlineMs);
+    deadlineMs = this.#changeDeadlineMs(options, deadlineMs);
     const replacesIndex = options.dryRun === true ? null : retention.index;
     return (
       await this.rpc.request({ type: "retention", replacesIndex, policy }, "leader", deadlineMs)
@@ -470,7 +488,9 @@ export class AdminClient extends LeaseClientBase {
   async trim(firstEntry: LogIndex, options: CallOptions = {}): Promise<LogIndex> {
     checkArgument("firstEntry", firstEntry, RULES.index);
     checkOptions(options, CALL_OPTION_RULES);
-    const deadlineMs = this.deadlineMs(options);
+    let deadlineMs = this.deadlineMs(options);
+    await this.#findLeader(deadlineMs);
+    deadlineMs = this.#changeDeadlineMs(options, deadlineMs);
     try {
       return (await this.rpc.request({ type: "trim", firstEntry }, "leader", deadlineMs))
         .firstEntry;
@@ -557,7 +577,7 @@ export class AdminClient extends LeaseClientBase {
   async removeMember(id: NodeId, options: CallOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, CALL_OPTION_RULES);
-    return this.#changeMembership({ type: "remove", id }, this.deadlineMs(options));
+    return this.#changeMembership({ type: "remove", id }, options, this.deadlineMs(options));
   }
 
   /**
@@ -572,6 +592,7 @@ export class AdminClient extends LeaseClientBase {
     let deadlineMs = this.nowMs + (timeoutMs ?? JOIN_STALL_TIMEOUT_MS);
     const changed = await this.#changeMembership(
       change,
+      { timeoutMs },
       this.nowMs + (timeoutMs ?? ADD_MEMBER_TIMEOUT_MS),
     ).catch((error: unknown) => this.#explainRejectedJoin(change, error));
     if (memberOf(changed, id)?.role === "learner") return changed;
@@ -647,9 +668,11 @@ export class AdminClient extends LeaseClientBase {
    */
   async #changeMembership(
     change: MembershipChange,
-    deadlineMs: MonotonicMs,
+    options: CallOptions,
+    callDeadlineMs: MonotonicMs,
   ): Promise<Configuration> {
-    const first = configurationOf(await this.#leaderReport(deadlineMs));
+    const first = configurationOf(await this.#leaderReport(callDeadlineMs));
+    const deadlineMs = this.#changeDeadlineMs(options, callDeadlineMs);
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
@@ -661,7 +684,7 @@ export class AdminClient extends LeaseClientBase {
         // If the configuration already shows the change, an earlier attempt succeeded and its
         // response was lost.
         if (current.index > first.index && isChangeApplied(current, change, first)) return current;
-        if (deadlineMs - this.nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
+        if (callDeadlineMs - this.nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
         if (current.index === before.index) await sleep(this.rpc.clock, POLL_INTERVAL_MS);
         before = current;
       }

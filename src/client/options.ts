@@ -63,7 +63,9 @@ export interface ClientOptions {
   readonly knownAddresses?: readonly Address[];
   /**
    * The default timeout of each call, in milliseconds. If omitted, it is 5,000 for `send` and 2,000
-   * for other calls. It does not apply to `renew` or to the calls that take `JoinOptions`.
+   * for other calls, and a transfer, a trim or a change of the members or the retention policy gets
+   * another 15,000 once the leader is found. It does not apply to `renew` or to the calls that take
+   * `JoinOptions`.
    */
   readonly timeoutMs?: number;
   /**

@@ -109,8 +109,11 @@ function healthOf(
   // Limit the leader's figure to the member's uptime, because the leader also counts the time
   // before the member restarted.
   const stalledMs = Math.max(Math.min(leaderStalledMs, uptimeMs), health?.writePendingMs ?? 0);
+  // If the leader has adapted to slow commits, a member that is about as slow is not stalled.
+  const { currentMs = 0, configuredMs = 0 } = leader?.electionTimeout ?? {};
+  const thresholdMs = Math.max(STALL_THRESHOLD_MS, timeoutMs, 1.5 * (currentMs - configuredMs));
   return {
-    stalledMs: stalledMs < Math.max(STALL_THRESHOLD_MS, timeoutMs) ? null : Math.round(stalledMs),
+    stalledMs: stalledMs < thresholdMs ? null : Math.round(stalledMs),
     corrupt: health !== undefined && (health.corrupt || health.corruptHeader),
     votingDisabledReason:
       votingDisabledReason ??

@@ -158,7 +158,8 @@ export function readClientSettings(
         listDefaultNodes(context.machine),
         isForAllClusters ? null : cluster,
       ),
-      timeoutMs,
+      // The client has the same default, and waits longer for changes unless a timeout is set.
+      ...((args.text("timeout") !== null || timeoutMs !== CLIENT_TIMEOUT_MS) && { timeoutMs }),
       multicastPort,
       loopbackOnly: args.loopbackOnly(),
       userHost: userAtHost(),

@@ -206,7 +206,7 @@ describe("RaftClient.removeMember", () => {
       return "drop";
     });
     expect((await fail((client) => client.removeMember(3))).code).toBe("OUTCOME_UNKNOWN");
-    expect(cluster.time.nowMs).toBeLessThan(2_500);
+    expect(cluster.time.nowMs).toBeLessThan(15_500);
   });
 
   it("retries a removal while the leader rejects it for a temporary reason", async () => {
