@@ -200,7 +200,7 @@ function ignore(): void {}
 /** Returns an event loop that drives `replica` and a `MemberWatch`, without a network or timers. */
 function createEventLoop(
   replica: Replica,
-  { self, timings, clock }: ReplicaDependencies,
+  { self, clock }: ReplicaDependencies,
   connections: ReadonlyMap<number, Connection>,
 ): EventLoop {
   const watch = new MemberWatch({
