@@ -57,7 +57,10 @@ export interface Predecessor {
   readonly term: Term;
   /** The checksum of the last inherited record. */
   readonly checksum: number;
-  /** The index at which the log ended at each earlier restore or recovery, oldest first. */
+  /**
+   * The index at which the log ended at each earlier restore or recovery, oldest first. The list
+   * also encodes where the gaps end, so read it with `indexGaps` (protocol/successor.ts).
+   */
   readonly earlierIndexes: readonly LogIndex[];
 }
 

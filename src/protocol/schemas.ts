@@ -25,7 +25,7 @@ import {
 /** The maximum number of successor clusters that a node remembers and announces. */
 export const MAX_SUCCESSOR_CLUSTERS = 8;
 
-/** The maximum number of earlier restores and recoveries of a log that a bootstrap record lists. */
+/** The maximum length of `Predecessor.earlierIndexes`. A restore or recovery takes two values. */
 export const MAX_EARLIER_INDEXES = 64;
 
 /** An IPv4 address and a port. */

@@ -109,7 +109,7 @@ describe("raft backup and raft restore", () => {
       /is not empty\n +Move the directory elsewhere first, or choose another directory with --data-dir/,
     );
     await fixture.up(2).ready();
-    expect(await fixture.mustRun(["send", "three"])).toMatch(/^1000000002 /);
+    expect(await fixture.mustRun(["send", "three"])).toMatch(/^\d{12,13}002 /);
     await fixture.up(3).waitForLine(/members add 3/);
     await fixture.mustRun(["members", "add", "3", "--timeout", "20s"]);
     for (const flags of [[], ["--node", "3"]])

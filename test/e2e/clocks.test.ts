@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { parseLog } from "../support/e2e/assertions.ts";
+import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { sleep, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const HOUR_MS = 3_600_000;
@@ -86,4 +86,30 @@ describe("a cluster with wrong wall clocks", () => {
       expect(fixture.formatNodeOutput()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
     },
   );
+});
+
+describe.skipIf(library === null)("raft restore and raft recover with a wrong clock", () => {
+  it("refuse to run without --ignore-clock", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    await fixture.node(1).stop();
+    const withClock = (hours: number) => ({
+      env: { LD_PRELOAD: library ?? "", NO_FAKE_STAT: "1", ...fakeClockEnv(fixture, 1, hours) },
+    });
+    const restore = ["restore", fixture.dataDirOf(1), "--id", "2"];
+    const recover = ["recover", "--yes", "--timeout", "200ms"];
+    await expectFailure(fixture, restore, 8, "outside the years", withClock(99 * HOURS_PER_YEAR));
+    for (const args of [recover, restore])
+      await expectFailure(
+        fixture,
+        args,
+        8,
+        /is earlier than the last entry[^]* --ignore-clock/,
+        withClock(-1),
+      );
+    for (const args of [recover, restore])
+      await fixture.mustRun([...args, "--ignore-clock"], withClock(-50 * HOURS_PER_YEAR));
+    await fixture.up(2).ready();
+    expect(await fixture.mustRun(["send", "a", "--timeout", "20s"])).toMatch(/^1000000002 /);
+  });
 });

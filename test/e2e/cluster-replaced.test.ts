@@ -140,16 +140,16 @@ describe("replacing a cluster with a restored or recovered one", () => {
     await fixture.node(1).stop();
     await fixture.mustRun(["restore", backup, "--id", "2"]);
     await fixture.up(2).ready();
-    await fixture.mustRun(["send", "three"]);
+    const index = Number.parseInt(await fixture.mustRun(["send", "three"]));
 
     // Five entries follow the offset: "two", the lease's acquisition and release, the new leader's
     // no-op, and "three".
     expect(await fixture.mustRun(["consume"])).toMatch(/^mailer +- +- +2 +5$/m);
     expect(await fixture.mustRun(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
     const fresh = await fixture.client({ timeoutMs: 20_000 });
-    for (const from of [1, 6, 7, 1_000_000_000]) {
+    for (const from of [1, 6, 7, index - 2]) {
       const pages = await Array.fromAsync(fresh.pages({ from }), ({ next }) => next);
-      expect(pages.at(-1)).toBe(1_000_000_003);
+      expect(pages.at(-1)).toBe(index + 1);
     }
   });
 });

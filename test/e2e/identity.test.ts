@@ -180,7 +180,7 @@ describe("raft recover after a permanent loss of quorum", () => {
     rmSync(fixture.dataDirOf(3), { recursive: true });
     await fixture.runUntil(["status", "--check"], 4);
     const recovered =
-      /^Recovered .* \(ID (\w{8})\)\. New entries start at index 1000000001\.\n.*:\n.*--id 1\b/;
+      /^Recovered .* \(ID (\w{8})\)\. New entries start at index \d{12,13}001\.\n.*:\n.*--id 1\b/;
     const [, successorId = ""] = recovered.exec(await fixture.mustRun(["recover", "--yes"])) ?? [];
     expect((await fixture.node(1).exited).code).toBe(0);
     await fixture.restart(1).ready();
@@ -190,7 +190,7 @@ describe("raft recover after a permanent loss of quorum", () => {
         /has only 1 voter, but it was recovered or restored from a cluster that had 3\.\n.*\n.* members add ID/,
       ),
     });
-    expect(await fixture.mustRun(["send", "three"])).toMatch(/^1000000002 /);
+    expect(await fixture.mustRun(["send", "three"])).toMatch(/^\d{12,13}002 /);
 
     const restarted = fixture.up(2, "--data-dir", oldDataDir);
     await waitForText(

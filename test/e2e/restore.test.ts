@@ -93,7 +93,7 @@ describe("a cluster restored from a backup", () => {
     );
     expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\nlater\n");
     expect(await fixture.mustRun(["retention"])).toMatch(
-      /covers indexes \d+ to 10{7}\d\d .*\n.* gap: there are no entries at indexes \d+ to 10{9}\./,
+      /covers indexes \d+ to \d{15,16} .*\n.* gap: there are no entries at indexes \d+ to \d{12,13}000\./,
     );
   });
 

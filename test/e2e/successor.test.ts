@@ -206,12 +206,15 @@ describe.skipIf(noLanReason !== null)(
       const comparison = await reconnect(stray, leader);
       expect(comparison).toMatch(/^ *\w{8} +1,2,3 +\d +\d /m);
       expect(comparison).toMatch(
-        new RegExp(`^ *\\w{8} +${stray.id} +${stray.id} +1000000002 `, "m"),
+        new RegExp(`^ *\\w{8} +${stray.id} +${stray.id} +\\d{12,13}002 `, "m"),
       );
       const { clusters } = JSON.parse(await leader.mustRun(["clusters", "--json"]));
       expect(clusters).toHaveLength(2);
       expect(clusters).toContainEqual(
-        expect.objectContaining({ voters: [stray.id], lastIndex: 1_000_000_002 }),
+        expect.objectContaining({
+          voters: [stray.id],
+          lastIndex: expect.toSatisfy((index) => index % 4_000 === 2 && index > 1e14),
+        }),
       );
 
       const [original, recovered] = parseChoices(comparison);

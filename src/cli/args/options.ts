@@ -270,6 +270,9 @@ export const FLAGS = {
   "ignore-network": booleanFlag(
     "Recover even if this machine is not connected to the network of the other members",
   ),
+  "ignore-clock": booleanFlag(
+    "Continue even if this machine's clock seems wrong. Revisions and fencing tokens may then repeat",
+  ),
   // Options of `raft ui`.
   "no-open": booleanFlag("Print the address of the page, but do not open a browser"),
   // Options of `raft trim`.

@@ -56,6 +56,7 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
+import { checkSuccessorClock } from "../host/successor-clock.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
@@ -89,6 +90,7 @@ export const recoverCommand: RaftCommand = {
     yes: FLAGS.yes,
     "discard-corrupt": FLAGS["discard-corrupt"],
     "ignore-network": FLAGS["ignore-network"],
+    "ignore-clock": FLAGS["ignore-clock"],
     ...CLIENT_FLAGS,
     "data-dir": customFlag(
       "data-dir",
@@ -107,6 +109,7 @@ export const recoverCommand: RaftCommand = {
       recoverCluster(commandClient, args.text("data-dir"), args.isEnabled("yes"), context, {
         discardsCorrupt: args.isEnabled("discard-corrupt"),
         ignoresNetwork: args.isEnabled("ignore-network"),
+        ignoresClock: args.isEnabled("ignore-clock"),
       });
     return withClient(args, context, run, { reportsLongWait: false });
   },
@@ -133,7 +136,7 @@ export async function recoverCluster(
   dataDir: string | null,
   isConfirmed: boolean,
   context: CommandContext,
-  { discardsCorrupt = false, ignoresNetwork = false } = {},
+  { discardsCorrupt = false, ignoresNetwork = false, ignoresClock = false } = {},
 ): Promise<ExitCode> {
   const { cluster, suggestions } = commandClient;
   const { terminal, executable, clock } = context;
@@ -162,6 +165,7 @@ export async function recoverCluster(
   }
   if (!ignoresNetwork) checkNetwork(survivors, status, context);
   checkRecoveryIsNeeded(best, status, commandClient);
+  if (!ignoresClock) checkSuccessorClock("recover", node.directory, context);
   for (const line of formatRemainingNodes(best, survivors, status, commandClient))
     terminal.printMessage(line);
   const stored = inspectStateMachines(node.directory);
@@ -550,6 +554,6 @@ function formatRemainingNodes(
 
 function formatRecovered({ cluster, id, bootstrapRecord }: Identity): string {
   const clusterId = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
-  const index = bootstrapRecord?.predecessor?.index ?? 0;
-  return `Recovered the log up to index ${index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${clusterId}). New entries start at index ${successorStartIndex(index)}.`;
+  const predecessor = bootstrapRecord!.predecessor!;
+  return `Recovered the log up to index ${predecessor.index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${clusterId}). New entries start at index ${successorStartIndex(predecessor)}.`;
 }

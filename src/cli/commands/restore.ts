@@ -43,6 +43,7 @@ import {
 } from "../host/local-nodes.ts";
 import { type OfflineSource, openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
+import { checkSuccessorClock } from "../host/successor-clock.ts";
 import {
   formatComplete,
   formatEtcdReminder,
@@ -69,6 +70,7 @@ export const restoreCommand: RaftCommand = {
       "Directory in which to store the restored node's data. It must be empty or not exist yet",
       `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service`,
     ),
+    "ignore-clock": FLAGS["ignore-clock"],
     ...CLIENT_FLAGS,
     cluster: customFlag(
       "cluster",
@@ -134,6 +136,7 @@ async function restoreCluster(
     if (!hasNoNodeData(directory) || findUnrelatedFile(disk) !== undefined)
       throw notEmptyError(directory, disk, cluster, node, suggestions);
     const source = openOfflineLog(from, context);
+    if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
     warnOfIncomplete(source, suggestions, context);
     identity = await copyLog(source, disk, { cluster, id }, context);
   } catch (error) {
@@ -320,7 +323,7 @@ async function copyLog(
     for (;;) {
       const step = withCorruptionReport(source.directory, () => steps.next());
       if (step.done === true) return step.value;
-      terminal.showProgress(`Restoring: ${Math.floor((100 * step.value) / source.log.lastIndex)}%`);
+      terminal.showProgress(`Restoring: index ${step.value} of ${source.log.lastIndex}`);
       await new Promise<void>((resolve) => clock.defer(resolve));
       signal.throwIfAborted();
     }

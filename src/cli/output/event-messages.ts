@@ -31,7 +31,7 @@ import {
 import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/requests.ts";
-import { successorStartIndex } from "../../protocol/successor.ts";
+import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogMessage } from "./logger.ts";
 
@@ -378,12 +378,12 @@ function describeOrigin(
   // After repeated restores or recoveries, only the original cluster's ID is known. The IDs of the
   // clusters in between are not stored.
   const source =
-    predecessor.earlierIndexes.length === 0
+    indexGaps(predecessor).length === 1
       ? original
       : `an earlier restored or recovered copy of ${original}`;
   return record(
     "cluster.origin",
-    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${predecessor.index}\nNew entries start at index ${successorStartIndex(predecessor.index)}. The gap is intentional, so that no index of the original cluster is reused.`,
+    `this cluster (${shortId(clusterId)}) was restored or recovered from ${source}, up to index ${predecessor.index}\nNew entries start at index ${successorStartIndex(predecessor)}. The gap is intentional, so that no index of the original cluster is reused.`,
     { clusterId, originalClusterId: predecessor.clusterId, lastInheritedIndex: predecessor.index },
   );
 }

@@ -1,11 +1,19 @@
 /** Defines the operations that a server performs on its replica without a request by a client. */
 
-import { isRaftError, type ProposeOptions, type StateMachineReplica } from "../../index.ts";
+import {
+  isRaftError,
+  type ProposeOptions,
+  type RaftClient,
+  type StateMachineReplica,
+} from "../../index.ts";
 import { encodeCommand, type StoreCommand, type StoreResult } from "../store/commands.ts";
 import type { Store } from "../store/store.ts";
 
 /** The timeout of a checkpoint or an expiry. It must allow for several syncs of a slow disk. */
 const LEASE_WRITE_TIMEOUT_MS = 30_000;
+
+/** The ID that a new store in a restored or recovered cluster records before the real one. */
+const UNKNOWN_CLUSTER_ID = "unknown";
 
 /** A replica of the state machine `etcd`. */
 export type StoreReplica = StateMachineReplica<Store, Uint8Array, StoreResult>;
@@ -27,12 +35,24 @@ export function catchUp(replica: Pick<StoreReplica, "read">, timeoutMs: number):
  */
 export async function storeClusterId(
   replica: StoreReplica,
-  clusterId: string,
+  client: Pick<RaftClient, "clusterId" | "retention">,
   { timeoutMs, signal }: ProposeOptions,
 ): Promise<void> {
-  if ((await replica.read((store) => store.clusterId, { stale: true })) === clusterId) return;
-  const options = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
-  await replica.propose(encodeCommand({ type: "setClusterId", clusterId }), options);
+  const clusterId = client.clusterId!;
+  const readStoredId = () => replica.read((store) => store.clusterId, { stale: true });
+  const timeout = timeoutMs === undefined ? {} : { timeoutMs };
+  const options = { ...timeout, ...(signal && { signal }) };
+  const isNewInSuccessor =
+    (await readStoredId()) === null && (await client.retention(timeout)).gaps.length > 0;
+  if ((await readStoredId()) === clusterId) return;
+  // The previous cluster may have created its store in the lost part of the log. Only a change of
+  // the ID raises the revision, so a new store needs two commands.
+  const ids = isNewInSuccessor ? [UNKNOWN_CLUSTER_ID, clusterId] : [clusterId];
+  await Promise.all(
+    ids.map((id) =>
+      replica.propose(encodeCommand({ type: "setClusterId", clusterId: id }), options),
+    ),
+  );
 }
 
 /**

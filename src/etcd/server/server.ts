@@ -122,7 +122,7 @@ export class EtcdServer implements EtcdApi {
     const { clock, name, clientUrl } = options;
     this.#replica = replica;
     this.#store = store;
-    this.#clusterId = hashToId(`${store.clusterId} ${replica.id}`);
+    this.#clusterId = hashToId(`${options.client.clusterId} ${replica.id}`);
     // A server has no address for peers, but clients expect every member to list one.
     const urls = { clientUrls: [clientUrl], peerUrls: [clientUrl] };
     this.#member = { id: hashToId(`${name} ${clientUrl}`), name, ...urls, isLearner: false };
@@ -155,7 +155,7 @@ export class EtcdServer implements EtcdApi {
       allowReserved: true,
     });
     try {
-      await storeClusterId(replica, client.clusterId!, replicateOptions);
+      await storeClusterId(replica, client, replicateOptions);
       // Create the server inside the read, so that it misses no command after those it has seen.
       const create = (store: Store) => (server = new EtcdServer(replica, store, options));
       return await replica.read(create, { stale: true });

@@ -40,7 +40,7 @@ export function maybeAppendSuccessorRecord(
     kind: RECORD_KIND.configuration,
     timeMs,
     clientId: NO_CLIENT,
-    firstSequence: successorStartIndex(predecessor.index) - 1,
+    firstSequence: successorStartIndex(predecessor) - 1,
   };
   log.append(encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum));
 }

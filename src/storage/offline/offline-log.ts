@@ -8,6 +8,7 @@
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, CorruptionError } from "../../os/disk.ts";
+import { type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS } from "../../state/session-table.ts";
@@ -166,6 +167,11 @@ export class OfflineLog {
     const range = segment.corruptRanges.find(({ from, to }) => from <= index && index <= to);
     const reason = range === undefined ? `entry ${index} cannot be read` : formatCorruption(range);
     throw new CorruptionError(reason, segment.name, range?.offset ?? 0);
+  }
+
+  /** Returns the header of the record that contains `index`. Throws as `read` does. */
+  headerAt(index: LogIndex): RecordHeader {
+    return recordHeadersOf(this.read(index, 0).bytes, index).at(-1)!;
   }
 
   /**

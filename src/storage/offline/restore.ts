@@ -13,7 +13,13 @@ import {
   UnsupportedFormatError,
 } from "../../os/disk.ts";
 import { recordHeadersOf, startsSuccessorCluster } from "../../protocol/record.ts";
-import { MAX_EARLIER_INDEXES } from "../../protocol/schemas.ts";
+import {
+  defaultGapEnd,
+  encodeIndexGaps,
+  gapEndFromClock,
+  type IndexGap,
+  indexGaps,
+} from "../../protocol/successor.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
@@ -33,6 +39,7 @@ interface InitialMemberOptions {
   readonly id: NodeId;
   /** A new random incarnation for the data directory, as 32 hex digits. */
   readonly incarnation: Incarnation;
+  /** The time that determines the first new index. The caller should check that it is plausible. */
   readonly nowMs: WallMs;
 }
 
@@ -60,18 +67,18 @@ export function* restore(
     owner,
     new ReplicatedState(source.stateBeforeFirstEntry()),
   );
-  const earlierIndexes: LogIndex[] = [];
+  const gaps: IndexGap[] = [];
   for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, READ_CHUNK_BYTES);
     const problem = copy.add(read, [], source.firstIndex);
     if (problem instanceof UnsupportedFormatError) throw problem;
     if (problem !== null) throw new CorruptionError(problem, ".", 0);
     const successorStarts = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
-    earlierIndexes.push(...successorStarts.map(({ firstIndex }) => firstIndex - 1));
+    gaps.push(...successorStarts.map((start) => ({ from: start.firstIndex, to: start.lastIndex })));
     yield copy.lastIndex;
   }
   copy.close();
-  const bootstrapRecord = successorRecordFor(source, earlierIndexes, member);
+  const bootstrapRecord = successorRecordFor(source, gaps, member);
   createHardState(disk, { term: bootstrapRecord.predecessor?.term ?? 0, votedFor: null });
   const identity = successorIdentity(bootstrapRecord, member.incarnation, member);
   writeIdentity(disk, identity);
@@ -123,13 +130,9 @@ export function recover(
     const reason = [MISSING_ENTRIES_REASON, ...store.notes].join("; ");
     throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }
-  const { earlierIndexes, index } = bootstrapRecord.predecessor ?? {
-    earlierIndexes: [],
-    index: 0,
-  };
-  const ends = [...earlierIndexes, index].filter((end) => end > 0 && end < log.lastIndex);
+  const gaps = indexGaps(bootstrapRecord.predecessor).filter(({ from }) => from <= log.lastIndex);
   const member = { ...fresh, cluster, id };
-  const identity = successorIdentity(successorRecordFor(log, ends, member), logIncarnation, member);
+  const identity = successorIdentity(successorRecordFor(log, gaps, member), logIncarnation, member);
   log.close();
   writeIdentity(disk, identity);
   return identity;
@@ -138,24 +141,18 @@ export function recover(
 /**
  * Returns the bootstrap record of a new cluster that continues `log`.
  *
- * @param earlierIndexes - The index at which the log ended at each earlier restore or recovery.
+ * @param earlierGaps - The gaps that earlier restores and recoveries have left in the log.
  */
 function successorRecordFor(
   log: OfflineLog,
-  earlierIndexes: readonly LogIndex[],
-  { cluster, id, incarnation }: InitialMemberOptions,
+  earlierGaps: readonly IndexGap[],
+  { cluster, id, incarnation, nowMs }: InitialMemberOptions,
 ): BootstrapRecord {
-  const { logId, lastIndex: index } = log;
-  const last = recordHeadersOf(log.read(index, 0).bytes).at(-1);
-  assert(last?.lastIndex === index, "the log ends in the middle of a record");
-  const { term, checksum } = last;
-  const predecessor = {
-    clusterId: logId,
-    index,
-    term,
-    checksum,
-    earlierIndexes: earlierIndexes.slice(-MAX_EARLIER_INDEXES),
-  };
+  const { lastIndex, term, checksum } = log.headerAt(log.lastIndex);
+  assert(lastIndex === log.lastIndex, "the log ends in the middle of a record");
+  const to = gapEndFromClock(log.lastIndex, nowMs) ?? defaultGapEnd(log.lastIndex);
+  const { index, earlierIndexes } = encodeIndexGaps([...earlierGaps, { from: lastIndex + 1, to }]);
+  const predecessor = { clusterId: log.logId, index, term, checksum, earlierIndexes };
   return { cluster, initialMembers: [{ id, incarnation }], predecessor };
 }
 

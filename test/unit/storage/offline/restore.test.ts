@@ -20,6 +20,9 @@ import {
 } from "../../../../src/storage/directory/identity.ts";
 import {
   countEntriesBetween,
+  encodeIndexGaps,
+  gapEndFromClock,
+  indexGaps,
   isSuccessorOf,
   whichIsSuccessor,
 } from "../../../../src/protocol/successor.ts";
@@ -48,7 +51,7 @@ import {
 } from "../../../support/storage/log-fixture.ts";
 
 const NEW_MEMBER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
-/** The last index of the gap that separates a successor's entries from the inherited ones. */
+/** The end of a successor's gap if the clock is unusable, as that of `NEW_MEMBER` is. */
 const GAP_END = 1_000_000_000;
 const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
 
@@ -93,8 +96,8 @@ function openOffline(disk: Disk): OfflineLog {
   return offlineLog;
 }
 
-function mustRecover(disk: Disk, before: Identity, digit = "7"): Identity {
-  const result = recover(disk, before, { incarnation: digit.repeat(32), nowMs: 5 }, SMALL_LIMITS);
+function mustRecover(disk: Disk, before: Identity, digit = "7", nowMs = 5): Identity {
+  const result = recover(disk, before, { incarnation: digit.repeat(32), nowMs }, SMALL_LIMITS);
   if ("ok" in result) throw new Error(result.reason);
   return result;
 }
@@ -366,6 +369,66 @@ describe("recover (creates a new cluster from a surviving node's log)", () => {
       whichIsSuccessor(two!, three!),
       whichIsSuccessor(one!, two!),
     ]).toEqual([0, 1, null]);
+  });
+});
+
+describe("the gap before a successor's entries", () => {
+  const NOW_MS = Date.UTC(2026, 0);
+  const END = 757_555_200_000_000;
+
+  /** Starts a successor, appends one entry, and returns the index of that entry. */
+  async function appendOne(disk: Disk, identity: Identity): Promise<number> {
+    const log = openLog(optionsOf(disk, identity));
+    await appendAndFlush(log, log.lastTerm + 1, ["new"]);
+    log.close();
+    return log.lastIndex;
+  }
+
+  it.each([0, 1, 60])("is longer if the same log is used %i s later", async (seconds) => {
+    const nowMs = NOW_MS + seconds * 1_000;
+    const [{ disk }, target] = [await createPredecessor(), new FakeDisk()];
+    const restored = runToCompletion(restore(openOffline(disk), target, { ...NEW_MEMBER, nowMs }));
+    const recovered = mustRecover(disk, MEMBER_IDENTITY, "7", nowMs);
+    expect(await appendOne(target, restored)).toBe(END + seconds * 4e6 + 1);
+    expect(await appendOne(disk, recovered)).toBe(END + seconds * 4e6 + 1);
+  });
+
+  it("stays known through later successors, beside a gap that release 1.1.0 would leave", async () => {
+    const [{ disk }, target] = [await createPredecessor(), new FakeDisk()];
+    const first = mustRecover(disk, MEMBER_IDENTITY);
+    await appendOne(disk, first);
+    const second = mustRecover(disk, first, "8", NOW_MS);
+    await appendOne(disk, second);
+    const nowMs = NOW_MS + 1;
+    const restored = runToCompletion(restore(openOffline(disk), target, { ...NEW_MEMBER, nowMs }));
+    for (const third of [restored, mustRecover(disk, second, "9", nowMs)].map(bootstrapRecordOf)) {
+      expect(indexGaps(third.predecessor)).toEqual([
+        { from: 32, to: GAP_END },
+        { from: GAP_END + 2, to: END },
+        { from: END + 2, to: END + 4_000 },
+      ]);
+      expect(whichIsSuccessor(bootstrapRecordOf(second), third)).toBe(1);
+    }
+    await appendOne(target, restored);
+    expect(inspectDisk(target)?.entries).toBe(34);
+  });
+
+  it("is forgotten as a whole if the bootstrap record has too many gaps", () => {
+    const gaps = Array.from({ length: 40 }, (_, i) => ({
+      from: END + i * 4_000 + 9,
+      to: END + (i + 1) * 4_000,
+    }));
+    const predecessor = { clusterId: "", term: 0, checksum: 0, ...encodeIndexGaps(gaps) };
+    expect(indexGaps(predecessor)).toEqual(gaps.slice(-32));
+  });
+
+  it("comes from the clock only between the end of the log and 2^53", () => {
+    expect(gapEndFromClock(END - 2, NOW_MS)).toBe(END);
+    expect(gapEndFromClock(END - 1, NOW_MS)).toBeNull();
+    expect(gapEndFromClock(1, Date.UTC(2090, 0))).toBeNull();
+    const to = gapEndFromClock(1, Date.UTC(2090, 0) - 1)!;
+    expect(to).toBeLessThan(2 ** 53 - 1e14);
+    expect(encodeIndexGaps([{ from: 2, to }]).earlierIndexes[0]).toBeLessThan(2 ** 53);
   });
 });
 

@@ -1,0 +1,85 @@
+/** Tests the indexes, revisions and fencing tokens of restored clusters. */
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { parseLog } from "../support/e2e/assertions.ts";
+import { createFixture, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { type EtcdEndpoint, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
+
+/** Starts a one-node cluster, and returns it with a path for its backup. */
+async function startSingleNode(fixture = createFixture()) {
+  fixture.env["RAFT_TIMEOUT"] = "20s";
+  await fixture.bootstrap(1);
+  return { fixture, backup: join(fixture.directory, "backup") };
+}
+
+/** Replaces node `id - 1` with a node `id` that is restored from `source`. */
+async function restoreAs(fixture: ProcessFixture, id: number, source: string): Promise<void> {
+  await fixture.node(id - 1).stop();
+  await fixture.mustRun(["restore", source, "--id", String(id)]);
+  await fixture.up(id).ready();
+}
+
+/** Sends a request for one key, and returns the revision in the response. */
+async function revisionOf(server: EtcdEndpoint, method: "put" | "range"): Promise<number> {
+  await server.ready();
+  const response = await server.post<{ header: { revision: string } }>(`kv/${method}`, {
+    key: btoa("k"),
+  });
+  return Number(response.header.revision);
+}
+
+/** Returns a new revision and a new fencing token. */
+async function issueNumbers(fixture: ProcessFixture, round: number) {
+  const server = await startEtcdServer(fixture);
+  const revision = await revisionOf(server, "put");
+  await server.owner.stop();
+  // Use a run-once job, because a lock is granted only one TTL after the restore.
+  await fixture.mustRun(["once", `job-${round}`, "--", "true"]);
+  const entries = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
+  return { revision, token: entries.findLast(({ kind }) => kind === "acquire")!.index };
+}
+
+describe("a restored cluster", () => {
+  it("issues higher revisions and fencing tokens than every earlier cluster", async () => {
+    const { fixture, backup } = await startSingleNode();
+    const withoutStore = `${backup}-without-store`;
+    await fixture.mustRun(["backup", withoutStore]);
+    let previous = await issueNumbers(fixture, 1);
+    await fixture.mustRun(["backup", backup]);
+    const sources = [backup, backup, fixture.dataDirOf(2), withoutStore];
+    for (const [position, source] of sources.entries()) {
+      await restoreAs(fixture, position + 2, source);
+      const next = await issueNumbers(fixture, position + 2);
+      expect.soft(next.revision, source).toBeGreaterThan(previous.revision);
+      expect.soft(next.token, source).toBeGreaterThan(previous.token);
+      previous = next;
+    }
+  });
+
+  it.skipIf(noPreviousReleaseReason !== null)(
+    "has the same revisions in release 1.1.0, whichever release restored it",
+    async () => {
+      const { fixture: old, backup } = await startSingleNode(
+        createFixture({ executable: buildRelease("1.1.0") }),
+      );
+      const current = createFixture({ cluster: old.cluster, env: old.env });
+      const putAndCompare = async (): Promise<number> => {
+        const writer = await startEtcdServer(current);
+        const revision = await revisionOf(writer, "put");
+        const reader = await startEtcdServer(old);
+        expect(await revisionOf(reader, "range")).toBe(revision);
+        for (const server of [writer, reader]) await server.owner.stop();
+        return revision;
+      };
+      await putAndCompare();
+      await old.mustRun(["backup", backup]);
+      await restoreAs(old, 2, backup);
+      expect(await putAndCompare()).toBe(1_000_000_003);
+      await old.node(2).stop();
+      await current.mustRun(["restore", old.dataDirOf(2), "--id", "3"]);
+      await current.up(3).ready();
+      expect(await putAndCompare()).toBeGreaterThan(1e14);
+    },
+  );
+});
