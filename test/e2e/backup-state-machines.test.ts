@@ -91,6 +91,15 @@ describe("a backup with state machines", () => {
     ]);
     const both = 'The log has the complete state of state machines "counter" and "later".';
     expect(await fixture.mustRun(["verify", backup])).toContain(both);
+    const { recordIndex } = (await client.stateMachines())[0]!.snapshot!;
+    const tooEarly = ["restore", backup, "--id", "2", "--to", String(recordIndex - 1)];
+    await fixture.node(1).kill();
+    await expectFailure(
+      fixture,
+      tooEarly,
+      8,
+      new RegExp(`no usable snapshot[^]* indexes ${recordIndex} to`),
+    );
 
     const restored = await restore(fixture, backup);
     expect(restored.stdout).toContain(both);

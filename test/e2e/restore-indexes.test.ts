@@ -1,7 +1,7 @@
 /** Tests the indexes, revisions and fencing tokens of restored clusters. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { parseLog } from "../support/e2e/assertions.ts";
+import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { createFixture, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { type EtcdEndpoint, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
@@ -14,9 +14,14 @@ async function startSingleNode(fixture = createFixture()) {
 }
 
 /** Replaces node `id - 1` with a node `id` that is restored from `source`. */
-async function restoreAs(fixture: ProcessFixture, id: number, source: string): Promise<void> {
+async function restoreAs(
+  fixture: ProcessFixture,
+  id: number,
+  source: string,
+  ...flags: string[]
+): Promise<void> {
   await fixture.node(id - 1).stop();
-  await fixture.mustRun(["restore", source, "--id", String(id)]);
+  await fixture.mustRun(["restore", source, "--id", String(id), ...flags]);
   await fixture.up(id).ready();
 }
 
@@ -82,4 +87,31 @@ describe("a restored cluster", () => {
       expect(await putAndCompare()).toBeGreaterThan(1e14);
     },
   );
+});
+
+describe("raft restore --to", () => {
+  it("leaves out the later entries, and names the usable indexes if it cannot", async () => {
+    const { fixture, backup } = await startSingleNode();
+    const expectRefusal = (source: string, to: number, message: RegExp) =>
+      expectFailure(fixture, ["restore", source, "--id", "3", "--to", String(to)], 8, message);
+    const client = await fixture.client({ timeoutMs: 20_000 });
+    for (const entries of ["good", ["a", "b"], "bad"]) await client.send(entries);
+    await fixture.mustRun(["backup", backup]);
+    await client.trim(5);
+    await fixture.mustRun(["backup", backup]);
+    await restoreAs(fixture, 2, backup, "--to", "4");
+    await fixture.mustRun(["send", "new"]);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("good\na\nb\nnew\n");
+    // The old backup has another history after index 4.
+    await expectFailure(fixture, ["backup", backup], 8, /directory/);
+    const second = `${backup}-2`;
+    await fixture.mustRun(["backup", second]);
+    await fixture.node(2).stop();
+    await expectRefusal(backup, 7, /ends before it\n.* indexes 1 to 6\./);
+    await expectRefusal(backup, 3, /3 to 4 were appended atomically[^]*--to 2 .*--to 4 /);
+    await expectRefusal(fixture.dataDirOf(1), 4, /begins after it\n.* indexes 5 to 6\./);
+    await expectRefusal(second, 1_000, /skipped the indexes from 6 to[^]*--to 4 /);
+    await restoreAs(fixture, 3, second, "--to", "5");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("good\na\nb\n");
+  });
 });

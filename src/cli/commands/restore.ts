@@ -1,6 +1,6 @@
 /** `raft restore` creates a new one-node cluster from a backup or from a stopped node's log. */
 
-import type { NodeId } from "../../base/types.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
@@ -20,17 +20,18 @@ import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
+import { startsSuccessorCluster } from "../../protocol/record.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, hasNoNodeData, wipeDisk } from "../../storage/directory/wipe.ts";
 import { parseSegmentName } from "../../storage/log/file-names.ts";
 import { readClusterName } from "../../storage/offline/backup-name.ts";
 import { inspectStateMachines } from "../../storage/offline/inspect.ts";
-import { restore } from "../../storage/offline/restore.ts";
+import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
-import { parseClusterName, parseNodeId } from "../args/values.ts";
+import { parseClusterName, parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
@@ -56,8 +57,9 @@ export const restoreCommand: RaftCommand = {
   name: "restore",
   summary: "Create a new cluster from a backup",
   notes: [
-    "DIR is a backup, or the data directory of a stopped node. The command copies all of its entries into an empty data directory on this machine, and does not change DIR.",
+    "DIR is a backup, or the data directory of a stopped node. The command copies its entries into an empty data directory on this machine, and does not change DIR.",
     "The restored cluster starts with one member, whose ID you choose with --id. Start that node with `raft up`. For each other node, delete its old data with `raft wipe`, start it, and add it with `raft members add`. For the full procedure, see `raft help operations`.",
+    "To undo a bad write, pass the index before it to --to. All later entries are left out, as if the backup ended there. `raft log --offline DIR --all` shows the indexes. If DIR cannot reconstruct the state at that index, the error names the indexes that it can.",
     ...successorNotes("restored", "the backup"),
     "A backup also stores request IDs, including those of trimmed entries. If a client retries a request from before the backup, the restored cluster therefore does not append a duplicate.",
     "After a restore, a retried request is appended a second time if its request ID is not in the backup. This happens if you deleted the backup file that contained the ID. It also happens if an older version of raft created the backup directory, and the entry had been trimmed before that first backup.",
@@ -65,6 +67,7 @@ export const restoreCommand: RaftCommand = {
   positionals: { usage: "DIR", min: 1, max: 1 },
   args: {
     id: customFlag("id", "Node ID of the first member of the new cluster", "required"),
+    to: customFlag("to", "Last index to restore", "the last entry in DIR"),
     "data-dir": customFlag(
       "data-dir",
       "Directory in which to store the restored node's data. It must be empty or not exist yet",
@@ -80,6 +83,7 @@ export const restoreCommand: RaftCommand = {
   },
   examples: [
     ["restore /mnt/nas/raft --id 1", "Restore a backup as node 1 of a new cluster"],
+    ["restore /mnt/nas/raft --id 1 --to 4710", "Return to the state before entry 4711"],
     [
       "restore /mnt/nas/raft --id 1 --cluster trial",
       "Test a backup while the original cluster is running",
@@ -93,8 +97,9 @@ export const restoreCommand: RaftCommand = {
       args.problems.push(
         "--id is required: specify the ID of the restored node, for example --id 1",
       );
+    const to = args.read("to", parseIndex, null);
     const run = (commandClient: CommandClient): Promise<ExitCode> =>
-      restoreCluster(id, args, commandClient, context);
+      restoreCluster({ id, to }, args, commandClient, context);
     const { machine } = context;
     const original = readOriginalName(absolutePath(machine, args.positionals[0] ?? ""));
     // The name of an installed service takes precedence, because that service will run the node.
@@ -105,7 +110,7 @@ export const restoreCommand: RaftCommand = {
 };
 
 async function restoreCluster(
-  id: NodeId,
+  { id, to }: { readonly id: NodeId; readonly to: LogIndex | null },
   args: ArgumentReader,
   { client, cluster, keyPath, suggestions: defaultSuggestions }: CommandClient,
   context: CommandContext,
@@ -137,8 +142,9 @@ async function restoreCluster(
       throw notEmptyError(directory, disk, cluster, node, suggestions);
     const source = openOfflineLog(from, context);
     if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
+    const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
     warnOfIncomplete(source, suggestions, context);
-    identity = await copyLog(source, disk, { cluster, id }, context);
+    identity = await copyLog(source, end, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
     const isBackup = tryInspect(absolutePath(machine, from))?.isBackup === true;
@@ -170,6 +176,43 @@ async function restoreCluster(
   if (keyPath === null)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
+}
+
+/**
+ * Returns the last index to copy, given the value of `--to`.
+ *
+ * @throws {CommandError} With exit code 8 if the source cannot reconstruct the state at `to`.
+ * @throws {CorruptionError} If the source is corrupt.
+ */
+function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null): LogIndex {
+  if (log.corruption !== null) throw log.corruption;
+  if (to === null) return log.lastIndex;
+  const minIndex = firstRestorableIndex(log);
+  const refusal = (reason: string, nextStep: string) =>
+    new CommandError(
+      `cannot restore to index ${to}: ${reason}\nNothing was restored. ${directory} can be restored to indexes ${minIndex} to ${log.lastIndex}. ${nextStep}`,
+      EXIT.rejected,
+    );
+  const useOlder = "For an earlier index, you need a backup that was started earlier.";
+  if (to > log.lastIndex)
+    throw refusal("the log ends before it", "To restore all entries, omit --to.");
+  if (to < log.firstIndex) throw refusal("the log begins after it", useOlder);
+  const record = log.headerAt(to);
+  const { firstIndex: first, lastIndex: last } = record;
+  if (last < minIndex)
+    throw refusal(
+      "the log lacks the first commands of a state machine, and has no usable snapshot of it up to that index",
+      useOlder,
+    );
+  // The record that spans a gap has its only entry at its first index.
+  const isGap = startsSuccessorCluster(record);
+  if (to === last || (isGap && to === first)) return last;
+  throw refusal(
+    isGap
+      ? `an earlier restore or recovery skipped the indexes from ${first + 1} to ${last}`
+      : `entries ${first} to ${last} were appended atomically, and cannot be separated`,
+    `Use ${first > minIndex ? `--to ${first - 1} to stop before them, or ` : ""}--to ${last} to stop after them.`,
+  );
 }
 
 /** Names the state machines that the source cannot bring back. */
@@ -312,18 +355,19 @@ function readableRanges(files: readonly FileReport[]): readonly string[] {
  */
 async function copyLog(
   source: OfflineSource,
+  lastIndex: LogIndex,
   disk: Disk,
   node: { readonly cluster: string; readonly id: NodeId },
   context: CommandContext,
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
   const creation = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
-  const steps = restore(source.log, disk, { ...node, ...creation });
+  const steps = restore(source.log, disk, { ...node, ...creation }, lastIndex);
   try {
     for (;;) {
       const step = withCorruptionReport(source.directory, () => steps.next());
       if (step.done === true) return step.value;
-      terminal.showProgress(`Restoring: index ${step.value} of ${source.log.lastIndex}`);
+      terminal.showProgress(`Restoring: index ${step.value} of ${lastIndex}`);
       await new Promise<void>((resolve) => clock.defer(resolve));
       signal.throwIfAborted();
     }

@@ -178,22 +178,23 @@ export class OfflineLog {
    * Returns the replicated state, such as client sessions and leases, that results from the trimmed
    * entries before `firstIndex`.
    *
+   * @param lastIndex - The last entry that the caller will apply to the state.
    * @throws {CorruptionError} If a record that is needed is corrupt.
    */
-  stateBeforeFirstEntry(): StateSnapshot {
+  stateBeforeFirstEntry(lastIndex = this.lastIndex): StateSnapshot {
     const { first } = this.#segments;
     const state = new ReplicatedState(first.readFullHeader().snapshot!);
     const { firstIndex } = this.read(this.firstIndex, 0);
     for (let next = first.firstIndex; next < firstIndex;) {
-      const { bytes, lastIndex } = this.read(next, READ_CHUNK_BYTES);
-      state.applyRecords(bytes);
-      next = lastIndex + 1;
+      const read = this.read(next, READ_CHUNK_BYTES);
+      state.applyRecords(read.bytes);
+      next = read.lastIndex + 1;
     }
     const { leases, ...snapshot } = state.snapshotBefore(firstIndex, firstIndex);
     // Limit consumer offsets to the end of the log. An interrupted backup may store later offsets,
     // which a restored cluster would assign to different entries.
     const rows = leases.rows.map((row) =>
-      (row.offset ?? 0) > this.lastIndex ? { ...row, offset: this.lastIndex } : row,
+      (row.offset ?? 0) > lastIndex ? { ...row, offset: lastIndex } : row,
     );
     // If release 1.0.0 started the backup, only the later headers have the state machines.
     const summary = seedSummary(snapshot.summary, this.stateMachines(), firstIndex);

@@ -14,13 +14,18 @@ import {
 } from "../../os/disk.ts";
 import { recordHeadersOf, startsSuccessorCluster } from "../../protocol/record.ts";
 import {
+  applyStateMachineChange,
+  incompleteReasonOf,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
+import {
   defaultGapEnd,
   encodeIndexGaps,
   gapEndFromClock,
   type IndexGap,
   indexGaps,
 } from "../../protocol/successor.ts";
-import { ReplicatedState } from "../../state/replicated-state.ts";
+import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
 import { syncFiles } from "../directory/files.ts";
@@ -47,6 +52,8 @@ interface InitialMemberOptions {
  * Copies a log into an empty data directory and makes that directory the only member of a new
  * cluster. If the copy is interrupted, the next start of a node wipes the directory.
  *
+ * @param lastIndex - The last entry to copy. It must end a record, and should not be below
+ *   {@link firstRestorableIndex}.
  * @returns A generator that yields the last copied index after each step, and finally returns the
  *   new identity.
  * @throws {CorruptionError} If the source log is corrupt.
@@ -56,6 +63,7 @@ export function* restore(
   source: OfflineLog,
   disk: Disk,
   member: InitialMemberOptions,
+  lastIndex = source.lastIndex,
 ): Generator<LogIndex, Identity, void> {
   if (source.corruption !== null) throw source.corruption;
   beginWipe(disk);
@@ -65,25 +73,71 @@ export function* restore(
   const copy = BackupWriter.create(
     disk,
     owner,
-    new ReplicatedState(source.stateBeforeFirstEntry()),
+    new ReplicatedState(source.stateBeforeFirstEntry(lastIndex)),
   );
   const gaps: IndexGap[] = [];
-  for (let next = source.firstIndex; next <= source.lastIndex; next = copy.lastIndex + 1) {
+  for (let next = source.firstIndex; next <= lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, READ_CHUNK_BYTES);
-    const problem = copy.add(read, [], source.firstIndex);
+    const headers = recordHeadersOf(read.bytes, lastIndex);
+    const size = headers.reduce((sum, { bytes }) => sum + bytes, 0);
+    const problem = copy.add(
+      { ...read, bytes: read.bytes.subarray(0, size) },
+      [],
+      source.firstIndex,
+    );
     if (problem instanceof UnsupportedFormatError) throw problem;
     if (problem !== null) throw new CorruptionError(problem, ".", 0);
-    const successorStarts = recordHeadersOf(read.bytes).filter(startsSuccessorCluster);
+    const successorStarts = headers.filter(startsSuccessorCluster);
     gaps.push(...successorStarts.map((start) => ({ from: start.firstIndex, to: start.lastIndex })));
     yield copy.lastIndex;
   }
   copy.close();
-  const bootstrapRecord = successorRecordFor(source, gaps, member);
-  createHardState(disk, { term: bootstrapRecord.predecessor?.term ?? 0, votedFor: null });
+  const bootstrapRecord = successorRecordFor(source, lastIndex, gaps, member);
+  // Clients have also seen the terms of the entries that were not copied.
+  createHardState(disk, { term: source.headerAt(source.lastIndex).term, votedFor: null });
   const identity = successorIdentity(bootstrapRecord, member.incarnation, member);
   writeIdentity(disk, identity);
   endWipe(disk);
   return identity;
+}
+
+/**
+ * Returns the lowest index up to which a log can be restored without losing a state machine. If the
+ * log was trimmed, a state machine that is older than the log has no state until the record that
+ * completes its snapshot. A state machine that is incomplete even at the end does not count.
+ *
+ * @throws {CorruptionError} If the log is corrupt.
+ */
+export function firstRestorableIndex(log: OfflineLog): LogIndex {
+  const { firstIndex } = log;
+  let result = log.headerAt(firstIndex).lastIndex;
+  if (firstIndex === 1) return result;
+  const isComplete = (row: StateMachineRow) => incompleteReasonOf(row, firstIndex) === null;
+  let table = log.stateBeforeFirstEntry().summary.stateMachines;
+  const resolvedIds = new Set(table.rows.filter(isComplete).map(({ id }) => id));
+  for (let next = firstIndex; next <= log.lastIndex;) {
+    const { bytes, lastIndex } = log.read(next, READ_CHUNK_BYTES);
+    let offset = 0;
+    for (const header of recordHeadersOf(bytes)) {
+      const change = decodeCommand(bytes, offset, header).stateMachineChange;
+      offset += header.bytes;
+      if (change === undefined) continue;
+      table = applyStateMachineChange(table, change, header.firstIndex, header.timeMs);
+      if (change.type === "create" || change.id >= firstIndex || resolvedIds.has(change.id))
+        continue;
+      // A backup has no row for a state machine that was deleted before its first run, so the
+      // deletion counts whether or not it changes the table.
+      if (
+        change.type === "delete" ||
+        table.rows.some((row) => row.id === change.id && isComplete(row))
+      ) {
+        resolvedIds.add(change.id);
+        result = header.lastIndex;
+      }
+    }
+    next = lastIndex + 1;
+  }
+  return result;
 }
 
 /**
@@ -132,24 +186,30 @@ export function recover(
   }
   const gaps = indexGaps(bootstrapRecord.predecessor).filter(({ from }) => from <= log.lastIndex);
   const member = { ...fresh, cluster, id };
-  const identity = successorIdentity(successorRecordFor(log, gaps, member), logIncarnation, member);
+  const identity = successorIdentity(
+    successorRecordFor(log, log.lastIndex, gaps, member),
+    logIncarnation,
+    member,
+  );
   log.close();
   writeIdentity(disk, identity);
   return identity;
 }
 
 /**
- * Returns the bootstrap record of a new cluster that continues `log`.
+ * Returns the bootstrap record of a new cluster that continues `log` after `lastIndex`. Its gap
+ * also covers the later entries of `log`.
  *
  * @param earlierGaps - The gaps that earlier restores and recoveries have left in the log.
  */
 function successorRecordFor(
   log: OfflineLog,
+  lastIndex: LogIndex,
   earlierGaps: readonly IndexGap[],
   { cluster, id, incarnation, nowMs }: InitialMemberOptions,
 ): BootstrapRecord {
-  const { lastIndex, term, checksum } = log.headerAt(log.lastIndex);
-  assert(lastIndex === log.lastIndex, "the log ends in the middle of a record");
+  const { lastIndex: recordEnd, term, checksum } = log.headerAt(lastIndex);
+  assert(recordEnd === lastIndex, "the log ends in the middle of a record");
   const to = gapEndFromClock(log.lastIndex, nowMs) ?? defaultGapEnd(log.lastIndex);
   const { index, earlierIndexes } = encodeIndexGaps([...earlierGaps, { from: lastIndex + 1, to }]);
   const predecessor = { clusterId: log.logId, index, term, checksum, earlierIndexes };

@@ -250,6 +250,11 @@ describe("restore (creates a new cluster from a backup or a stopped node's log)"
       token: 19,
       offset: writer.lastIndex,
     });
+    writer.add(source.read(writer.lastIndex + 1, 0));
+    writer.close();
+    const shorter = new FakeDisk();
+    const identity = runToCompletion(restore(openOffline(copied), shorter, NEW_MEMBER, 20));
+    expect(openLog(optionsOf(shorter, identity)).state.leases.get("list")?.offset).toBe(20);
   });
 
   it("rejects a source log that has lost entries to corruption", async () => {

@@ -16,7 +16,7 @@ import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
 import { runToCompletion } from "../../../../src/storage/log/steps.ts";
 import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
-import { restore } from "../../../../src/storage/offline/restore.ts";
+import { firstRestorableIndex, restore } from "../../../../src/storage/offline/restore.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
 import { loadState, StateMachineHistory } from "../../../support/storage/state-machine-history.ts";
@@ -35,10 +35,10 @@ function backUp(
   writer.close();
 }
 
-function restored(backup: FakeDisk): OfflineLog {
+function restored(backup: FakeDisk, to?: number): OfflineLog {
   const disk = new FakeDisk();
   const member = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
-  runToCompletion(restore(OfflineLog.open(backup)!, disk, member));
+  runToCompletion(restore(OfflineLog.open(backup)!, disk, member, to));
   return OfflineLog.open(disk)!;
 }
 
@@ -195,3 +195,34 @@ function createHistory(
   }
   return history;
 }
+
+describe("firstRestorableIndex", () => {
+  it("is the end of the first usable snapshot, from which on every index has the right state", () => {
+    const [history, disk] = [new StateMachineHistory(), new FakeDisk()];
+    const id = history.change({ type: "create", name: "a" });
+    const tooOld = history.propose(id);
+    const from = history.propose(id) + 1;
+    history.snapshot(id, tooOld);
+    const usable = history.snapshot(id);
+    history.propose(id);
+    history.snapshot(id);
+    const deleted = history.change({ type: "delete", id });
+    backUp(history, disk, from, deleted, history.rowsAt(usable));
+    expect(firstRestorableIndex(OfflineLog.open(disk)!)).toBe(usable);
+    for (let to = usable; to < deleted; to++) {
+      const log = restored(disk, to);
+      expect([log.lastIndex, log.stateMachines()]).toEqual([to, history.rowsAt(to)]);
+      expect(loadState(log, log.stateMachines()[0]!)).toEqual(history.stateAt(id, to));
+    }
+  });
+
+  it("is the deletion of a state machine of which the backup has no row", () => {
+    const [history, disk] = [new StateMachineHistory(), new FakeDisk()];
+    const id = history.change({ type: "create", name: "a" });
+    const from = history.propose(id) + 1;
+    history.snapshot(id);
+    const deleted = history.change({ type: "delete", id });
+    backUp(history, disk, from, history.send(), []);
+    expect(firstRestorableIndex(OfflineLog.open(disk)!)).toBe(deleted);
+  });
+});
