@@ -39,6 +39,7 @@ import {
   readIdentity,
   writeIdentity,
   writeIdentityAsync,
+  writeIdentityUnlessFull,
 } from "../storage/directory/identity.ts";
 import type { LockHolder } from "../storage/directory/lock-holder.ts";
 import type { acquireLock, DirectoryLock } from "../storage/directory/lock.ts";
@@ -181,6 +182,8 @@ export class DataDirectory {
   /** Whether the identity in memory has changes that have not been written to disk. */
   #isDirty = false;
   #isWriting = false;
+  /** The address to add to the lock file once the disk has space again, or null. */
+  #deferredAddress: Address | null = null;
   #nextCheckMs: MonotonicMs = 0;
   /**
    * The last known disk space, or null if it is unknown. `recordBytes` is the log size that
@@ -207,7 +210,7 @@ export class DataDirectory {
     this.existingState = existingState;
     this.networkDisk = options.storage.isNetworkDisk(options.path);
     const startMs = options.clock.monotonicMs();
-    this.#save({});
+    this.#saveOrDefer({});
     this.syncMs = options.clock.monotonicMs() - startMs;
   }
 
@@ -313,7 +316,7 @@ export class DataDirectory {
    * Saves the UDP port for the next start. Pass null for the default port, which is 7400 + node ID.
    */
   rememberPort(port: number | null): void {
-    if (this.#identity.port !== port) this.#save({ port });
+    if (this.#identity.port !== port) this.#saveOrDefer({ port });
   }
 
   /**
@@ -341,6 +344,8 @@ export class DataDirectory {
    */
   recordAddressInLock(address: Address): void {
     this.#lock.updateHolder({ address: formatAddress(address) });
+    // At startup, the identity is unsaved only if the disk is full.
+    this.#deferredAddress = this.#isDirty ? address : null;
   }
 
   /**
@@ -361,6 +366,8 @@ export class DataDirectory {
     }
     this.#queryDiskSpace();
     if (this.#isWriting) return;
+    if (!this.#isDirty && this.#deferredAddress !== null)
+      this.recordAddressInLock(this.#deferredAddress);
     // Also rewrite the identity file from memory if it is corrupt, because the next start would
     // fail.
     if (!this.#isDirty && readIdentity(this.#disk)?.ok !== false) return;
@@ -485,6 +492,13 @@ export class DataDirectory {
     this.#identity = { ...this.#identity, ...change };
     writeIdentity(this.#disk, this.#identity);
     this.#isDirty = false;
+  }
+
+  /** Like `#save`, for a change that is safe to lose. If the disk is full, `tick` writes it
+   *  later. */
+  #saveOrDefer(change: Partial<Identity>): void {
+    this.#identity = { ...this.#identity, ...change };
+    this.#isDirty = !writeIdentityUnlessFull(this.#disk, this.#identity);
   }
 
   #storeOptions(record: BootstrapRecord, onFatal: (text: string) => void): StoreOptions {

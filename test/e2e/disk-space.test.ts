@@ -1,12 +1,14 @@
 /** Tests nodes whose disk is full, small or read-only. */
 import { spawnSync } from "node:child_process";
-import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { RaftError } from "../../src/client/errors.ts";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { mustRun, runId, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { freePorts } from "../bench/free-ports.ts";
+import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");
@@ -85,11 +87,43 @@ describe.skipIf(!canMount)("raft up on an unusable disk", () => {
 });
 
 describe.skipIf(!canMount)("a full disk", () => {
-  it("still lets the user read a node's log offline and wipe the node", async () => {
+  it("lets a member and its servers start after a shutdown or a crash", async () => {
     const { fixture, disk, dataDirFlag } = createSmallDisk(100);
-    await fixture.bootstrap(1, ...dataDirFlag);
+    Object.assign(fixture.env, { RAFT_TIMEOUT: "20s", XDG_STATE_HOME: disk, TMPDIR: disk });
+    const [port] = await freePorts(1);
+    const { server } = await startEtcdCluster(fixture, 1, ...dataDirFlag, "--http", String(port));
+    await fixture.mustRun(["kv", "put", "a", "kept"]);
+    for (const end of ["stop", "kill"] as const) {
+      await fixture.node(1)[end]();
+      fillDisk(disk);
+      await fixture.restart(1).ready();
+      await server(1).ready();
+      await fixture.node(1).waitForLine(/http\.listening/);
+      expect(await fixture.mustRun(["kv", "get", "a"])).toContain("kept");
+    }
+    rmSync(join(disk, "filling"));
+    await fixture.runUntil(["send", "there is space again"], 0);
+    await until(
+      "the node has written its files",
+      () => lockHolder(join(disk, "1"))?.holder?.pid === fixture.node(1).pid,
+    );
+    await fixture.node(1).stop();
+    fillDisk(disk);
+    await fixture.mustRun(["up", "--id", "1", "-d", ...dataDirFlag]);
+    try {
+      expect(await fixture.mustRun(["log"])).toContain("there is space again");
+    } finally {
+      await fixture.mustRun(["stop", "1"]);
+    }
+  });
+
+  it("keeps a copied node from starting, but lets the user read its log and wipe it", async () => {
+    const { fixture, disk, dataDirFlag } = createSmallDisk(100);
+    await fixture.bootstrap(1);
     await fixture.mustRun(["send", "kept"]);
     await fixture.node(1).stop();
+    // A copy must store its new incarnation before it runs.
+    cpSync(fixture.dataDirOf(1), join(disk, "1"), { recursive: true });
     fillDisk(disk);
     const stderr = await expectFailure(
       fixture,

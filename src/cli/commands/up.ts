@@ -408,7 +408,11 @@ async function detach(
   if (startupResult !== "running") {
     const outcome =
       startupResult === null ? "was killed by a signal" : `exited with code ${startupResult}`;
-    const message = `the background process ${outcome} during startup\n${location}`;
+    const nextStep =
+      fileSize(logFile) > before
+        ? ""
+        : "\nIt logged nothing, possibly because the disk is full. To see its error, start it without -d.";
+    const message = `the background process ${outcome} during startup\n${location}${nextStep}`;
     throw new CommandError(message, (startupResult ?? 1) as ExitCode);
   }
   const { pid } = child;
@@ -437,8 +441,8 @@ function openLogFile(
     makeDirectory(directory);
     checkAccess(directory, true);
     // Check for free space now, because on a full disk the background process could not write its
-    // error to the log file.
-    checkFreeSpace(directory);
+    // error to the log file. A member needs no space to start.
+    if (readLocalIdentity(directory)?.member !== true) checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
       `${explainUnusable(directory, error)}${formatSudoAdvice(error, context)}`,

@@ -12,7 +12,13 @@
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { toJsonValue } from "../../base/schema.ts";
 import type { Incarnation, NodeId, WallMs } from "../../base/types.ts";
-import { type Disk, type DiskError, UnsupportedFormatError } from "../../os/disk.ts";
+import {
+  type Disk,
+  type DiskError,
+  DiskFailure,
+  isDiskFull,
+  UnsupportedFormatError,
+} from "../../os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { IDENTITY_FILE, syncFiles, isRaftStateFile, findUnrelatedFile } from "./files.ts";
@@ -48,6 +54,9 @@ interface IdentityOptions {
 /**
  * Loads and validates the identity when a node starts, and durably increments its boot count.
  * Creates an identity if the directory is empty, and first completes any interrupted wipe.
+ *
+ * A member also starts if the disk is too full to store the boot count. The next start then repeats
+ * the count, so peers switch to that process only after the previous one has stopped responding.
  *
  * @returns The identity, with `fresh` set if it was created, or the reason why it cannot be used.
  * @throws {DiskFailure} If the directory cannot be read or written.
@@ -95,7 +104,8 @@ export function openIdentity(
   const renewed = isCopy ? { incarnation: options.freshIncarnation, member: false } : {};
   const bootCount = identity.bootCount + 1;
   const booted = { ...identity, ...renewed, bootCount, lastUsedMs: options.nowMs };
-  writeIdentity(disk, booted);
+  if (booted.member) writeIdentityUnlessFull(disk, booted);
+  else writeIdentity(disk, booted);
   return { ok: true, identity: booted, fresh: false };
 }
 
@@ -163,6 +173,21 @@ export function writeIdentity(disk: Disk, identity: Identity): void {
   // Some file systems change a file's creation time later. On those, store only the inode number.
   if (written?.ok !== true || written.isCopy)
     replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, false));
+}
+
+/**
+ * Calls `writeIdentity` for a change that is safe to lose. Returns false if the disk is full.
+ *
+ * @throws {DiskFailure} If the file cannot be written for another reason.
+ */
+export function writeIdentityUnlessFull(disk: Disk, identity: Identity): boolean {
+  try {
+    writeIdentity(disk, identity);
+    return true;
+  } catch (thrown) {
+    if (thrown instanceof DiskFailure && isDiskFull(thrown)) return false;
+    throw thrown;
+  }
 }
 
 /**

@@ -11,9 +11,12 @@ import type { Disk, DiskFile } from "../../os/disk.ts";
  */
 export function replaceFile(disk: Disk, name: string, contents: () => Uint8Array): void {
   const file = openReplacement(disk, name);
-  file.writeSync(0, contents());
-  file.fsyncSync();
-  file.close();
+  try {
+    file.writeSync(0, contents());
+    file.fsyncSync();
+  } finally {
+    file.close();
+  }
   disk.rename(file.path, name);
   disk.syncDirectory();
 }
