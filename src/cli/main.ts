@@ -22,6 +22,7 @@ import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
 import { formatCommandHelp, formatMainHelp } from "./help/usage.ts";
 import { explainLookupError } from "./host/lookup-failure.ts";
+import { explainSystemLimit } from "./host/system-limits.ts";
 import { formatExecutable } from "./host/paths.ts";
 import { openTerminal, type OutputFailure } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
@@ -217,6 +218,8 @@ function toCommandError(error: unknown, argv: readonly string[]): CommandError {
       BAD_PATH_ERROR_CODES.has(error.code) ? EXIT.usage : EXIT.corrupt,
     );
   }
+  const limit = explainSystemLimit(error, hasSideEffects ? EXIT.outcomeUnknown : EXIT.notApplied);
+  if (limit !== null) return limit;
   const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
   const wantsStack = argv.some((argument) => /^(--verbose$|-[a-z]*v)/.test(argument));
   const first = error instanceof Error ? error.message.split("\n")[0] : String(error);

@@ -6,7 +6,9 @@
  */
 
 import { dlopen } from "bun:ffi";
+import { readFileSync } from "node:fs";
 import { constants } from "node:os";
+import { orNull } from "./disk.ts";
 
 /** A signal that asks a command to shut down. */
 export type TerminationSignal = "SIGINT" | "SIGTERM" | "SIGHUP";
@@ -60,6 +62,9 @@ export function wasIgnoredAtStartup(signal: number): boolean {
     (libc ??= openSigaction()).sigaction(signal, null, action);
     return action[0] === 1n;
   } catch {
-    return false;
+    // The C library is unavailable under a limit on address space, but Linux also lists the mask.
+    const status = orNull(() => readFileSync("/proc/self/status", "utf8")) ?? "";
+    const [, mask = "0"] = /^SigIgn:\s*([0-9a-f]+)$/m.exec(status) ?? [];
+    return ((BigInt(`0x${mask}`) >> BigInt(signal - 1)) & 1n) === 1n;
   }
 }

@@ -4,6 +4,7 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import { sinceBootMs } from "../../os/posix/boot-clock.ts";
 import { ExecutableLookupError } from "../../os/posix/launch.ts";
+import { libcProblem } from "../../os/posix/libc.ts";
 import { isLeaseName, LEASE_NAME_RULE } from "../../protocol/leases.ts";
 import { CommandRunner, type Program } from "../../supervisor/command-runner.ts";
 import { Supervisor } from "../../supervisor/supervisor.ts";
@@ -11,6 +12,7 @@ import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
+import { explainSystemLimit } from "../host/system-limits.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
 import {
   formatLeaseEvent,
@@ -102,6 +104,12 @@ function checkProgram(
       `"${argv[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,
       EXIT.rejected,
     );
+  const problem = libcProblem();
+  if (problem !== null)
+    throw new CommandError(
+      `cannot supervise ${shellQuote(file)}: raft cannot call the C library (${problem})\nThis happens under a limit on address space (ulimit -v, LimitAS=), or if executable memory is forbidden (MemoryDenyWriteExecute=). The command was not run. Remove the restriction from raft, or limit its memory with MemoryMax= instead.`,
+      EXIT.rejected,
+    );
   return file;
 }
 
@@ -118,6 +126,8 @@ function createRunner(
       onEvent: (event) => terminal.printMessage(formatProcessEvent(event, file, program.name)),
     });
   } catch (error) {
-    throw error instanceof ExecutableLookupError ? lookupFailure(error) : error;
+    throw error instanceof ExecutableLookupError
+      ? lookupFailure(error)
+      : (explainSystemLimit(error, EXIT.notApplied) ?? error);
   }
 }

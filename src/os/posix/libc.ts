@@ -50,6 +50,19 @@ export function libc(): ReturnType<typeof openLibc> {
   return (symbols ??= openLibc());
 }
 
+/**
+ * Returns the reason why the C library cannot be called, or null if it can. `bun:ffi` needs the JIT
+ * compiler, which the runtime turns off if it cannot reserve executable memory (oven-sh/bun#41900).
+ */
+export function libcProblem(): string | null {
+  try {
+    libc();
+    return null;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
 let linuxSymbols: ReturnType<typeof openLinuxLibc> | undefined;
 
 function openLinuxLibc() {

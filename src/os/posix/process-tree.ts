@@ -7,7 +7,7 @@ import { ptr } from "bun:ffi";
 import { readdirSync } from "node:fs";
 import { constants } from "node:os";
 import { processStat } from "../process.ts";
-import { IS_LINUX, libc, prctl } from "./libc.ts";
+import { IS_LINUX, libc, libcProblem, prctl } from "./libc.ts";
 
 const [PR_SET_PDEATHSIG, PR_SET_NAME, PR_SET_CHILD_SUBREAPER] = [1, 15, 36];
 const WNOHANG = 1;
@@ -17,9 +17,12 @@ export function adoptOrphans(): void {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
-/** Asks Linux to kill this process when its parent exits. Does nothing on other systems. */
+/**
+ * Asks Linux to kill this process when its parent exits. Does nothing on other systems, or if the C
+ * library cannot be called.
+ */
 export function dieWithParent(): void {
-  prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL);
+  if (IS_LINUX && libcProblem() === null) prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL);
 }
 
 /** Sets the process name that ps(1), pkill(1) and killall(1) see. The limit is 15 bytes. */
