@@ -21,6 +21,8 @@ import type { RequestRouter } from "./request-router.ts";
 const CHECK_INTERVAL_MS = 100;
 /** The interval between checks while the cluster is steady (see `#isSteady`). */
 const STEADY_CHECK_INTERVAL_MS = 1_000;
+/** The interval between keep-alives during the bootstrap, which must notice an exited peer soon. */
+const BOOTSTRAP_KEEP_ALIVE_INTERVAL_MS = 1_000;
 
 /** The dependencies of `Maintenance`. */
 export interface MaintenanceDependencies {
@@ -29,7 +31,7 @@ export interface MaintenanceDependencies {
   readonly directory: Pick<DataDirectory, "tick">;
   readonly outgoing: Pick<OutgoingRequests, "hasPending" | "tick">;
   readonly router: Pick<RequestRouter, "tick">;
-  readonly bootstrapper: Pick<Bootstrapper, "advance" | "broadcastMembership">;
+  readonly bootstrapper: Pick<Bootstrapper, "advance" | "isBootstrapping" | "broadcastMembership">;
   readonly diagnostics: Pick<DiagnosticTracker, "update">;
   /** Returns every problem that the node has at this moment. */
   readonly diagnose: (nowMs: MonotonicMs) => readonly Diagnostic[];
@@ -49,7 +51,7 @@ export class Maintenance {
   #lastCheckMs: MonotonicMs = -Infinity;
   /** Whether the last check found a leader and no problem, and the core has had no event since. */
   #wasSteady = false;
-  #keepAliveAtMs: MonotonicMs = 0;
+  #lastKeepAliveMs: MonotonicMs = -Infinity;
 
   constructor(deps: MaintenanceDependencies) {
     this.#deps = deps;
@@ -103,8 +105,11 @@ export class Maintenance {
     for (const address of peers.takeAddressesToDial(nowMs)) endpoint.dial(address, nowMs);
     peers.refresh();
     directory.tick(nowMs);
-    if (nowMs >= this.#keepAliveAtMs) {
-      this.#keepAliveAtMs = nowMs + KEEP_ALIVE_INTERVAL_MS;
+    const intervalMs = bootstrapper.isBootstrapping
+      ? BOOTSTRAP_KEEP_ALIVE_INTERVAL_MS
+      : KEEP_ALIVE_INTERVAL_MS;
+    if (nowMs >= this.#lastKeepAliveMs + intervalMs) {
+      this.#lastKeepAliveMs = nowMs;
       endpoint.helloChanged(nowMs);
       bootstrapper.broadcastMembership();
     }

@@ -4,6 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../src/base/random.ts";
 import type { NodeEvent } from "../../src/node/events.ts";
 import { Replica } from "../../src/node/replica/replica.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
@@ -96,5 +97,57 @@ describe("two nodes that start with the same ID before bootstrap", () => {
     await fixture.runUntil("the newer node exits", () => duplicate.lastExit !== null);
     await fixture.runUntil("all are members", () => fixture.replicas().length === 3);
     expect(events).toMatchObject([{ diagnostic: { type: "duplicate id" } }]);
+  });
+});
+
+describe("a duplicate that has exited before the bootstrap", () => {
+  /** The time within which the remaining nodes must bootstrap. A connection lasts for 60 s. */
+  const LIMIT_MS = 6_000;
+
+  it.each(["its shutdown notice is lost", "it is killed"])(
+    "does not stall the other nodes if %s",
+    async (cause) => {
+      fixture = new ScenarioFixture();
+      const { cluster } = fixture;
+      for (const id of [1, 2]) fixture.machine(id).start();
+      await cluster.run(cluster.nowMs + 5_000);
+      const duplicate = cluster.addOutsider(2, "10.2.0.2", cluster.key);
+      duplicate.start();
+      await cluster.run(cluster.nowMs + 500);
+      fixture.machine(3).start();
+      cluster.partition([fixture.machine(3)], [fixture.machine(2)]);
+      await cluster.run(cluster.nowMs + 300);
+      if (cause === "it is killed") duplicate.kill();
+      else cluster.partition([duplicate], [fixture.machine(1)]);
+      await fixture.runUntil("the duplicate exits", () => !duplicate.running);
+      cluster.network.healAll();
+      await cluster.run(cluster.nowMs + LIMIT_MS);
+      expect(fixture.replicas()).toHaveLength(3);
+    },
+  );
+
+  const seeds = Array.from({ length: Number(process.env["RAFT_SEEDS"] ?? 3) }, (_, at) => at + 1);
+  it.each(seeds)("does not stall three groups on an overloaded machine (seed %i)", async (seed) => {
+    fixture = new ScenarioFixture({ seed }, []);
+    const { cluster } = fixture;
+    const random = seededRandom(seed * 7_919);
+    const machines = [1, 2, 3].flatMap((group) =>
+      [1, 2, 3].map((id) => cluster.addOutsider(id, `10.${group}.0.${id}`, cluster.key)),
+    );
+    const overloadEndMs = cluster.nowMs + 6_000;
+    for (const machine of machines) {
+      let atMs = cluster.nowMs + (machine.id - 1) * 600 + random() * 1_500;
+      cluster.scheduler.at(atMs, () => machine.start());
+      while (atMs < overloadEndMs) {
+        cluster.scheduler.at((atMs += random() * 100), () => machine.process?.pause());
+        cluster.scheduler.at((atMs += random() * 900), () => machine.process?.resume());
+      }
+    }
+    const survivors = () => machines.filter(({ running }) => running);
+    await cluster.run(overloadEndMs);
+    await fixture.runUntil("six duplicates exit", () => survivors().length === 3);
+    const isBootstrapped = () => survivors().every(({ node }) => node?.replica instanceof Replica);
+    await cluster.run(cluster.nowMs + LIMIT_MS, isBootstrapped);
+    expect(survivors().map(({ node }) => node?.report().state)).toEqual(Array(3).fill("member"));
   });
 });

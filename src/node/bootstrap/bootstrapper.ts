@@ -48,6 +48,12 @@ import type { SupersededReport } from "./superseded.ts";
  */
 const SUCCESSOR_WAIT_MS = 1_000;
 
+/**
+ * The time after which the bootstrap ignores a process that has not responded. The process may have
+ * exited without a shutdown notice, and its connection would last for another minute.
+ */
+const BOOTSTRAP_PEER_TIMEOUT_MS = 3_000;
+
 /** The time after startup before a node reports which initial members it is waiting for. */
 const WAITING_REPORT_DELAY_MS = 500;
 
@@ -131,7 +137,7 @@ export class Bootstrapper {
     const { bootstrapState, emit } = this.#deps;
     // Report the connection now, because the bootstrap may complete before the next periodic check.
     if (
-      this.#isBootstrapping &&
+      this.isBootstrapping &&
       bootstrapState.effectiveVoters.includes(hello.id) &&
       !this.#reportedConnected.has(hello.id)
     ) {
@@ -141,7 +147,8 @@ export class Bootstrapper {
     return this.advance();
   }
 
-  get #isBootstrapping(): boolean {
+  /** Whether this node is an initial member that has not completed the bootstrap. */
+  get isBootstrapping(): boolean {
     const { phase } = this.#deps.bootstrapState;
     return phase === "waiting" || phase === "accepted";
   }
@@ -337,7 +344,7 @@ export class Bootstrapper {
     // already exists.
     const isBootstrapped = bootstrapState.hellos.some(({ hasJoined }) => hasJoined);
     const isEarly = clock.monotonicMs() < this.#startedMs + WAITING_REPORT_DELAY_MS;
-    if (!this.#isBootstrapping || isBootstrapped || isEarly) return;
+    if (!this.isBootstrapping || isBootstrapped || isEarly) return;
     const ids = bootstrapState.effectiveVoters.filter(
       (id) => id !== self.id && !this.#reportedConnected.has(id),
     );
@@ -369,14 +376,18 @@ export class Bootstrapper {
   /**
    * Updates the bootstrap state from the peers that are connected now, and persists any decision.
    *
-   * If a peer has disconnected, this node sends a new hello. The other nodes do not accept a record
-   * while this node still lists two processes for one ID, and a killed process sends no shutdown
-   * notice.
+   * If a peer has disconnected or has stopped responding, this node sends a new hello. The other
+   * nodes do not accept a record while this node still lists two processes for one ID, and a
+   * killed process sends no shutdown notice.
    */
   advance(): BootstrapRecord | null {
     const { bootstrapState, endpoint, clock } = this.#deps;
     const before = bootstrapState.hellos.length;
-    bootstrapState.update(endpoint.nodes().map(({ remote }) => remote.hello));
+    const nowMs = clock.monotonicMs();
+    const isGone = ({ unansweredSinceMs }: Connection): boolean =>
+      this.isBootstrapping && nowMs - unansweredSinceMs >= BOOTSTRAP_PEER_TIMEOUT_MS;
+    const connections = endpoint.nodes().filter((connection) => !isGone(connection));
+    bootstrapState.update(connections.map(({ remote }) => remote.hello));
     const record = this.#persist(null);
     if (record !== null) this.#reportBootstrapped(record);
     if (bootstrapState.hellos.length < before) endpoint.helloChanged(clock.monotonicMs());
