@@ -24,12 +24,12 @@ describe("raft up with a conflicting node ID or data directory", () => {
       [
         `node ${id} of cluster "raft" is already running`,
         `Node ${id} (ana@HOST, A.B.C.D) was started at HH:MM, and each node needs its own ID.`,
-        'To join cluster "raft", start this node with an unused ID:',
+        "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
+        `./raft up --id ${id} --cluster NAME`,
+        "If that node is yours, start this node with an unused ID:",
         "./raft up --id 4",
         "Then add it to the cluster:",
         "./raft members add 4",
-        "To run a separate cluster, choose another name and use it on all of your machines:",
-        `./raft up --id ${id} --cluster NAME`,
       ].join("\n"),
     );
     await fixture.node(id).waitForLine(/a second node with ID \d was started on /);

@@ -148,7 +148,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     two.blockAddress(four.address);
     await four.up(2).waitForLine(/node 2 cannot rejoin cluster/);
     expect(await one.mustRun(["status"])).toMatch(
-      /\d voters .*\n.*\n\nA second node with ID 2 was started on \S+ \(10\.77\.0\.4\)\.\n.*Stop the second node.*\n$/,
+      /\d voters .*\n.*\n\nA second node with ID 2 was started on \S+ \(10\.77\.0\.4\)\.\n.*--cluster NAME.*\n.*stop the second node.*\n$/,
     );
     await expectFailure(one, ["members", "replace", "2"], 4, /nothing to replace/);
     expect(await one.mustRun(["members"])).toMatch(/^ 2 .* 10\.77\.0\.2:/m);

@@ -154,7 +154,8 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
   "duplicate id": ({ peer }) =>
     lines(
       `a second node with ID ${peer.id} was started ${onHost(peer)}`,
-      "Each node needs its own ID. Stop the second node if it is still running, or start it with a different --id.",
+      "If it belongs to another group, each group must restart all of its nodes with its own --cluster NAME.",
+      "Otherwise, stop the second node if it is still running, or start it with a different --id.",
     ),
 
   "id in use": ({ peer, sinceMs, freeId, isBootstrapped }, { cluster, suggestions }) =>
@@ -162,15 +163,12 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       `node ${peer.id} of cluster "${cluster}" is already running`,
       `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
       advice(
-        `To join cluster "${cluster}", start this node with an unused ID:`,
-        suggestions.up(freeId),
-      ),
-      isBootstrapped &&
-        advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
-      advice(
-        "To run a separate cluster, choose another name and use it on all of your machines:",
+        "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
         suggestions.upInCluster(peer.id, "NAME"),
       ),
+      advice("If that node is yours, start this node with an unused ID:", suggestions.up(freeId)),
+      isBootstrapped &&
+        advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
     ),
 
   "non-member": ({ id, members, wasRemoved }, { self, cluster, suggestions, stopMethod }) => {
