@@ -1,7 +1,7 @@
 /** Parses the peer addresses that the user specifies with `--peers`. */
 
 import { defaultPort, isIpv4 } from "./hosts.ts";
-import { MAX_NODE_ID } from "./limits.ts";
+import { MAX_MEMBERS, MAX_NODE_ID } from "./limits.ts";
 import { type Parsed, parseFailure } from "./parse.ts";
 import { quoted } from "./text.ts";
 import type { NodeId } from "./types.ts";
@@ -15,6 +15,9 @@ export interface PeerSpec {
   /** The peer's port. If it is null, discovery tries the ports 7401 to 7409. */
   readonly port: number | null;
 }
+
+/** The number of voters in a new cluster if the options imply no other. */
+export const DEFAULT_VOTER_COUNT = 3;
 
 /** A description of the accepted forms of a peer, for error messages. */
 export const PEER_SYNTAX =
@@ -48,4 +51,21 @@ export function parsePeers(text: string): Parsed<readonly string[]> {
   return invalidPeer === undefined
     ? { ok: true, value: peers }
     : parseFailure(`${quoted(invalidPeer)} is not ${PEER_SYNTAX}`);
+}
+
+/**
+ * Returns the sorted initial voters of node `id` for a user who has not specified them.
+ *
+ * If every peer has an ID, the voters are the peers and the node itself. Otherwise they are nodes 1
+ * to 3. The same applies to a list of fewer than three nodes, which usually names only a first
+ * contact, and would let a part of the cluster bootstrap by itself. Fails for more than 16 nodes.
+ */
+export function defaultVoters(id: NodeId, peers: readonly string[]): Parsed<readonly NodeId[]> {
+  const peerIds = peers.flatMap((peer) => parsePeer(peer)?.id ?? []);
+  const ids = [...new Set([id, ...peerIds])].toSorted((a, b) => a - b);
+  if (peerIds.length < peers.length || ids.length < DEFAULT_VOTER_COUNT)
+    return { ok: true, value: Array.from({ length: DEFAULT_VOTER_COUNT }, (_, at) => at + 1) };
+  return ids.length <= MAX_MEMBERS
+    ? { ok: true, value: ids }
+    : parseFailure(`implies ${ids.length} voters, but a cluster can have at most ${MAX_MEMBERS}`);
 }

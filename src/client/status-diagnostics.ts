@@ -34,7 +34,9 @@ export function diagnoseCluster(
     // members.
     if (disagreement !== null) return [{ type: "initial members mismatch", groups: disagreement }];
     return [
-      ...(waitingFor.length === 0 ? [] : [{ type: "not bootstrapped", ids: waitingFor } as const]),
+      ...(waitingFor.length === 0
+        ? []
+        : [{ type: "not bootstrapped", ids: waitingFor, initialVoters } as const]),
       ...nonMemberIds.map((id): Diagnostic => ({ type: "not initial member", id, initialVoters })),
       ...nodeWarnings(status),
     ];

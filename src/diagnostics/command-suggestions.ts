@@ -145,6 +145,18 @@ export class CommandSuggestions {
     );
   }
 
+  /**
+   * Returns the command that starts an initial member before the bootstrap, when all nodes must
+   * agree on the initial voters.
+   *
+   * @param initialVoters - The voters, or undefined if the cluster has been bootstrapped.
+   */
+  upWithVoters(id: NodeId, initialVoters: readonly NodeId[] | undefined, extraFlags = ""): string {
+    if (initialVoters === undefined || initialVoters.join() === "1,2,3" || this.localSize !== null)
+      return this.up(id, extraFlags);
+    return this.up(id, ` ${initialVotersFlag(initialVoters)}${extraFlags}`);
+  }
+
   /** Returns the command that starts node `id` in the cluster with the given name. */
   upInCluster(id: NodeId, cluster: string): string {
     return `${this.executable} up --id ${id} --cluster ${cluster}`;

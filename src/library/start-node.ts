@@ -3,7 +3,9 @@
 import { version } from "../../package.json";
 import { DISCOVERY_PORT, isIpv4 } from "../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../base/limits.ts";
+import { defaultVoters } from "../base/peer-spec.ts";
 import type { NodeId } from "../base/types.ts";
+import { RaftError } from "../client/errors.ts";
 import {
   arrayOf,
   checkOptions,
@@ -36,7 +38,8 @@ export interface StartOptions {
   /** The directory for the node's log, term, vote and identity. It is created if necessary. */
   readonly dataDir: string;
   /** The IDs of the nodes that bootstrap the cluster. All of these nodes must specify the same
-   *  IDs. The option has no effect after the bootstrap. Default: `[1, 2, 3]`. */
+   *  IDs. The option has no effect after the bootstrap. Default: this node and its `peers`, if
+   *  each has an ID and they are at least three nodes, and otherwise `[1, 2, 3]`. */
   readonly initialVoters?: readonly NodeId[];
   /** Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
    *  or ID=HOST:PORT. */
@@ -97,7 +100,7 @@ function withDefaults(options: StartOptions): NodeOptions {
     id: options.id,
     key: options.key,
     dataDir: options.dataDir,
-    initialVoters: (options.initialVoters ?? [1, 2, 3]).toSorted((a, b) => a - b),
+    initialVoters: initialVotersOf(options),
     peers: options.peers ?? [],
     listen: options.listen ?? null,
     port: options.port ?? null,
@@ -114,6 +117,13 @@ function withDefaults(options: StartOptions): NodeOptions {
     verbose: false,
     executable: "raft",
   };
+}
+
+function initialVotersOf({ id, peers = [], initialVoters }: StartOptions): readonly NodeId[] {
+  if (initialVoters !== undefined) return initialVoters.toSorted((a, b) => a - b);
+  const implied = defaultVoters(id, peers);
+  if (implied.ok) return implied.value;
+  throw new RaftError("INVALID_ARGUMENT", `invalid argument: options.peers ${implied.rule}`);
 }
 
 const NODE_KEY: Rule = {

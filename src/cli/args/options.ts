@@ -6,6 +6,7 @@
 import type { ArgDef } from "citty";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
+import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
 import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entry-format.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
@@ -50,8 +51,6 @@ function booleanFlag(description: string, alias?: string) {
 
 /** The default name of a cluster that `up --local N` starts. */
 export const LOCAL_CLUSTER = "local";
-/** The number of initial voters if neither --size nor --voters is given. */
-export const DEFAULT_VOTER_COUNT = 3;
 /** The default timeout of client commands that do not append entries. */
 export const CLIENT_TIMEOUT_MS = 2_000;
 
@@ -144,7 +143,7 @@ export const FLAGS = {
   voters: valueFlag(
     "ID,...",
     "IDs of the voters in a new cluster, such as 1,2,5. Used only at bootstrap",
-    "the IDs 1 to N, where N is --size",
+    "the IDs 1 to N, where N is --size; without --size, this node and its --peers, if each has an ID and they are at least three nodes",
   ),
   listen: valueFlag("HOST", "IPv4 address of this machine to listen on", "all addresses"),
   port: valueFlag(

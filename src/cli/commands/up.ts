@@ -93,6 +93,10 @@ export const upCommand: RaftCommand = {
       "up --id 2 --peers 10.0.0.7",
       "Contact the node at 10.0.0.7 directly if multicast is blocked; start that node with --peers and this machine's address",
     ],
+    [
+      "up --id 1 --peers 1=lab1,2=lab2,3=lab3,4=lab4",
+      "Start a node of a cluster with these four voters",
+    ],
     ["up --id 1 --size 5", "Start a node of a five-node cluster, which tolerates two failures"],
     ["up --id 1 --log-format json", "Log one JSON object per line"],
   ],

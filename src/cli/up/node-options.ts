@@ -3,7 +3,7 @@
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
-import { parsePeers } from "../../base/peer-spec.ts";
+import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
@@ -20,7 +20,7 @@ import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { DEFAULT_VOTER_COUNT, customFlag, pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
+import { customFlag, pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
 import { parseEtcdPort, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
@@ -119,8 +119,9 @@ export function readUpSettings(
   const localSize = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
   const id = reader.read("id", parseNodeId, 1);
   checkNodeSelection(reader, isLocal, isParent);
-  const initialVoters = localSize === null ? readVoterFlags(reader) : firstIds(localSize);
   const flags = readNodeFlags(reader);
+  const initialVoters =
+    localSize === null ? readVoterFlags(reader, id, flags.peers) : firstIds(localSize);
   const http = reader.read("http", parseHttpAddress, null);
   if (reader.isSpecified("http-token-file") && !reader.isSpecified("http"))
     reader.problems.push("--http-token-file has no effect without --http");
@@ -274,11 +275,20 @@ function readNodeFlags(reader: ArgumentReader) {
   };
 }
 
-function readVoterFlags(reader: ArgumentReader): readonly NodeId[] {
+function readVoterFlags(
+  reader: ArgumentReader,
+  id: NodeId,
+  peers: readonly string[],
+): readonly NodeId[] {
   if (reader.isSpecified("size") && reader.isSpecified("voters"))
     reader.problems.push("--size cannot be used with --voters");
   const size = reader.readInteger("size", "a number of voters", 1, MAX_MEMBERS);
-  return reader.read("voters", parseVoters, firstIds(size ?? DEFAULT_VOTER_COUNT));
+  const specified = reader.read("voters", parseVoters, size === null ? null : firstIds(size));
+  if (specified !== null) return specified;
+  const implied = defaultVoters(id, peers);
+  if (implied.ok) return implied.value;
+  reader.problems.push(`--peers ${implied.rule}; choose the voters with --voters`);
+  return [];
 }
 
 function firstIds(count: number): readonly NodeId[] {

@@ -34,6 +34,8 @@ export interface NotBootstrappedDiagnostic {
   readonly type: "not bootstrapped";
   /** The IDs of the initial members that have not connected yet. */
   readonly ids: readonly NodeId[];
+  /** The initial voters, which a suggested command must repeat before the bootstrap. */
+  readonly initialVoters?: readonly NodeId[];
 }
 
 /** Reports that the nodes were started with different lists of initial members. */
@@ -104,14 +106,14 @@ export interface InitialVotersGroup {
 
 /** The function that formats the message of each bootstrap diagnostic. */
 export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
-  "not bootstrapped": ({ ids }, { suggestions }) => {
+  "not bootstrapped": ({ ids, initialVoters }, { suggestions }) => {
     const start = `Start ${ids.length === 1 ? "the" : "each"} missing node on another machine or in another terminal:`;
     return lines(
       `waiting for ${formatNodes(ids)} to start`,
       "The cluster is bootstrapped when all of its initial members are running.",
       advice(
         suggestions.localSize === null ? start : START_LOCAL_SENTENCE,
-        ...new Set(ids.map((id) => suggestions.up(id))),
+        ...new Set(ids.map((id) => suggestions.upWithVoters(id, initialVoters))),
       ),
     );
   },

@@ -98,6 +98,8 @@ export interface UndiscoveredDiagnostic {
   readonly ids: readonly NodeId[];
   /** The address of this machine, which the other nodes can pass to `--peers`. */
   readonly localHost: string;
+  /** The initial voters, which a suggested command must repeat before the bootstrap. */
+  readonly initialVoters?: readonly NodeId[];
 }
 
 /** Reports a member that is running but cannot communicate with the leader. */
@@ -203,7 +205,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         ),
     ),
 
-  undiscovered: ({ ids, localHost }, { suggestions, self }, durationSeconds) => {
+  undiscovered: ({ ids, localHost, initialVoters }, { suggestions, self }, durationSeconds) => {
     const heading = `no response from ${formatNodes(ids)} for ${formatDuration(durationSeconds * 1_000)}`;
     const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
     if (suggestions.localSize !== null)
@@ -214,11 +216,11 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       `${firewall} on every machine.`,
       advice(
         `Alternatively, give the machines each other's addresses with --peers. Restart node ${self} with:`,
-        suggestions.up(self, ` --peers ${placeholders}`),
+        suggestions.upWithVoters(self, initialVoters, ` --peers ${placeholders}`),
       ),
       advice(
         `Then restart ${formatNodes(ids)} with:`,
-        ...ids.map((id) => suggestions.up(id, ` --peers ${localHost}`)),
+        ...ids.map((id) => suggestions.upWithVoters(id, initialVoters, ` --peers ${localHost}`)),
       ),
     );
   },

@@ -350,7 +350,9 @@ export class Bootstrapper {
     );
     if (ids.length === 0 || this.#reportedWaitingFor === ids.join()) return;
     this.#reportedWaitingFor = ids.join();
-    emit({ type: "diagnostic", diagnostic: { type: "not bootstrapped", ids }, durationSeconds: 0 });
+    const initialVoters = bootstrapState.effectiveVoters;
+    const diagnostic = { type: "not bootstrapped", ids, initialVoters } as const;
+    emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
   }
 
   /**

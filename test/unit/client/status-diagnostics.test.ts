@@ -133,7 +133,7 @@ describe("diagnoseCluster", () => {
     const diagnose = (changes: Partial<ClusterStatus>): unknown =>
       diagnoseCluster(clusterStatus(rows, { bootstrapped: false, leader: null, ...changes }));
     expect(diagnose({ waitingFor: [3] })).toEqual([
-      { type: "not bootstrapped", ids: [3] },
+      { type: "not bootstrapped", ids: [3], initialVoters: [1, 2, 3] },
       { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
     ]);
     const groups = [1, 5].map((id) => ({ initialVoters: [id], nodeIds: [id] }));

@@ -56,7 +56,12 @@ function diagnose(
   return diagnoseBootstrap(state, context);
 }
 
-const UNDISCOVERED = { type: "undiscovered", ids: [2, 3], localHost: "10.0.0.7" };
+const UNDISCOVERED = {
+  type: "undiscovered",
+  ids: [2, 3],
+  localHost: "10.0.0.7",
+  initialVoters: [1, 2, 3],
+};
 
 describe("diagnoseBootstrap", () => {
   it("reports a specific discovery error, such as an unknown host name, instead of just listing the missing nodes", () => {
