@@ -69,12 +69,40 @@ export function isLoopback(host: string): boolean {
  * @param observed - The address from which this process receives the node's datagrams.
  * @param advertised - The node's own list of addresses, most useful first. The loopback address and
  *   all addresses after it are reachable only from the node's machine.
+ * @param localHosts - The addresses of this machine. A local node responds at all of them, so the
+ *   observed one says nothing about other machines.
  */
-export function externalAddress(observed: Address, advertised: readonly Address[]): Address {
+export function externalAddress(
+  observed: Address,
+  advertised: readonly Address[],
+  localHosts: readonly string[] = [],
+): Address {
   const firstLoopback = advertised.findIndex(({ host }) => isLoopback(host));
   const isHostOnly =
     firstLoopback > 0 && advertised.slice(firstLoopback).some(({ host }) => host === observed.host);
-  return isLoopback(observed.host) || isHostOnly ? (advertised[0] ?? observed) : observed;
+  const isLocal = isLoopback(observed.host) || isHostOnly || localHosts.includes(observed.host);
+  return isLocal ? (advertised[0] ?? observed) : observed;
+}
+
+/**
+ * Returns those of a machine's IPv4 addresses that share the longest prefix with one of
+ * `remoteHosts`, and are thus most likely on the same network (RFC 6724 §5, rule 8). Returns all of
+ * them if `remoteHosts` is empty.
+ */
+export function nearestHosts(
+  hosts: readonly string[],
+  remoteHosts: readonly string[],
+): readonly string[] {
+  const prefixBits = hosts.map((host) =>
+    Math.max(0, ...remoteHosts.map((remote) => Math.clz32(ipv4Number(host) ^ ipv4Number(remote)))),
+  );
+  const longest = Math.max(...prefixBits);
+  return hosts.filter((_, at) => prefixBits[at] === longest);
+}
+
+/** Converts an IPv4 address to an unsigned 32-bit integer. */
+export function ipv4Number(host: string): number {
+  return host.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
 }
 
 /** Splits a name such as "ana@lab-07" at its last "@", because a user name may contain one too. */

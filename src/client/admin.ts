@@ -230,9 +230,10 @@ export class AdminClient extends LeaseClientBase {
       const hint = await this.#queryLeader(deadlineMs);
       if (hint !== null) {
         const { id, term, address } = hint;
+        const node = calls.tracker.connection(id);
         return {
           id,
-          address: address ?? calls.tracker.connection(id)?.remote.address ?? null,
+          address: node === undefined ? address : calls.tracker.addressOf(node, address),
           term,
         };
       }

@@ -9,7 +9,7 @@
  * same term. Otherwise two followers that name each other would redirect the client in a loop.
  */
 
-import { type Address, isLoopback } from "../base/hosts.ts";
+import { type Address, externalAddress, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../discovery/discovery.ts";
@@ -64,7 +64,7 @@ export class LeaderTracker {
   /** The latest status report of each node, with the time at which it arrived. */
   readonly #reports = new Map<NodeId, ReceivedReport & { readonly atMs: MonotonicMs }>();
   /** The IP addresses of the local host. */
-  #localHosts: ReadonlySet<string> = new Set();
+  #localHosts: readonly string[] = [];
 
   /**
    * @param onChange - Called when a node connects, a new leader becomes known, or
@@ -125,7 +125,7 @@ export class LeaderTracker {
    */
   nodes(isEligible?: NodeFilter): readonly NodeConnection[] {
     const isLocal = ({ remote: { address } }: Connection): boolean =>
-      isLoopback(address.host) || this.#localHosts.has(address.host);
+      isLoopback(address.host) || this.#localHosts.includes(address.host);
     return this.connections()
       .filter((node) => this.connection(node.remote.identity.id, isEligible) === node)
       .sort(
@@ -174,7 +174,7 @@ export class LeaderTracker {
 
   /** Handles a completed handshake, or a node that is now reached at another address. */
   handleConnected(nowMs: MonotonicMs): void {
-    this.#localHosts = new Set(this.#network.report().interfaces);
+    this.#localHosts = this.#network.report().interfaces;
     this.binding.update(nowMs);
     this.#onChange();
   }
@@ -207,7 +207,17 @@ export class LeaderTracker {
       rttMs: isDirect ? rttMs : null,
       heartbeatMs: isDirect ? remote.hello.timings.heartbeatMs : null,
     };
-    this.#reports.set(report.id, { report, atMs: nowMs, ...measured });
+    const address = isDirect ? this.addressOf(from, report.address) : report.address;
+    this.#reports.set(report.id, { report: { ...report, address }, atMs: nowMs, ...measured });
+  }
+
+  /**
+   * Returns the address to show for a node. For a node on another machine, this is the address at
+   * which the client has reached it, because `reported` may be only the node's own guess.
+   */
+  addressOf({ remote }: NodeConnection, reported: Address | null): Address {
+    const advertised = [reported ?? remote.address, ...remote.hello.addresses];
+    return externalAddress(remote.address, advertised, this.#localHosts);
   }
 
   /** Handles a node's report of the current leader. */

@@ -235,7 +235,7 @@ export class Discovery {
       methods: (["multicast", "broadcast", "peers", "remembered"] as const).filter((method) =>
         this.#methods.has(method),
       ),
-      discovered: this.#discovered.list(nowMs),
+      discovered: this.#discovered.list(nowMs, interfaces),
       multicastBlocked:
         problem === null ? this.#multicastProbe.blockedInterfaces(interfaces, nowMs) : [],
       problems: [

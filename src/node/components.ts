@@ -134,7 +134,6 @@ function createFoundation(
   const diagnostics = new DiagnosticTracker();
   return {
     receiveWindowBytes,
-    localHosts,
     endpoint,
     bootstrapState,
     pauses,
@@ -154,13 +153,12 @@ function createServices(
 ) {
   const { endpoint, scheduler, pauses, outgoing, peers, bootstrapState, diagnostics } = foundation;
   const { clock, userHost } = env;
-  const { localHosts, receiveWindowBytes } = foundation;
+  const { receiveWindowBytes } = foundation;
   const announcer = new Announcer({ peers, discovery, core });
   const description = new SelfDescription({
     options,
     self,
     userHost,
-    localHosts,
     receiveWindowBytes,
     clock,
     socket,

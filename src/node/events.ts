@@ -40,6 +40,8 @@ export type NodeEvent =
       /** The cluster from which this one was restored or recovered, if any. */
       readonly predecessor: BootstrapRecord["predecessor"];
       readonly address: Address;
+      /** The machine's other IP addresses, if the node cannot tell yet which one its peers use. */
+      readonly otherHosts?: readonly string[];
       /** "key" if the cluster has a key, or "open" if it runs without authentication. */
       readonly auth: "open" | "key";
       readonly dataDir: string;

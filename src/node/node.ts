@@ -71,6 +71,11 @@ export class RaftNode implements RunningNode {
     return this.#components.peers.localAddress();
   }
 
+  /** The further IP addresses of this machine that are as likely to be reachable as `address`. */
+  get otherHosts(): readonly string[] {
+    return this.#components.peers.reachableHosts().slice(1);
+  }
+
   /**
    * Opens the log if this node is already a member, and schedules the first iteration.
    *

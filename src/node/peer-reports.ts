@@ -1,6 +1,5 @@
 /** Builds the part of a node's status report that describes the other nodes. */
 
-import { externalAddress } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { PeerReport } from "../protocol/status-report.ts";
@@ -70,7 +69,7 @@ export function peerReports(
         successor: peers.successorOf(id),
       };
     });
-  return [...rows, ...otherIncarnationReports(members, endpoint.nodes(), nowMs)].sort(
+  return [...rows, ...otherIncarnationReports(peers, members, endpoint.nodes(), nowMs)].sort(
     (a, b) => a.id - b.id,
   );
 }
@@ -80,6 +79,7 @@ export function peerReports(
  * wipe or on another machine.
  */
 function otherIncarnationReports(
+  peers: Peers,
   members: readonly Member[],
   connections: readonly NodeConnection[],
   nowMs: MonotonicMs,
@@ -95,7 +95,7 @@ function otherIncarnationReports(
       id,
       incarnation,
       userHost: remote.hello.userHost,
-      address: externalAddress(remote.address, remote.hello.addresses),
+      address: peers.addressOf(remote),
       rttMs,
       lastContactMs: Math.max(0, nowMs - contactMs),
       lastContactWallMs: null,

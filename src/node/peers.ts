@@ -3,7 +3,13 @@
  * which member.
  */
 
-import { type Address, isLoopback, externalAddress, isSameAddress } from "../base/hosts.ts";
+import {
+  type Address,
+  isLoopback,
+  externalAddress,
+  isSameAddress,
+  nearestHosts,
+} from "../base/hosts.ts";
 import type {
   BootId,
   BootstrapRecord,
@@ -74,7 +80,12 @@ export interface PeersDependencies {
   readonly endpoint: Pick<Endpoint, "nodes" | "nodeConnection">;
   readonly directory: Pick<
     DataDirectory,
-    "identity" | "clusterId" | "rememberAddress" | "rememberedAddress" | "rememberSuccessorMember"
+    | "identity"
+    | "clusterId"
+    | "rememberAddress"
+    | "rememberedAddress"
+    | "rememberedAddresses"
+    | "rememberSuccessorMember"
   >;
   /** Returns the Raft core, or undefined while this node has no replica. */
   readonly core: () => Pick<Core, "leader" | "term" | "configuration"> | undefined;
@@ -312,9 +323,9 @@ export class Peers {
     const core = this.#deps.core();
     if (core === undefined || core.leader === null) return null;
     const isSelf = core.leader === this.#deps.options.id;
-    const address = isSelf
-      ? this.localAddress()
-      : addressOf(this.#connectionInCluster(core.leader));
+    const remote = this.#connectionInCluster(core.leader)?.remote;
+    const remoteAddress = remote?.kind === "node" ? this.addressOf(remote) : null;
+    const address = isSelf ? this.localAddress() : remoteAddress;
     return { id: core.leader, term: core.term, address };
   }
 
@@ -361,20 +372,21 @@ export class Peers {
     const { known } = this.statusOf(id);
     if (known === undefined)
       return { id, userHost: null, address: this.#rememberedAddress(id), dataDir: null };
-    const { userHost, addresses, dataDir } = known.hello;
-    return { id, userHost, address: externalAddress(known.address, addresses), dataDir };
+    const { userHost, dataDir } = known.hello;
+    return { id, userHost, address: this.addressOf(known), dataDir };
   }
 
   /**
-   * Returns the address that a node had before this node restarted. A loopback address is replaced
-   * with an address that other machines can use.
+   * Returns the address that a node had before this node restarted. An address of this machine is
+   * replaced with the one that other machines can use.
    */
   #rememberedAddress(id: NodeId): Address | null {
     const address = this.#deps.directory.rememberedAddress(id);
     if (address === null) return null;
     return externalAddress(
       address,
-      this.#deps.localHosts().map((host) => ({ host, port: address.port })),
+      this.advertisedHosts().map((host) => ({ host, port: address.port })),
+      this.#deps.localHosts(),
     );
   }
 
@@ -413,14 +425,43 @@ export class Peers {
 
   /** Returns the address at which other nodes can reach this node. */
   localAddress(): Address {
-    const { socket, localHosts } = this.#deps;
-    const { host, port } = socket.address;
-    return { host: host === "0.0.0.0" ? (localHosts()[0] ?? "127.0.0.1") : host, port };
+    const { host, port } = this.#deps.socket.address;
+    return { host: host === "0.0.0.0" ? (this.reachableHosts()[0] ?? "127.0.0.1") : host, port };
   }
-}
 
-/** Returns the address at which other machines can reach a peer, or null if it is not connected. */
-function addressOf(node: Connection | undefined): Address | null {
-  const remote = node?.remote;
-  return remote?.kind === "node" ? externalAddress(remote.address, remote.hello.addresses) : null;
+  /** Returns the address at which other machines can reach a peer. */
+  addressOf({ address, hello }: Pick<KnownPeer, "address" | "hello">): Address {
+    return externalAddress(address, hello.addresses, this.#deps.localHosts());
+  }
+
+  /** Returns all IP addresses of this machine, starting with {@link reachableHosts}. */
+  advertisedHosts(): readonly string[] {
+    return [...new Set([...this.reachableHosts(), ...this.#deps.localHosts()])];
+  }
+
+  /**
+   * Returns the IP addresses at which other machines most likely reach this node. There are several
+   * if this machine is on several networks, and no peer has shown yet which of them is the right
+   * one.
+   *
+   * The first interface is often wrong. Under Vagrant, it has the address 10.0.2.15 on every
+   * machine.
+   */
+  reachableHosts(): readonly string[] {
+    const { localHosts, directory } = this.#deps;
+    const all = localHosts();
+    const loopbackAt = all.findIndex(isLoopback);
+    const external = loopbackAt < 0 ? all : all.slice(0, Math.max(1, loopbackAt));
+    if (external.length < 2) return external;
+    const isRemote = ({ host }: Address): boolean => !isLoopback(host) && !all.includes(host);
+    const remoteHostsAdvertised = [...this.known.values()]
+      .filter(({ address }) => isRemote(address))
+      .flatMap(({ hello }) => hello.addresses.map(({ host }) => host));
+    const unique = external.filter((host) => !remoteHostsAdvertised.includes(host));
+    const reached = directory
+      .rememberedAddresses()
+      .filter(isRemote)
+      .map(({ host }) => host);
+    return nearestHosts(unique.length > 0 ? unique : external, reached);
+  }
 }

@@ -49,8 +49,6 @@ export interface SelfDescriptionDependencies {
   readonly self: NodeIdentity;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
-  /** Returns the IP addresses of this machine, the most useful one first. */
-  readonly localHosts: () => readonly string[];
   /** The number of bytes that a peer may have in flight to this node. */
   readonly receiveWindowBytes: number;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
@@ -95,7 +93,9 @@ export class SelfDescription {
       timings: options.timings,
       connectedMembers: bootstrapState.connectedMembers(),
       version: options.version,
-      addresses: this.#deps.localHosts().map((host) => ({ host, port: socket.address.port })),
+      addresses: this.#deps.peers
+        .advertisedHosts()
+        .map((host) => ({ host, port: socket.address.port })),
       receiveWindowBytes: this.#deps.receiveWindowBytes,
       userHost,
       uptimeMs: Math.floor(this.#deps.clock.monotonicMs() - this.#startedMs),

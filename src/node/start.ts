@@ -1,6 +1,6 @@
 /** Starts a node: locks its data directory, opens its sockets and starts its event loop. */
 
-import { formatAddress, DISCOVERY_PORT, isLoopback, type Address } from "../base/hosts.ts";
+import { formatAddress, DISCOVERY_PORT, isLoopback } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
@@ -67,7 +67,7 @@ export async function startNodeIn(
     running = node;
     const { address } = node;
     directory.recordAddressInLock(address);
-    emit(startedEvent(options, directory, dataSocket, address));
+    emit(startedEvent(options, directory, dataSocket, node));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;
     warnIfInitialVotersDiffer(options, directory, emit);
@@ -107,7 +107,7 @@ function startedEvent(
   { id, version, key, dataDir }: NodeOptions,
   directory: DataDirectory,
   { socket, unavailablePort }: DataSocket,
-  address: Address,
+  { address, otherHosts }: RaftNode,
 ): NodeEvent {
   const { existingState, networkDisk, clusterId } = directory;
   const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
@@ -123,6 +123,7 @@ function startedEvent(
     version,
     id,
     address: reportedAddress,
+    otherHosts,
     dataDir,
     existingState,
     unavailablePort,

@@ -6,6 +6,7 @@
  * must be added at the end.
  */
 
+import { ipv4Number } from "../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../base/limits.ts";
 import {
   addedField,
@@ -47,7 +48,7 @@ const timingMs = transform(integer(1, 600_000), (ms) => ms, Math.round);
 const ipv4AsNumber = transform(
   u32,
   (host) => [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join("."),
-  (host) => host.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0),
+  ipv4Number,
 );
 
 /**

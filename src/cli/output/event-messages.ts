@@ -335,10 +335,11 @@ function describeStart(
   const { version, id, cluster, clusterId, predecessor, dataDir, existingState, unavailablePort } =
     event;
   const address = formatAddress(event.address);
+  const others = (event.otherHosts ?? []).map((host) => formatAddress({ ...event.address, host }));
   // All nodes of `--local` log the same text here, so that the parent process prints it only once.
   const [subject, directory] =
     suggestions.localSize === null
-      ? [`node ${id} of cluster "${cluster}" on ${address}`, dataDir]
+      ? [`node ${id} of cluster "${cluster}" on ${formatList([address, ...others])}`, dataDir]
       : [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")];
   const lines = [
     `starting ${subject} (raft ${version})`,

@@ -8,6 +8,7 @@ import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";
 import type { SurveyedNode } from "../../client/survey.ts";
 import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatHost, type PeerName, shellQuote, shortId } from "../../diagnostics/format.ts";
+import { localHosts } from "../../os/host.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
@@ -42,7 +43,10 @@ export function summarizeClusters(nodes: readonly SurveyedNode[]): readonly Clus
     const reports = group
       .map(({ report, hello, connection }) => {
         // A node that started without a network may still report its loopback address.
-        return { ...report, address: externalAddress(connection.remote.address, hello.addresses) };
+        return {
+          ...report,
+          address: externalAddress(connection.remote.address, hello.addresses, localHosts(false)),
+        };
       })
       .toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
     const { configuration, lastIndex } = reports[0]!;

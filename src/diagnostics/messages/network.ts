@@ -96,7 +96,7 @@ export interface ClusterNameMismatchDiagnostic {
 export interface UndiscoveredDiagnostic {
   readonly type: "undiscovered";
   readonly ids: readonly NodeId[];
-  /** The address of this machine, which the other nodes can pass to `--peers`. */
+  /** The comma-separated addresses of this machine, which the other nodes can pass to `--peers`. */
   readonly localHost: string;
   /** The initial voters, which a suggested command must repeat before the bootstrap. */
   readonly initialVoters?: readonly NodeId[];

@@ -61,7 +61,7 @@ export function diagnosePeers(
 export interface BootstrapContext {
   readonly discovery: DiscoveryReport;
   readonly key: ClusterKey;
-  /** This node's IP address, or null if it listens on all interfaces and none of them is up. */
+  /** This node's IP addresses as a value for `--peers`, or null if no interface is up. */
   readonly localHost: string | null;
   readonly cluster: ObservedCluster | null;
   /** The discovered nodes of this cluster to which this node has never connected. */

@@ -33,7 +33,6 @@ import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "../peers.ts";
 import type { NodeOptions } from "../types.ts";
 import {
   diagnoseBootstrap,
-  nameOf,
   diagnoseTimings,
   type ObservedCluster,
 } from "./bootstrap-diagnostics.ts";
@@ -68,7 +67,7 @@ export interface BootstrapperDependencies {
   readonly self: NodeIdentity;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "helloChanged">;
-  readonly peers: Pick<Peers, "known" | "connectionTo" | "nameOf" | "localAddress">;
+  readonly peers: Pick<Peers, "known" | "connectionTo" | "nameOf" | "addressOf" | "reachableHosts">;
   readonly directory: Pick<
     DataDirectory,
     | "identity"
@@ -134,7 +133,7 @@ export class Bootstrapper {
 
   /** Advances the bootstrap after a peer has connected or has changed its hello. */
   handleHello(hello: NodeHello): BootstrapRecord | null {
-    const { bootstrapState, emit } = this.#deps;
+    const { bootstrapState, peers, emit } = this.#deps;
     // Report the connection now, because the bootstrap may complete before the next periodic check.
     if (
       this.isBootstrapping &&
@@ -142,7 +141,7 @@ export class Bootstrapper {
       !this.#reportedConnected.has(hello.id)
     ) {
       this.#reportedConnected.add(hello.id);
-      emit({ type: "peer connected", peer: nameOf(hello) });
+      emit({ type: "peer connected", peer: peers.nameOf(hello.id) });
     }
     return this.advance();
   }
@@ -314,11 +313,11 @@ export class Bootstrapper {
     if (successor !== undefined) return this.#deps.superseded.diagnostics(successor);
     this.#maybeReportWaiting();
     const timings = diagnoseTimings(bootstrapState.hellos, options.timings);
-    const { host } = peers.localAddress();
+    const hosts = peers.reachableHosts();
     const problems = diagnoseBootstrap(bootstrapState, {
       discovery,
       key: options.key,
-      localHost: isLoopback(host) && !options.loopbackOnly ? null : host,
+      localHost: hosts.every(isLoopback) && !options.loopbackOnly ? null : hosts.join(","),
       cluster: this.#observedCluster(discovery),
       unconnected: discovery.discovered.filter(({ beacon: { clusterId, id, bootId } }) => {
         const wasConnected = peers.known.get(id)?.hello.bootId === bootId;
@@ -383,13 +382,16 @@ export class Bootstrapper {
    * killed process sends no shutdown notice.
    */
   advance(): BootstrapRecord | null {
-    const { bootstrapState, endpoint, clock } = this.#deps;
+    const { bootstrapState, peers, endpoint, clock } = this.#deps;
     const before = bootstrapState.hellos.length;
     const nowMs = clock.monotonicMs();
     const isGone = ({ unansweredSinceMs }: Connection): boolean =>
       this.isBootstrapping && nowMs - unansweredSinceMs >= BOOTSTRAP_PEER_TIMEOUT_MS;
     const connections = endpoint.nodes().filter((connection) => !isGone(connection));
-    bootstrapState.update(connections.map(({ remote }) => remote.hello));
+    // Diagnostics name a peer by the first address in its hello, so put the proven one there.
+    bootstrapState.update(
+      connections.map(({ remote }) => ({ ...remote.hello, addresses: [peers.addressOf(remote)] })),
+    );
     const record = this.#persist(null);
     if (record !== null) this.#reportBootstrapped(record);
     if (bootstrapState.hellos.length < before) endpoint.helloChanged(clock.monotonicMs());

@@ -226,6 +226,14 @@ export class LanHost extends ProcessFixture {
     ip(this.#namespace, `link set ${name} up`);
   }
 
+  /** Adds a first interface that leads to no other host, as the NAT interface of Vagrant does. */
+  addNatInterface(): void {
+    ip(this.#namespace, "link add nat0 index 3 type veth peer name nat1 index 4");
+    ip(this.#namespace, "addr add 10.0.2.15/24 brd + dev nat0");
+    for (const name of ["nat0", "nat1"]) ip(this.#namespace, `link set ${name} up`);
+    ip(this.#namespace, "route add default via 10.0.2.2");
+  }
+
   /** Connects a second interface to an unrelated network, such as a guest Wi-Fi. Returns a function
    *  that removes it. */
   joinOtherNetwork(address: string): () => void {

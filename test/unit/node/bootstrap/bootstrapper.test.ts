@@ -69,7 +69,8 @@ function setUp(
     },
     peers: {
       known: new Map(),
-      localAddress: () => ({ host: "10.0.0.4", port: 7_404 }),
+      reachableHosts: () => ["10.0.0.4"],
+      addressOf: () => ({ host: "10.0.0.1", port: 7_401 }),
       nameOf: (peerId: number) => ({ id: peerId, userHost: null }),
     },
     core: () => (hasJoined ? core : undefined),

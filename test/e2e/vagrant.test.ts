@@ -1,0 +1,47 @@
+/** Tests machines that all have the same first address, as those of Vagrant do. */
+
+import { describe, expect, it } from "vitest";
+import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+
+/** Returns the distinct IP addresses in a text, sorted. */
+function hostsIn(text: string): string[] {
+  return [...new Set(text.match(/\b\d+\.\d+\.\d+\.\d+\b/g))].toSorted();
+}
+
+describe.skipIf(noLanReason !== null)("machines whose first address is 10.0.2.15", () => {
+  it("bootstrap four voters from four numbered peers", async () => {
+    const machines = createLan(4);
+    const peers = machines.map(({ id, address }) => `${id}=${address}`).join(",");
+    for (const machine of machines) {
+      machine.addNatInterface();
+      machine.dropMulticast();
+      const node = machine.up(machine.id, "--peers", peers);
+      if (machine.id === 1) await node.waitForLine(/ up --id 4 .*--size 4$/);
+    }
+    await machines[3]!.runUntil(["status"], /4 of 4 voters/);
+  });
+
+  it("show and suggest the addresses at which they reach each other", async () => {
+    const [first, second] = createLan(2) as [LanHost, LanHost];
+    for (const machine of [first, second]) machine.addNatInterface();
+    // Without a peer, the node cannot know which address is right, so it must name both.
+    await first.up(1).waitForLine(/ on 10\.0\.2\.15:7401 and 10\.77\.0\.1:7401 /);
+    await first.node(1).waitForLine(/ up --id 2 .*--peers 10\.0\.2\.15,10\.77\.0\.1$/);
+    const linesAlone = first.node(1).lines.length;
+    await second.up(2).waitForLine(/ up --id 3 .*--peers 10\.77\.0\.2$/);
+    second.up(3);
+    await first.waitUntilHealthy();
+
+    const expected = [first.address, second.address];
+    for (const machine of [first, second])
+      for (const command of ["status", "status --json", "members", "clusters --json"])
+        expect(hostsIn(await machine.mustRun(command.split(" "))), command).toEqual(expected);
+    expect(await second.mustRun(["leader", "--json"])).toContain("10.77.0.");
+
+    await second.node(3).kill();
+    expect(hostsIn(await second.runUntil(["status"], /2 of 3 voters/))).toEqual(expected);
+    const log = first.node(1).lines.slice(linesAlone + 1);
+    expect(hostsIn(log.join("\n"))).not.toContain("10.0.2.15");
+    await second.restart(3).waitForLine(/ on 10\.77\.0\.2:7403 \(/);
+  });
+});
