@@ -119,10 +119,10 @@ export class RaftClient extends AdminClient {
    *
    * Without the option `key`, the call finds the cluster and its key as the `raft` commands do. It
    * reads RAFT_CLUSTER, RAFT_KEY_FILE and RAFT_PEERS, searches for `raft.key`, and checks which
-   * cluster runs on this machine. Options take precedence over what it finds.
+   * cluster has running or stopped nodes on this machine. Options take precedence.
    *
    * @throws {RaftError} `LOOKUP_FAILED` if a variable or the key file is unusable, or if several
-   *   clusters run on this machine and none is named. `SOCKET_FAILED` if no socket can be opened.
+   *   clusters have nodes here and none is named. `SOCKET_FAILED` if no socket can be opened.
    *
    * @example
    * const client = await RaftClient.connect();

@@ -6,14 +6,11 @@ import { type Parsed, parseFailure, parseInteger } from "../base/parse.ts";
 import { parsePeers } from "../base/peer-spec.ts";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice } from "../diagnostics/format.ts";
-import { chooseCluster } from "../lookup/cluster-choice.ts";
+import { chooseCluster, onlyInstalledCluster } from "../lookup/cluster-choice.ts";
 import { programKeyDirectory } from "../lookup/key-file.ts";
 import { LookupError, type LookupProblem } from "../lookup/lookup-error.ts";
-import {
-  hasLiveHolder,
-  listDefaultDirectories,
-  savedPeerAddresses,
-} from "../lookup/node-directories.ts";
+import { hasLiveHolder, savedPeerAddresses } from "../lookup/node-directories.ts";
+import { candidateClusters, listOwnNodes, ownLogIds } from "../lookup/own-nodes.ts";
 import { currentHost, type HostEnvironment } from "../lookup/paths.ts";
 import {
   CLUSTER_VARIABLE,
@@ -77,11 +74,11 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     if (parsed.ok) return parsed.value;
     throw new LookupError(`invalid value ${quoted(text)} in ${variable}: ${parsed.rule}`);
   };
-  const nodes = listDefaultDirectories(machine);
+  const nodes = listOwnNodes(machine, hasLiveHolder);
   const search = {
     specifiedCluster: options.cluster ?? read(CLUSTER_VARIABLE, parseCluster) ?? null,
     specifiedPath: options.keyFile ?? (environment[KEY_FILE_VARIABLE] || null),
-    listCandidates: () => nodes.filter(hasLiveHolder).map(({ cluster }) => cluster),
+    listCandidates: () => candidateClusters(nodes, onlyInstalledCluster(machine)),
   };
   const { cluster, key, reloadKey } = chooseCluster(search, machine);
   return {
@@ -89,6 +86,7 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     key,
     reloadKey: options.reloadKey ?? reloadKey,
     clusterId: options.clusterId ?? inheritedClusterId(cluster, environment),
+    ownLogIds: () => ownLogIds(listOwnNodes(machine, hasLiveHolder), cluster),
     peers: options.peers ?? read(PEERS_VARIABLE, parsePeers),
     knownAddresses: options.knownAddresses ?? savedPeerAddresses(nodes, cluster),
     loopbackOnly: options.loopbackOnly ?? environment[LOOPBACK_VARIABLE] === "1",

@@ -28,8 +28,10 @@ export interface ClientEnvironment {
 
 /** A client's encrypted connections to nodes, together with discovery. */
 export interface ClientNetwork {
-  /** Returns the connections to all nodes with which a handshake has completed. */
+  /** Returns the connections to the nodes with which a handshake has completed. */
   nodes(): readonly NodeConnection[];
+  /** Returns the connections that `nodes` omits because of `ClientOptions.ownLogIds`. */
+  unrelatedNodes(): readonly NodeConnection[];
   /** Starts a handshake with the node at `address`. Dialing an address repeatedly is harmless. */
   dial(address: Address, maxAttempts?: number): void;
   /** Drops the connection and dials its address again, to obtain the node's current hello. */

@@ -123,8 +123,10 @@ export function unreachableError(
 ): RaftError {
   const { key } = tracker;
   const report = tracker.discoveryReport();
+  const unrelated = tracker.unrelatedNodes()[0]?.remote;
   const details = {
     cluster: key.cluster,
+    unrelatedClusterId: unrelated?.hello.clusterId ?? undefined,
     hasNodeKey: key.node !== null,
     interfaces: report.interfaces,
     methods: report.methods,
@@ -133,7 +135,11 @@ export function unreachableError(
     diagnostics: diagnoseDiscovery(report, key),
   };
 
-  const summary = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}`;
+  const note =
+    unrelated === undefined
+      ? ""
+      : `\nAnother cluster with that name runs at ${unrelated.address.host}. It was ignored, because your data on this machine does not belong to it.`;
+  const summary = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}${note}`;
   return new RaftError("UNREACHABLE", summary, {
     details,
     requestId: name,
@@ -145,7 +151,13 @@ export function unreachableError(
 }
 
 /** Names the discovered clusters that the caller may have meant. Returns null if there are none. */
-function formatOtherClusters({ cluster, discovered }: UnreachableDetails): string | null {
+function formatOtherClusters({
+  cluster,
+  discovered,
+  unrelatedClusterId,
+}: UnreachableDetails): string | null {
+  if (unrelatedClusterId !== undefined)
+    return `To use the other cluster, connect with the clusterId "${unrelatedClusterId}".`;
   const names = new Set(discovered.map((other) => other.cluster));
   if (names.size === 0 || names.has(cluster)) return null;
   const listed = [...names].slice(0, MAX_LISTED_CLUSTERS).map((name) => `"${name}"`);

@@ -117,6 +117,11 @@ export class LeaderTracker {
     return this.#network.nodes();
   }
 
+  /** Returns the nodes that have the cluster's name, but another log than the user's own nodes. */
+  unrelatedNodes(): readonly NodeConnection[] {
+    return this.#network.unrelatedNodes();
+  }
+
   /**
    * Returns one connection per node ID: local nodes first, and then in order of round-trip time.
    * Leaves out nodes that are serving another cluster.
@@ -257,7 +262,9 @@ export class LeaderTracker {
    * has no connection yet.
    */
   hasDiscoveredOtherCluster(): boolean {
-    const connectedIds = this.connections().map(({ remote }) => remote.hello.clusterId);
+    const connectedIds = [...this.connections(), ...this.unrelatedNodes()].map(
+      ({ remote }) => remote.hello.clusterId,
+    );
     return this.discoveryReport().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
       const hasSameNameAndKey = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
       return hasSameNameAndKey && clusterId !== null && !connectedIds.includes(clusterId);

@@ -14,6 +14,7 @@ import {
 import { type Clock, systemClock } from "../os/clock.ts";
 import { datagramSizeLimits } from "../os/host.ts";
 import { Endpoint } from "../transport/endpoint.ts";
+import { isNode, type UdpSocket } from "../transport/types.ts";
 import {
   type OpenUdpResult,
   openUdpSocket,
@@ -23,6 +24,7 @@ import { EndpointDriver } from "./endpoint-driver.ts";
 import type { NetworkListener, ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { KeyReloader } from "./key-reloader.ts";
+import { LogFilter } from "./log-filter.ts";
 import type { ClientOptions } from "./options.ts";
 
 /**
@@ -81,6 +83,7 @@ async function openNetwork(
   });
   if (!opened.ok) throw new RaftError("SOCKET_FAILED", opened.reason, { advice: SAFE_TO_RETRY });
   const { socket } = opened;
+  const filter = new LogFilter(options);
   const endpoint = new Endpoint({
     key: options.key,
     self: { kind: "client" },
@@ -91,8 +94,13 @@ async function openNetwork(
     // buffer.
     receiveWindowBytes: Math.floor(socket.receiveBufferBytes / 2),
     transmit: (datagram, to, plaintext) => socket.send(datagram, to, plaintext),
-    onHello: (connection) => listener.onConnected(connection),
-    onFrame: (connection, frame, nowMs) => listener.onFrame(connection, frame, nowMs),
+    onHello: (connection, hello) => {
+      if (filter.examine(hello)) listener.onConnected(connection);
+    },
+    onFrame: (connection, frame, nowMs) => {
+      if (isNode(connection) && filter.accepts(connection.remote.hello))
+        listener.onFrame(connection, frame, nowMs);
+    },
     onDuplicateId: () => undefined,
   });
   const driver = new EndpointDriver(endpoint, clock);
@@ -121,8 +129,19 @@ async function openNetwork(
     after: clock.after,
   };
   const discovery = await Discovery.open(discoveryOptions, dependencies.discovery);
-  return {
-    nodes: () => endpoint.nodes(),
+  return assembleNetwork(endpoint, driver, discovery, filter, { clock, socket });
+}
+
+function assembleNetwork(
+  endpoint: Endpoint,
+  driver: EndpointDriver,
+  discovery: Discovery,
+  filter: LogFilter,
+  { clock, socket }: { readonly clock: Clock; readonly socket: UdpSocket },
+): ClientNetwork {
+  const network: ClientNetwork = {
+    nodes: () => endpoint.nodes().filter(({ remote }) => filter.accepts(remote.hello)),
+    unrelatedNodes: () => endpoint.nodes().filter(({ remote }) => !filter.accepts(remote.hello)),
     dial(address, maxAttempts) {
       endpoint.dial(address, clock.monotonicMs(), maxAttempts);
       driver.scheduleFlush();
@@ -137,11 +156,17 @@ async function openNetwork(
       driver.scheduleFlush();
     },
     isSending: (connection, attemptId) => endpoint.isSending(connection, attemptId),
-    query: () => discovery.query(),
+    query() {
+      // The user may have wiped the local data that has excluded a node.
+      for (const node of network.unrelatedNodes())
+        if (filter.examine(node.remote.hello)) network.reconnect(node);
+      discovery.query();
+    },
     report: () => discovery.report(),
     async close() {
       driver.stop();
       await Promise.all([discovery.close(), socket.close()]);
     },
   };
+  return network;
 }

@@ -40,9 +40,17 @@ export interface ClientOptions {
   /**
    * The ID of the only cluster that this client may use, taken from an earlier client's
    * `clusterId`. If your program stores log indexes, store this ID with them. By default, the
-   * client uses the first cluster that responds.
+   * client uses the first cluster that responds. Without the option `key`, it ignores a cluster
+   * that has only its name in common with the user's nodes on this machine.
    */
   readonly clusterId?: ClusterId;
+  /**
+   * Returns the IDs of the logs that the user's local nodes have now. Unless the list is empty, the
+   * client ignores clusters with other logs.
+   *
+   * @internal
+   */
+  readonly ownLogIds?: () => readonly ClusterId[];
   /**
    * Returns the current key, typically by reading the key file again, or null if there is none.
    * A long-running client needs this to follow a key rotation. The client switches to the returned
@@ -234,6 +242,7 @@ export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {
   keyFile: stringWhere("a path", (text) => text !== ""),
   key: RULES.key,
   clusterId: RULES.id,
+  ownLogIds: RULES.function,
   reloadKey: RULES.function,
   peers: RULES.peers,
   knownAddresses: arrayOf(

@@ -284,6 +284,11 @@ export interface DiscoveredCluster {
 export interface UnreachableDetails {
   /** The name of the cluster that the client searched for. */
   readonly cluster: string;
+  /**
+   * The ID of a cluster of that name which the client has ignored, because the user's nodes on this
+   * machine do not belong to it. To use that cluster, pass the ID as the option `clusterId`.
+   */
+  readonly unrelatedClusterId?: string;
   /** Whether the client's key also permits starting a node. */
   readonly hasNodeKey: boolean;
   /** The addresses of the local network interfaces from which the client searched. */

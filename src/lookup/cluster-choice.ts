@@ -9,6 +9,8 @@ import type { HostEnvironment } from "./paths.ts";
 
 /** The default name of a cluster. */
 export const DEFAULT_CLUSTER = "raft";
+/** The default name of a cluster that `up --local N` starts. */
+export const LOCAL_CLUSTER = "local";
 
 /** A cluster and the key with which a client connects to it. */
 export interface ChosenCluster {
@@ -44,7 +46,7 @@ export interface KeySearch {
   readonly specifiedCluster: string | null;
   /** The key file that the user specified, or null. */
   readonly specifiedPath: string | null;
-  /** Lists the clusters to choose from if none is named, usually those that run locally. */
+  /** Lists the clusters to choose from if none is named, usually those of the local nodes. */
   readonly listCandidates: () => readonly string[];
   /** True to continue without a key if this user may not read the service's key file. */
   readonly isKeyOptional?: boolean;
@@ -81,24 +83,28 @@ export function findClusterKey(
 }
 
 /**
- * Returns the only cluster that runs on this machine or, if none runs, the only cluster with an
- * installed service. Otherwise returns the default name.
+ * Returns the only one of `candidates` or, if there is none, the only cluster with an installed
+ * service. Otherwise returns the default name.
  *
- * @throws {LookupError} If several clusters are running.
+ * @throws {LookupError} If there are several candidates.
  */
-export function defaultCluster(running: readonly string[], machine: HostEnvironment): string {
-  if (running.length > 0) return chooseOnlyCluster(running);
+export function defaultCluster(candidates: readonly string[], machine: HostEnvironment): string {
+  return chooseOnlyCluster(candidates.length > 0 ? candidates : onlyInstalledCluster(machine));
+}
+
+/** Returns a list with the only cluster that has an installed service, or else an empty list. */
+export function onlyInstalledCluster(machine: HostEnvironment): readonly string[] {
   const installed = installedClusters(machine);
-  return chooseOnlyCluster(installed.length === 1 ? installed : []);
+  return installed.length === 1 ? installed : [];
 }
 
 /**
- * Returns the only cluster name in `running`, or the default name if `running` is empty.
+ * Returns the only cluster name in `candidates`, or the default name if `candidates` is empty.
  *
  * @throws {LookupError} If there are several names.
  */
-export function chooseOnlyCluster(running: readonly string[]): string {
-  const names = [...new Set(running)].toSorted();
+export function chooseOnlyCluster(candidates: readonly string[]): string {
+  const names = [...new Set(candidates)].toSorted();
   if (names.length < 2) return names[0] ?? DEFAULT_CLUSTER;
   throw new LookupError("more than one cluster has nodes on this machine", {
     type: "several clusters",

@@ -10,7 +10,11 @@ import { orNull, toDiskError } from "../os/disk.ts";
 import { listDirectories, readSmallFile } from "../os/file-system.ts";
 import { machineBootId } from "../os/host.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
-import { decodeIdentityFile, MAX_IDENTITY_BYTES } from "../storage/directory/identity-file.ts";
+import {
+  decodeIdentityFile,
+  type Identity,
+  MAX_IDENTITY_BYTES,
+} from "../storage/directory/identity-file.ts";
 import { readStoredHolder } from "../storage/directory/lock-holder.ts";
 import {
   findStateDirectory,
@@ -89,14 +93,15 @@ export function savedPeerAddresses(
 ): readonly Address[] {
   const texts = nodes
     .filter((node) => (cluster ?? node.cluster) === node.cluster)
-    .flatMap(({ directory }) => readSavedAddresses(directory));
+    .flatMap(({ directory }) => Object.values(readStoredIdentity(directory)?.addresses ?? {}));
   return [...new Set(texts)].flatMap((text) => parseAddress(text) ?? []);
 }
 
-function readSavedAddresses(directory: string): readonly string[] {
+/** Reads the identity file of a data directory. Returns null if it is missing or invalid. */
+export function readStoredIdentity(directory: string): Identity | null {
   const file = orNull(() => readSmallFile(join(directory, IDENTITY_FILE), MAX_IDENTITY_BYTES));
-  if (file === null) return [];
+  if (file === null) return null;
   const decoded = decodeIdentityFile(file.bytes);
   const isValid = typeof decoded !== "string" && "identity" in decoded;
-  return isValid ? Object.values(decoded.identity.addresses) : [];
+  return isValid ? decoded.identity : null;
 }

@@ -49,8 +49,6 @@ function booleanFlag(description: string, alias?: string) {
   return { type: "boolean" as const, description, ...(alias === undefined ? {} : { alias }) };
 }
 
-/** The default name of a cluster that `up --local N` starts. */
-export const LOCAL_CLUSTER = "local";
 /** The default timeout of client commands that do not append entries. */
 export const CLIENT_TIMEOUT_MS = 2_000;
 
@@ -96,7 +94,7 @@ export const FLAGS = {
   cluster: valueFlag(
     "NAME",
     "Name of the cluster",
-    `the name stored in the key file; without a key file, the cluster that runs on this machine; if there is none, "${DEFAULT_CLUSTER}"`,
+    `the name stored in the key file; without a key file, the cluster of your running nodes on this machine, or else of your stopped ones; if there is none, "${DEFAULT_CLUSTER}"`,
   ),
   "key-file": valueFlag(
     "FILE",

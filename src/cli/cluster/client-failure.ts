@@ -15,9 +15,7 @@ import {
   formatEntryCount,
   shellQuote,
 } from "../../diagnostics/format.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { inheritedClusterId } from "../../lookup/variables.ts";
-import { LOCAL_CLUSTER } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
 import {
@@ -66,7 +64,8 @@ export function explainClientError(
     : formatErrorSummary(error, suggestions);
   if (error.code === "UNREACHABLE") {
     const details = error.details;
-    const summaries = summarizeLocalNodes(nodesOfCluster(allNodes, details.cluster), suggestions);
+    const nodes = allNodes.filter((node) => node.cluster === details.cluster);
+    const summaries = summarizeLocalNodes(nodes, suggestions);
     return withMessage(
       `${text}\n${formatUnreachable(details, summaries, context.argv, suggestions)}`,
     );
@@ -89,16 +88,6 @@ export function explainClientError(
     }
   }
   return withMessage(lines.join("\n"));
-}
-
-/**
- * Returns the nodes of the cluster called `clusterName`. If that is the default name and has no
- * nodes, returns the nodes of `raft up --local`, because users normally reach those without a name.
- */
-function nodesOfCluster(allNodes: readonly LocalNode[], clusterName: string): readonly LocalNode[] {
-  const nodes = allNodes.filter(({ cluster }) => cluster === clusterName);
-  if (nodes.length > 0 || clusterName !== DEFAULT_CLUSTER) return nodes;
-  return allNodes.filter(({ cluster }) => cluster === LOCAL_CLUSTER);
 }
 
 /**
@@ -142,6 +131,7 @@ export function summarizeLocalNodes(
     return {
       text: `${name} on this machine, but is not running${contents}`,
       startCommand,
+      wipeCommand: suggestions.withExplicitCluster(cluster).wipe(node),
       isSuspended: false,
     };
   });

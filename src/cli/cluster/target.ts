@@ -5,15 +5,21 @@
 
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
-import { chooseCluster, DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import {
+  chooseCluster,
+  DEFAULT_CLUSTER,
+  LOCAL_CLUSTER,
+  onlyInstalledCluster,
+} from "../../lookup/cluster-choice.ts";
 import { findKey } from "../../lookup/key-file.ts";
+import { candidateClusters } from "../../lookup/own-nodes.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import type { ClusterKey } from "../../transport/key.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
+import { pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
-import { listDefaultNodes } from "../host/local-nodes.ts";
+import { readOwnNodes } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
 
 /** The options with which every command selects a cluster and its key. */
@@ -33,9 +39,9 @@ export interface ClusterTarget {
 
 /**
  * Determines the cluster and key from --cluster and --key-file. If neither the options nor a key
- * file name a cluster, chooses the cluster whose nodes run on this machine.
+ * file name a cluster, chooses the cluster of the user's nodes on this machine.
  *
- * @param candidates - The clusters to choose from instead of those with running nodes.
+ * @param candidates - The clusters to choose from instead of those of the local nodes.
  * @param isKeyOptional - True to continue without a key if this user may not read the service's
  *   key. Commands that cover all clusters set it.
  * @throws {CommandError} If an option is invalid, the cluster is ambiguous, or the key file is
@@ -53,7 +59,7 @@ export function readTarget(
   const search = {
     specifiedCluster,
     specifiedPath: args.text("key-file"),
-    listCandidates: () => candidates ?? listRunningClusters(machine),
+    listCandidates: () => candidates ?? listOwnClusters(machine),
     isKeyOptional,
   };
   const { cluster, key, found, reloadKey } = withLookupErrors(() => chooseCluster(search, machine));
@@ -83,7 +89,7 @@ export function readSpecifiedCluster(args: ArgumentReader, context: CommandConte
   return specifiedCluster ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;
 }
 
-/** Returns the cluster of each node that runs on this machine from a default data directory. */
-export function listRunningClusters(machine: HostEnvironment): readonly string[] {
-  return listDefaultNodes(machine).flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
+/** Returns the clusters that the user may mean, according to the nodes on this machine. */
+export function listOwnClusters(machine: HostEnvironment): readonly string[] {
+  return candidateClusters(readOwnNodes(machine), onlyInstalledCluster(machine));
 }

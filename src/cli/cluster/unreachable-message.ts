@@ -10,6 +10,7 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, abbreviateList } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
+import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { CLIENT_TIMEOUT_MS } from "../args/options.ts";
 
 /** The default timeout of client commands, in seconds. */
@@ -21,6 +22,8 @@ export interface LocalNodeSummary {
   readonly text: string;
   /** The command that starts the node, possibly together with others, or null if it is running. */
   readonly startCommand: string | null;
+  /** The command that deletes the data of the node, if it is stopped. */
+  readonly wipeCommand?: string;
   /** True if the node's process is suspended, in which case it cannot respond at any address. */
   readonly isSuspended: boolean;
 }
@@ -46,7 +49,31 @@ export function formatUnreachable(
     ...formatOtherClusters(details, suggestions),
     ...localNodes.map((node) => asParagraph(node.text)),
     ...formatNextSteps(details, localNodes, argv, suggestions),
+    ...formatLeftoverAdvice(details, localNodes),
   ].join("\n");
+}
+
+/** Explains how to reach a discovered cluster if the local data has selected the wrong one. */
+function formatLeftoverAdvice(
+  { cluster, discovered, unrelatedClusterId }: UnreachableDetails,
+  localNodes: readonly LocalNodeSummary[],
+): readonly string[] {
+  const steps: string[] = [];
+  if (unrelatedClusterId !== undefined)
+    steps.push(
+      `If you mean the other cluster, set the environment variable RAFT_CLUSTER_ID=${cluster}:${unrelatedClusterId}`,
+    );
+  const isDemoLeftover =
+    cluster === LOCAL_CLUSTER && discovered.some((other) => other.cluster !== cluster);
+  const commands = localNodes.flatMap(({ wipeCommand }) => wipeCommand ?? []);
+  if (commands.length > 0 && (unrelatedClusterId !== undefined || isDemoLeftover))
+    steps.push(
+      advice(
+        "If the data on this machine is left over and you no longer need its entries, delete it:",
+        ...commands,
+      ),
+    );
+  return steps;
 }
 
 function formatSearchMethods({ interfaces, methods }: UnreachableDetails): readonly string[] {

@@ -7,6 +7,7 @@ import { RaftClient } from "../../client/client.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { savedPeerAddresses } from "../../lookup/node-directories.ts";
+import { ownLogIds } from "../../lookup/own-nodes.ts";
 import { inheritedClusterId } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
@@ -15,7 +16,7 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, pickFlags } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { listDefaultNodes } from "../host/local-nodes.ts";
+import { readOwnNodes } from "../host/local-nodes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import { explainClientError } from "./client-failure.ts";
 import { type ClusterTarget, readTarget } from "./target.ts";
@@ -55,6 +56,8 @@ interface WithClientOptions {
   readonly targetNodeId?: NodeId | null;
   /** True if the command covers all discovered clusters, so the user need not choose one. */
   readonly isForAllClusters?: boolean;
+  /** True to also use a cluster of the right name to which no local node belongs. */
+  readonly acceptsAnyLog?: boolean;
   /** The clusters to choose from if neither a flag nor a key file names one. */
   readonly candidateClusters?: readonly string[] | undefined;
   /** True to explain on a terminal why the command is waiting, if it takes more than a moment. */
@@ -131,6 +134,7 @@ export function readClientSettings(
   {
     defaultTimeoutMs = CLIENT_TIMEOUT_MS,
     isForAllClusters = false,
+    acceptsAnyLog = isForAllClusters,
     candidateClusters,
   }: WithClientOptions,
 ): ClientSettings {
@@ -153,9 +157,12 @@ export function readClientSettings(
       key: currentKey,
       reloadKey,
       clusterId: clusterId ?? inheritedClusterId(cluster, context.machine.environment),
+      ownLogIds: acceptsAnyLog
+        ? undefined
+        : () => ownLogIds(readOwnNodes(context.machine), cluster),
       peers,
       knownAddresses: savedPeerAddresses(
-        listDefaultNodes(context.machine),
+        readOwnNodes(context.machine),
         isForAllClusters ? null : cluster,
       ),
       // The client has the same default, and waits longer for changes unless a timeout is set.

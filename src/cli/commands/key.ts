@@ -2,13 +2,19 @@
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
-import { defaultCluster, findClusterKey, type KeySearch } from "../../lookup/cluster-choice.ts";
+import {
+  defaultCluster,
+  findClusterKey,
+  type KeySearch,
+  onlyInstalledCluster,
+} from "../../lookup/cluster-choice.ts";
 import {
   type FoundKey,
   MAX_KEY_FILE_BYTES,
   serviceKeyPath,
   defaultKeyPaths,
 } from "../../lookup/key-file.ts";
+import { candidateClusters, isTrial } from "../../lookup/own-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import { systemEntropy } from "../../os/entropy.ts";
@@ -29,7 +35,7 @@ import { TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
-import { findLocalNodes } from "../host/local-nodes.ts";
+import { findLocalNodes, readOwnNodes } from "../host/local-nodes.ts";
 import { SERVICE_USER } from "../host/paths.ts";
 import { readUserFile } from "../host/user-file.ts";
 
@@ -95,7 +101,13 @@ export const keyCommand: RaftCommand = {
     if (action === "show") return showKey(findActiveKey(), context);
     if (action === "client") return createClientKey(findActiveKey(), context);
     const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
-    const clusters = running.map((node) => node.cluster);
+    // The name in a key file overrides the local nodes, so it must be theirs even if they are
+    // stopped.
+    const established = readOwnNodes(machine).filter((node) => !isTrial(node));
+    const clusters =
+      running.length > 0
+        ? running.map((node) => node.cluster)
+        : candidateClusters(established, onlyInstalledCluster(machine));
     if (action === "rotate")
       return rotateKey(
         { specifiedCluster, specifiedPath, listCandidates: () => clusters },

@@ -111,7 +111,10 @@ export const recoverCommand: RaftCommand = {
         ignoresNetwork: args.isEnabled("ignore-network"),
         ignoresClock: args.isEnabled("ignore-clock"),
       });
-    return withClient(args, context, run, { reportsLongWait: false });
+    // The directory may belong to another cluster than the known nodes do, and the command must
+    // notice if that cluster still runs.
+    const acceptsAnyLog = args.text("data-dir") !== null;
+    return withClient(args, context, run, { reportsLongWait: false, acceptsAnyLog });
   },
 };
 

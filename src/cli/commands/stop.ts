@@ -17,6 +17,7 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { stopNode } from "../cluster/stop-node.ts";
+import { listOwnClusters } from "../cluster/target.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
@@ -76,6 +77,8 @@ export const stopCommand: RaftCommand = {
     // choose among the clusters that have a node running on this machine.
     const isNodeSpecified = target !== null && target !== "all";
     const running = localNodes.flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
+    const isOnlyStopped =
+      running.length === 0 && new Set(listOwnClusters(context.machine)).size === 1;
     const stopOrRedirect = (commandClient: CommandClient): Promise<ExitCode> =>
       stopNodes(target, localNodes, args, commandClient, context).catch((error: unknown) => {
         throw target === "leader"
@@ -84,7 +87,7 @@ export const stopCommand: RaftCommand = {
       });
     return withClient(args, context, stopOrRedirect, {
       targetNodeId,
-      candidateClusters: isNodeSpecified ? undefined : running,
+      candidateClusters: isNodeSpecified || isOnlyStopped ? undefined : running,
     });
   },
 };

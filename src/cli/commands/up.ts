@@ -9,6 +9,8 @@ import { printable, shellQuote } from "../../base/text.ts";
 import { CommandSuggestions, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
+import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
 import { platformPath } from "../../lookup/paths.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
@@ -25,7 +27,6 @@ import {
   readTail,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
-import { LOCAL_CLUSTER } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   formatSudoAdvice,
@@ -268,6 +269,8 @@ async function runNode(
   };
   const beforeStop = hasServers ? async () => servers?.stop() : undefined;
   const node = await startNodeOrThrow({ ...options, onEvent, beforeStop }, context);
+  if (options.dataDirArgument !== null && service === null)
+    recordCustomDirectory(context.machine, options.dataDir);
   if (hasServers) {
     const { peers, listen, loopbackOnly } = options;
     const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });

@@ -14,7 +14,9 @@ import {
   formatSuspended,
 } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
+import { listCustomDirectories } from "../../lookup/custom-directories.ts";
 import { listNodeDirectories } from "../../lookup/node-directories.ts";
+import { listOwnNodes, type OwnNode } from "../../lookup/own-nodes.ts";
 import {
   findStateDirectory,
   platformPath,
@@ -75,6 +77,11 @@ export function listDefaultNodes(machine: HostEnvironment): readonly LocalNode[]
   ].filter(
     ({ lock, directory }) => lock !== null || orNull(() => hasNoNodeData(directory)) !== true,
   );
+}
+
+/** Returns the nodes that decide which cluster a command addresses. */
+export function readOwnNodes(machine: HostEnvironment): readonly OwnNode[] {
+  return listOwnNodes(machine, ({ directory }) => readLockState(directory) !== null);
 }
 
 /** Returns the nodes that are installed as services, whether or not this user may read them. */
@@ -152,8 +159,9 @@ export function checkTreeAccess(directory: string, levels: number): void {
 }
 
 /**
- * Returns the nodes in the default locations and those in or near the working directory. The search
- * covers two levels of subdirectories, which is the layout of `raft up --local N --data-dir DIR`.
+ * Returns the nodes in the default and the recorded locations, and those in or near the working
+ * directory. The search covers two levels of subdirectories, which is the layout of
+ * `raft up --local N --data-dir DIR`.
  *
  * @param reportedDirectories - More directories to check. Nodes report these paths in their status,
  *   so the paths may belong to other machines.
@@ -172,7 +180,10 @@ export function findLocalNodes(
       const numbered = listDirectories(directory).filter((name) => parseNodeId(name).ok);
       return [directory, ...numbered.map((name) => join(directory, name))];
     });
-  const found = [...new Set([workingDirectory, ...subdirectories, ...reportedDirectories])]
+  const recorded = listCustomDirectories(machine).map(({ directory }) => directory);
+  const found = [
+    ...new Set([workingDirectory, ...subdirectories, ...reportedDirectories, ...recorded]),
+  ]
     .filter((directory) => !includesDirectory(defaultNodes, directory))
     .flatMap((directory) => {
       const identity = readLocalIdentity(directory);
@@ -180,7 +191,10 @@ export function findLocalNodes(
       const { cluster, id } = identity;
       return [{ cluster, id, directory, dataDir: directory, lock: readLockState(directory) }];
     });
-  return [...defaultNodes, ...found];
+  const distinct = found.filter(
+    ({ directory }, at) => !includesDirectory(found.slice(0, at), directory),
+  );
+  return [...defaultNodes, ...distinct];
 }
 
 /**

@@ -3,13 +3,15 @@
 import { isClusterName } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { advice } from "../../diagnostics/format.ts";
+import { candidateClusters } from "../../lookup/own-nodes.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, DEFAULT_ETCD_PORT } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
-import { type ClusterTarget, listRunningClusters, readTarget } from "../cluster/target.ts";
+import { type ClusterTarget, listOwnClusters, readTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { listEtcdPorts } from "../host/etcd-ports.ts";
+import { readOwnNodes } from "../host/local-nodes.ts";
 import { type KvServer, readJson, sendRequest } from "./connection.ts";
 
 const MAX_IDENTITY_BYTES = 4_096;
@@ -39,15 +41,16 @@ export async function createServerFinder(
   args.throwIfInvalid();
   const knownPorts = (): readonly number[] =>
     specifiedPort === 0 ? listEtcdPorts(machine) : [specifiedPort];
-  // Choose the same cluster as other commands do. Without a running node, use the servers that the
-  // user has started or named, but not whichever server has the default port.
-  let candidates = specifiedPort === 0 ? listRunningClusters(machine) : [];
-  if (candidates.length === 0 && args.text("cluster") === null) {
+  // Choose the same cluster as other commands do. Without a running node, also consider the servers
+  // that the user has started or named, but not whichever server has the default port.
+  const nodes = specifiedPort === 0 ? readOwnNodes(machine) : [];
+  let candidates = listOwnClusters(machine);
+  if (!nodes.some(({ isRunning }) => isRunning) && args.text("cluster") === null) {
     const found = await Promise.all(knownPorts().map((port) => probe(port, CLIENT_TIMEOUT_MS)));
-    candidates = found.flatMap((occupant) => (occupant.type === "server" ? occupant.cluster : []));
-    // If the specified port is wrong, the error should name the cluster that the user has meant.
-    const running = listRunningClusters(machine);
-    if (candidates.length === 0 && new Set(running).size === 1) candidates = running;
+    const served = found.flatMap((each) => (each.type === "server" ? each.cluster : []));
+    if (served.length > 0) candidates = candidateClusters(nodes, served);
+    // If the specified port is wrong, the error should say so instead of asking for a cluster.
+    else if (specifiedPort !== 0 && new Set(candidates).size > 1) candidates = [];
   }
   const target = readTarget(args, context, candidates, true);
   return async () => {

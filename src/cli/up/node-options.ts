@@ -8,7 +8,7 @@ import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { DEFAULT_CLUSTER, LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import {
   absolutePath,
   type HostEnvironment,
@@ -20,7 +20,7 @@ import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, pickFlags, LOCAL_CLUSTER } from "../args/options.ts";
+import { customFlag, pickFlags } from "../args/options.ts";
 import { parseEtcdPort, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";

@@ -303,6 +303,7 @@ export class FakeCluster {
         const sent = frame.type === "request" ? { ...frame, body: frame.body.slice() } : frame;
         this.#deliver(() => this.#handleFrame(to, sent));
       },
+      unrelatedNodes: () => [],
       isSending: (_, attemptId) => this.isSending(attemptId),
       query: () => {
         for (const node of this.nodes.values()) {

@@ -16,6 +16,7 @@ import { programKeyDirectory } from "../../../src/lookup/key-file.ts";
 import { machineBootId } from "../../../src/os/host.ts";
 import { acquireLock } from "../../../src/storage/directory/lock.ts";
 import { fakeHost } from "../../support/cli/fake-command-context.ts";
+import { createNodeDirectory } from "../../support/cli/node-directory.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** Creates a machine whose files are all in a temporary directory. */
@@ -40,6 +41,16 @@ function createMachine(environment: Record<string, string> = {}) {
       const key = generateKey(cluster);
       write(path, formatKeyFile(key));
       return key;
+    },
+    /** Creates stopped nodes that were used in this order. The one of "unformed" never joined. */
+    addStoppedNodes(clusters: readonly string[]) {
+      const initialMembers = [{ id: 1, incarnation: "ab".repeat(16) }];
+      for (const [lastUsedMs, cluster] of clusters.entries()) {
+        const member = cluster !== "unformed";
+        const bootstrapRecord = member ? { cluster, initialMembers, predecessor: null } : null;
+        const identity = { cluster, id: 1, member, bootstrapRecord, lastUsedMs };
+        createNodeDirectory(join(root, "state", "raft", cluster, "1"), identity);
+      }
     },
     /** Locks the data directory of a node in the name of the process `pid`. */
     lockNode(cluster: string, pid = process.pid) {
@@ -118,6 +129,33 @@ describe("resolveConnectOptions", () => {
     machine.lockNode("crashed", spawnSync(process.execPath, ["--version"]).pid).abandon();
     machine.lockNode("local");
     expect(machine.resolve().key.cluster).toBe("local");
+  });
+
+  it.each([
+    [["g4"], "g4"],
+    [["local"], "local"],
+    [["local", "unformed"], "unformed"],
+    [["local", "unformed", "g4"], "g4"],
+  ])("chooses among the stopped clusters %j the cluster %s", (clusters, expected) => {
+    const machine = createMachine();
+    machine.addStoppedNodes(clusters);
+    expect(machine.resolve().key.cluster).toBe(expected);
+  });
+
+  it.each(["g5", "local"])(
+    "refuses to choose between a stopped cluster and a later %s",
+    (later) => {
+      const machine = createMachine();
+      machine.addStoppedNodes(["g4", later]);
+      expect(() => machine.resolve()).toThrow(lookupFailure(/more than one cluster/));
+    },
+  );
+
+  it("prefers an installed service to the stopped demo", () => {
+    const machine = createMachine();
+    machine.addStoppedNodes(["local"]);
+    machine.writeKey("etc/raft/orders/raft.key", "orders");
+    expect(machine.resolve().key.cluster).toBe("orders");
   });
 
   it("lists the clusters if several are running and none is named", () => {
