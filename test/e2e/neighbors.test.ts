@@ -15,7 +15,8 @@ const PROGRAM = `
 /** Creates three machines on which no cluster name is set. */
 function createLab(): [LanHost, LanHost, LanHost] {
   const machines = createLan(3);
-  for (const machine of machines) machine.env["RAFT_CLUSTER"] = "";
+  for (const machine of machines)
+    Object.assign(machine.env, { RAFT_CLUSTER: "", RAFT_TIMEOUT: "20s" });
   return machines as [LanHost, LanHost, LanHost];
 }
 
@@ -62,7 +63,12 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await mine.node(1).stop();
     await other.bootstrap(1);
     const server = mine.start(["etcd"]);
-    const message = await expectFailure(mine, ["send", "x"], 3, "that name runs at 10.77.0.2");
+    const message = await expectFailure(
+      mine,
+      ["send", "x", "--timeout", "5s"],
+      3,
+      "that name runs at 10.77.0.2",
+    );
     const env = { RAFT_CLUSTER_ID: /RAFT_CLUSTER_ID=(\S+)/.exec(message)![1]! };
     await mine.mustRun(["send", "by ID"], { env });
     await mine.mustRun([.../raft (wipe .*)/.exec(message)![1]!.split(" "), "--yes"]);

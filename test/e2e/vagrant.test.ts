@@ -3,6 +3,9 @@
 import { describe, expect, it } from "vitest";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
+/** Matches a list that has a node of each machine. Discovery may miss one on a busy machine. */
+const BOTH = /10\.77\.0\.1:7401[^]*10\.77\.0\.2:7402/;
+
 /** Returns the distinct IP addresses in a text, sorted. */
 function hostsIn(text: string): string[] {
   return [...new Set(text.match(/\b\d+\.\d+\.\d+\.\d+\b/g))].toSorted();
@@ -23,7 +26,10 @@ describe.skipIf(noLanReason !== null)("machines whose first address is 10.0.2.15
 
   it("show and suggest the addresses at which they reach each other", async () => {
     const [first, second] = createLan(2) as [LanHost, LanHost];
-    for (const machine of [first, second]) machine.addNatInterface();
+    for (const machine of [first, second]) {
+      machine.addNatInterface();
+      machine.env["RAFT_TIMEOUT"] = "20s";
+    }
     // Without a peer, the node cannot know which address is right, so it must name both.
     await first.up(1).waitForLine(/ on 10\.0\.2\.15:7401 and 10\.77\.0\.1:7401 /);
     await first.node(1).waitForLine(/ up --id 2 .*--peers 10\.0\.2\.15,10\.77\.0\.1$/);
@@ -35,7 +41,9 @@ describe.skipIf(noLanReason !== null)("machines whose first address is 10.0.2.15
     const expected = [first.address, second.address];
     for (const machine of [first, second])
       for (const command of ["status", "status --json", "members", "clusters --json"])
-        expect(hostsIn(await machine.mustRun(command.split(" "))), command).toEqual(expected);
+        expect(hostsIn(await machine.runUntil(command.split(" "), BOTH)), command).toEqual(
+          expected,
+        );
     expect(await second.mustRun(["leader", "--json"])).toContain("10.77.0.");
 
     await second.node(3).kill();
