@@ -115,15 +115,16 @@ function hasHardware(name: string): boolean {
 }
 
 /**
- * Returns a name such as "ana@lab-07", or only the host name if the user is unknown. Control
- * characters are escaped, because other machines print the name.
+ * Returns a name such as "ana@lab-07", or only the host name if the user is unknown. The user name
+ * comes from the environment, or else from the system. Control characters are escaped, because
+ * other machines print the name.
  */
 export function userAtHost(): string {
   let user = process.env["USER"] ?? process.env["LOGNAME"] ?? "";
   try {
-    user = userInfo().username === "unknown" && user !== "" ? user : userInfo().username;
+    if (user === "") user = userInfo().username;
   } catch {
-    // The user ID has no passwd entry, so use the name from the environment.
+    // The user ID has no passwd entry, so the user stays unknown.
   }
   return printable(user === "" || user === "unknown" ? hostname() : `${user}@${hostname()}`);
 }
