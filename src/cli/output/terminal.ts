@@ -272,17 +272,22 @@ function runOutputWorker(): void {
       }
     }
   };
-  parentPort?.on("message", ({ descriptor, text, droppedCount, notice }: WriteRequest) => {
-    let unreported = droppedCount;
+  const writeOrCount = (
+    descriptor: number,
+    text: string | Uint8Array,
+    messageCount: number,
+  ): void => {
     try {
-      write(2, notice);
-      unreported = 0;
       write(descriptor, text);
     } catch {
       // The reader has closed the pipe, or the disk is full. Count the message as dropped and
       // continue, because the failure may be temporary.
-      Atomics.add(counts, 1, unreported + 1);
+      Atomics.add(counts, 1, messageCount);
     }
+  };
+  parentPort?.on("message", ({ descriptor, text, droppedCount, notice }: WriteRequest) => {
+    writeOrCount(2, notice, droppedCount);
+    writeOrCount(descriptor, text, 1);
     Atomics.sub(counts, 0, text.length + 1);
     Atomics.notify(counts, 0);
   });

@@ -112,6 +112,22 @@ describe("OutputThread", () => {
     expect(written.endsWith("there\n")).toBe(true);
   });
 
+  it.skipIf(process.platform !== "linux")("writes standard output if standard error fails", () => {
+    const program = `
+    import { OutputThread } from ${JSON.stringify(source)};
+    import { fstatSync } from "node:fs";
+    const output = new OutputThread();
+    output.write(2, "lost\\n");
+    output.write(1, "first\\n");
+    while (fstatSync(1).size === 0) await Bun.sleep(5);
+    output.write(1, "second\\n");
+    process.exit(0);`;
+    const file = join(temporaryDirectory("output"), "stdout");
+    const args = ["-c", `exec "$0" -e "$1" >"$2" 2>/dev/full`, process.execPath, program, file];
+    spawnSync("bash", args, SPAWN_OPTIONS);
+    expect(readFileSync(file, "utf8")).toBe("first\nsecond\n");
+  });
+
   it.skipIf(process.platform === "win32")(
     "drops and counts messages instead of blocking if nothing reads the output",
     () => {
