@@ -172,13 +172,9 @@ export class LivenessChecker {
       ? cluster.nowMs - startedMs
       : null;
     const sent = electedAfterMs !== null && (await this.#sendsSucceed());
+    // The deadline starts now, because the logs cannot stay equal until the last append has ended.
     const equal =
-      sent &&
-      (await this.#runUntil(
-        () => this.#haveConverged(this.#stillMembers(quorum)),
-        startedMs,
-        CONVERGENCE_DEADLINE_ELECTIONS,
-      ));
+      sent && (await this.#eventually(() => this.#haveConverged(this.#stillMembers(quorum))));
     const ok = equal || this.#shouldStop();
     if (!ok && !this.#isStillQuorum(quorum)) return null;
     if (!ok) {
