@@ -170,8 +170,8 @@ async function duplicateId(fixture: IdentityFixture, random: Random): Promise<vo
 }
 
 /**
- * Moves a second cluster with the same name onto the network. No node may switch clusters, and
- * clients must refuse to choose between the two.
+ * Moves a second cluster with the same name onto the network. No node may switch clusters. A
+ * client must use the cluster of its user's own nodes, and refuse to choose if there are none.
  */
 async function duplicateClusterName(
   local: IdentityFixture,
@@ -191,13 +191,15 @@ async function duplicateClusterName(
   foreign.env["RAFT_MULTICAST_PORT"] = String(local.multicastPort);
   up(foreignIds.slice(between(random, 0, 2)));
   const isRejected = async (): Promise<boolean> => {
-    const { code, stderr } = await local.run(["status", "--timeout", "3s"]);
+    const env = { XDG_STATE_HOME: `${local.directory}/no-nodes` };
+    const { code, stderr } = await local.run(["status", "--timeout", "3s"], { env });
     return code === 8 && /two clusters are named/.test(stderr);
   };
   await until("a client reports the duplicate cluster name", isRejected, OUTPUT_TIMEOUT_MS, 200);
   await Promise.any(
     local.nodes.map((node) => node.waitForLine(DUPLICATE_CLUSTER_NAME, OUTPUT_TIMEOUT_MS)),
   );
+  await local.send();
   await Promise.all(foreign.nodes.map((node) => node.stop()));
   await local.send();
   await local.check();
