@@ -198,10 +198,11 @@ describe.each([
 });
 
 describe("restore (creates a new cluster from a backup or a stopped node's log)", () => {
-  it("writes nothing if the end of the source log is corrupt", () => {
+  it("writes nothing if the end of the source log is corrupt", async () => {
     const corruption = new CorruptionError("the file is incomplete", "0000000002.log", 7);
     const disk = new FakeDisk();
-    const offlineLog = { corruption } as unknown as OfflineLog;
+    const { offlineLog } = await backup();
+    Object.defineProperty(offlineLog, "corruption", { value: corruption });
     expect(() => runToCompletion(restore(offlineLog, disk, NEW_MEMBER))).toThrow(corruption);
     expect(disk.list()).toEqual([]);
   });
