@@ -59,7 +59,7 @@ export const JOIN_STALL_TIMEOUT_MS = 60_000;
  * The default time for a change to complete after the leader has been found. A change needs several
  * syncs in sequence, and each can take seconds on slow disks.
  */
-const CHANGE_TIMEOUT_MS = 15_000;
+export const CHANGE_TIMEOUT_MS = 15_000;
 /** The default interval at which the client polls the leader while it waits for a change. */
 const POLL_INTERVAL_MS = 50;
 /**

@@ -24,7 +24,7 @@ import {
 } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
-import { type CallOptions, CALL_OPTION_RULES } from "./options.ts";
+import { type CallOptions, CALL_OPTION_RULES, DEFAULT_CALL_TIMEOUT_MS } from "./options.ts";
 import type { RpcOptions, RpcClient } from "./rpc.ts";
 import {
   checkArgument,
@@ -34,8 +34,6 @@ import {
   RULES,
   type Rules,
 } from "./validation.ts";
-
-const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 
 /** The delay before a retry if another client's change to the same lease has not committed yet. */
 const CONFLICT_RETRY_DELAY_MS = 20;

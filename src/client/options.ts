@@ -18,6 +18,8 @@ import {
 
 /** The default timeout of an append, in the library, the command line and the HTTP gateway. */
 export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
+/** The default timeout of the calls that do not append entries. */
+export const DEFAULT_CALL_TIMEOUT_MS = 2_000;
 
 /** The options of `RaftClient.connect`. */
 export interface ConnectOptions extends Partial<ClientOptions> {

@@ -9,7 +9,7 @@ import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts"
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
 import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entry-format.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { CLUSTER_VARIABLE, KEY_FILE_VARIABLE, PEERS_VARIABLE } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
@@ -50,7 +50,7 @@ function booleanFlag(description: string, alias?: string) {
 }
 
 /** The default timeout of client commands that do not append entries. */
-export const CLIENT_TIMEOUT_MS = 2_000;
+export const CLIENT_TIMEOUT_MS = DEFAULT_CALL_TIMEOUT_MS;
 
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;

@@ -1,8 +1,9 @@
 /** Opens a client for the duration of one command, configured from the command's options. */
 
-import { parseTimeout } from "../../base/parse.ts";
+import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
 import { parsePeers } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
+import { CHANGE_TIMEOUT_MS } from "../../client/admin.ts";
 import { RaftClient } from "../../client/client.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
@@ -13,7 +14,7 @@ import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { CLIENT_TIMEOUT_MS, pickFlags } from "../args/options.ts";
+import { CLIENT_TIMEOUT_MS, customFlag, pickFlags } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
@@ -26,6 +27,19 @@ const WAIT_NOTICE_DELAY_MS = 1_200;
 
 /** The options of every command that contacts a running cluster. */
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
+
+/** The default of --timeout in the help of a command that changes the cluster's settings. */
+export const CHANGE_TIMEOUT_TEXT = `${formatDurationArgument(CLIENT_TIMEOUT_MS)}, and another ${formatDurationArgument(CHANGE_TIMEOUT_MS)} for the change`;
+
+/** The options of a command that changes the cluster's settings, and waits longer by default. */
+export const CHANGE_FLAGS = {
+  ...CLIENT_FLAGS,
+  timeout: customFlag(
+    "timeout",
+    "Time to wait for the cluster to respond and for the change to complete",
+    CHANGE_TIMEOUT_TEXT,
+  ),
+};
 
 /** An open client, together with the settings that it was opened with. */
 export interface CommandClient {

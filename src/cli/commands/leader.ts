@@ -9,7 +9,12 @@ import { leaderJson } from "../../client/json.ts";
 import type { LeaderInfo } from "../../client/types.ts";
 import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
-import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
+import {
+  CHANGE_FLAGS,
+  CLIENT_FLAGS,
+  withClient,
+  type CommandClient,
+} from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 
@@ -98,7 +103,7 @@ export const transferLeaderCommand: RaftCommand = {
     "The command returns when the new leader has been elected, and prints its node ID, term and address.",
   ],
   positionals: { usage: "[ID]", min: 0, max: 1 },
-  args: CLIENT_FLAGS,
+  args: CHANGE_FLAGS,
   examples: [
     ["transfer-leader", "Move leadership to another voter, for example before maintenance"],
     ["transfer-leader 3", "Make node 3 the leader"],

@@ -13,7 +13,12 @@ import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
-import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
+import {
+  CHANGE_TIMEOUT_TEXT,
+  CLIENT_FLAGS,
+  withClient,
+  type CommandClient,
+} from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { formatStatusReport } from "../output/status-report.ts";
 
@@ -45,6 +50,7 @@ export const membersCommand: RaftCommand = {
     timeout: customFlag(
       "timeout",
       `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${JOIN_STALL_TIMEOUT_MS / 1_000} s without progress`,
+      CHANGE_TIMEOUT_TEXT,
     ),
   },
   json: {

@@ -13,7 +13,7 @@ import { formatRetainer, type RetainingStateMachine } from "../../diagnostics/re
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
-import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
+import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import {
   formatRetained,
@@ -44,7 +44,7 @@ export const retentionCommand: RaftCommand = {
     "To delete old entries once without changing the policy, use `raft trim`.",
   ],
   positionals: { usage: "[SIZE] [AGE] | unlimited", min: 0, max: 2 },
-  args: { yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
+  args: { yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
   json: RETAINED_JSON_HELP,
   examples: [
     ["retention", "Show the policy and the size of the log"],

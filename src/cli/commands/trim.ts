@@ -4,7 +4,7 @@ import { trimBlockedError } from "../../client/failures.ts";
 import { FLAGS } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
 import { confirmTrim, formatAfterChange } from "../cluster/trimming.ts";
-import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
+import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import {
   TRIMMED_ENTRIES_NOTE,
@@ -28,7 +28,7 @@ export const trimCommand: RaftCommand = {
     max: 0,
     suggestFor: (argument) => (parseIndex(argument).ok ? `--before ${argument}` : null),
   },
-  args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
+  args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
   json: RETAINED_JSON_HELP,
   examples: [
     ["trim --before 5000", "Delete entries 1 to 4999, after confirmation"],

@@ -9,6 +9,7 @@ import { readLogSettings } from "../../../../src/cli/output/logger.ts";
 import { loadAllCommands } from "../../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../../../src/client/client.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../../../src/client/options.ts";
 import { datagramSizeLimits } from "../../../../src/os/host.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { outcomeOf, parseLine } from "../../../support/cli/run-command.ts";
@@ -41,7 +42,8 @@ async function effectOf(command: RaftCommand, option: string, argv: readonly str
     const read = vi.spyOn(args, "read");
     await outcomeOf(command.run(args, context));
     // `raft kv` is a client of the etcd server, and does not connect to the cluster.
-    if (option === "timeout" && command.name !== "kv") return connect.mock.lastCall?.[0]?.timeoutMs;
+    if (option === "timeout" && command.name !== "kv")
+      return connect.mock.lastCall?.[0]?.timeoutMs ?? DEFAULT_CALL_TIMEOUT_MS;
     return read.mock.results[read.mock.calls.findIndex(([name]) => name === option)]
       ?.value as unknown;
   }
