@@ -19,6 +19,9 @@ const COMMANDS = [
   ],
 ];
 
+/** A timeout within which all `COMMANDS` reach a node, although they compete for the CPU. */
+const TIME_TO_CONNECT = ["--timeout", "6s"];
+
 /** Asserts that every command in `COMMANDS` prints `advice`, on stdout or stderr. */
 async function expectAdvice(
   fixture: ProcessFixture,
@@ -125,7 +128,7 @@ describe("the advice that client commands print", () => {
     const advice =
       /disagree on its initial members\.?\n +Node 1 uses --size 3\.\n +Node 2 uses --size 5\./;
     for (const node of nodes) await node.waitForLine(/disagree on its initial members/);
-    await expectAdvice(fixture, advice);
+    await expectAdvice(fixture, advice, ...TIME_TO_CONNECT);
   });
 
   it("explains how to restart the unreachable nodes after the quorum is lost", async () => {
@@ -138,6 +141,7 @@ describe("the advice that client commands print", () => {
     await expectAdvice(
       fixture,
       /(\s*Node \d has not responded since \S+\n.*\n.* up --id \d.*\n){2}/,
+      ...TIME_TO_CONNECT,
     );
   });
 
