@@ -6,6 +6,7 @@
 import type { NodeId, NodeIdentity } from "../base/types.ts";
 import { sleep, type Clock } from "../os/clock.ts";
 import { votersOf } from "../raft/membership.ts";
+import type { RaftTimings } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { Peers } from "./peers.ts";
@@ -24,6 +25,7 @@ const NO_CORRUPTION: CorruptionCounts = { found: 0, repaired: 0, unrepaired: 0 }
 /** The dependencies of `collectMetrics`. */
 export interface MetricsDependencies {
   readonly self: Pick<NodeIdentity, "id">;
+  readonly configuredTimings: RaftTimings;
   readonly clock: Clock;
   readonly socket: Pick<UdpSocket, "queueDrops">;
   readonly endpoint: Pick<Endpoint, "counters" | "helloChanged">;
@@ -55,7 +57,7 @@ export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMet
 
 /**
  * Counts this node, if it is a voter, and the voters that it has received a message from within the
- * election timeout or that respond to a probe now.
+ * configured election timeout or that respond to a probe now.
  *
  * The probe is necessary because followers rarely send messages to each other, so the time of the
  * last contact alone would reveal a failure only after several seconds.
@@ -67,9 +69,10 @@ async function countReachableVoters(deps: MetricsDependencies): Promise<number> 
   const voters = votersOf(replica.core.configuration).map(({ id }) => id);
   const { electionMaxMs } = replica.core.timings;
   const startedMs = clock.monotonicMs();
+  const recentSinceMs = startedMs - deps.configuredTimings.electionMaxMs;
   const connectionTo = (id: NodeId) => peers.statusOf(id).connection;
   const isReachable = (id: NodeId): boolean =>
-    id === self.id || (connectionTo(id)?.lastContactMs ?? -Infinity) > startedMs - electionMaxMs;
+    id === self.id || (connectionTo(id)?.lastContactMs ?? -Infinity) > recentSinceMs;
   const mayStillRespond = (id: NodeId): boolean =>
     !isReachable(id) && connectionTo(id) !== undefined;
   if (voters.some(mayStillRespond)) {

@@ -130,6 +130,7 @@ export class RaftNode implements RunningNode {
     const { env, socket, self } = this.#resources;
     return collectMetrics({
       self,
+      configuredTimings: this.#options.timings,
       clock: env.clock,
       socket,
       endpoint,

@@ -82,6 +82,15 @@ describe("a slow cluster", () => {
     expect(await failoverMs(fixture)).toBeLessThan(500);
   }, 120_000);
 
+  it("shows a dead voter in its metrics as early as a fast cluster does", async () => {
+    const fixture = await ScenarioFixture.bootstrapped();
+    await freezeLeader(fixture, 500);
+    fixture.follower().kill();
+    await runForMs(fixture, 500);
+    const metrics = await fixture.waitFor("the scrape", fixture.leader()!.node!.metrics());
+    expect(metrics.reachableVoters).toBe(2);
+  });
+
   it.each([1, 3, 5])("bootstraps with %i voters and syncs of 2 s", async (nodes) => {
     const fixture = await ScenarioFixture.bootstrapped({ nodes, disk: diskWithSyncsOf(2_000) });
     await appendFor(fixture, 10_000);
