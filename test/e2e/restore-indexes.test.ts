@@ -19,10 +19,11 @@ async function restoreAs(
   id: number,
   source: string,
   ...flags: string[]
-): Promise<void> {
+): Promise<string> {
   await fixture.node(id - 1).stop();
-  await fixture.mustRun(["restore", source, "--id", String(id), ...flags]);
+  const output = await fixture.mustRun(["restore", source, "--id", String(id), ...flags]);
   await fixture.up(id).ready();
+  return output;
 }
 
 /** Sends a request for one key, and returns the revision in the response. */
@@ -99,7 +100,9 @@ describe("raft restore --to", () => {
     await fixture.mustRun(["backup", backup]);
     await client.trim(5);
     await fixture.mustRun(["backup", backup]);
-    await restoreAs(fixture, 2, backup, "--to", "4");
+    // A wrong index is reported while the old cluster is still running.
+    await expectRefusal(backup, 999, /ends before it/);
+    expect(await restoreAs(fixture, 2, backup, "--to", "4")).toContain("Left out indexes 5 to 6");
     await fixture.mustRun(["send", "new"]);
     expect(await fixture.mustRun(["log", "--raw"])).toBe("good\na\nb\nnew\n");
     // The old backup has another history after index 4.

@@ -59,7 +59,7 @@ export const restoreCommand: RaftCommand = {
   notes: [
     "DIR is a backup, or the data directory of a stopped node. The command copies its entries into an empty data directory on this machine, and does not change DIR.",
     "The restored cluster starts with one member, whose ID you choose with --id. Start that node with `raft up`. For each other node, delete its old data with `raft wipe`, start it, and add it with `raft members add`. For the full procedure, see `raft help operations`.",
-    "To undo a bad write, pass the index before it to --to. All later entries are left out, as if the backup ended there. `raft log --offline DIR --all` shows the indexes. If DIR cannot reconstruct the state at that index, the error names the indexes that it can.",
+    "To undo a bad write, pass the index before it to --to. All later entries are left out, as if the backup ended there. `raft log --offline DIR --all` shows the indexes, which differ from the revisions of the key-value store. If DIR cannot reconstruct the state at that index, the error names the indexes that it can.",
     ...successorNotes("restored", "the backup"),
     "A backup also stores request IDs, including those of trimmed entries. If a client retries a request from before the backup, the restored cluster therefore does not append a duplicate.",
     "After a restore, a retried request is appended a second time if its request ID is not in the backup. This happens if you deleted the backup file that contained the ID. It also happens if an older version of raft created the backup directory, and the entry had been trimmed before that first backup.",
@@ -121,7 +121,10 @@ async function restoreCluster(
   const suggestions = defaultSuggestions.withExplicitCluster(cluster);
   const discovered = await client.clusters();
   const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
-  if (sameNameClusters.length > 0) throw nameInUseError(cluster, sameNameClusters, suggestions);
+  if (sameNameClusters.length > 0) {
+    if (to !== null) checkBackupReaches(from, to, context);
+    throw nameInUseError(cluster, sameNameClusters, suggestions);
+  }
   if (!args.loopbackOnly() && connectedInterfaces().length === 0)
     terminal.printMessage(
       labeled(
@@ -135,6 +138,7 @@ async function restoreCluster(
   const node = { id, dataDir: isDefault ? null : directory };
   const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
+  let sourceLastIndex: LogIndex;
   try {
     const disk = openRealDisk(directory, false);
     finishWipe(disk);
@@ -143,6 +147,7 @@ async function restoreCluster(
     const source = openOfflineLog(from, context);
     if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
     const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
+    sourceLastIndex = source.log.lastIndex;
     warnOfIncomplete(source, suggestions, context);
     identity = await copyLog(source, end, disk, { cluster, id }, context);
   } catch (error) {
@@ -168,6 +173,7 @@ async function restoreCluster(
   const stored = inspectStateMachines(directory);
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
+    ...formatOmitted(lastIndex + 1, sourceLastIndex),
     ...formatComplete(stored),
     ...formatEtcdReminder(stored),
     advice("To start the node:", suggestions.up(node)),
@@ -176,6 +182,24 @@ async function restoreCluster(
   if (keyPath === null)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
+}
+
+/**
+ * Checks `--to` against a backup, so that the user does not stop a cluster for a restore that
+ * cannot succeed. Does nothing for a node's directory, which is unreadable while the node runs.
+ *
+ * @throws {CommandError} If the backup is corrupt, or cannot reconstruct the state at `to`.
+ */
+function checkBackupReaches(from: string, to: LogIndex, context: CommandContext): void {
+  if (tryInspect(absolutePath(context.machine, from))?.isBackup !== true) return;
+  const source = openOfflineLog(from, context);
+  withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
+}
+
+/** Returns the line that names the indexes that `--to` has left out, if there are any. */
+function formatOmitted(first: LogIndex, last: LogIndex): readonly string[] {
+  if (first > last) return [];
+  return [`Left out ${first === last ? `index ${last}` : `indexes ${first} to ${last}`}.`];
 }
 
 /**
