@@ -104,7 +104,7 @@ function formatLengthenedTimeouts({ nodes }: ClusterStatus): readonly string[] {
       : `Node ${id} has lengthened its election timeout to ${electionTimeoutMs} ms, because ${reason}.`,
   );
   if (lines.length === 0) return [];
-  const outlook = `A failover can take longer until there has been no such delay for ${DELAY_MEMORY_MS / 60_000} minutes.`;
+  const outlook = `A slow disk, a slow network or a paused process can cause such a delay. A failover can take longer until there has been none for ${DELAY_MEMORY_MS / 60_000} minutes.`;
   return [[...lines, outlook].join("\n")];
 }
 
