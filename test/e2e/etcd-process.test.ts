@@ -38,6 +38,9 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
     const standalone = await startEtcdServer(fixture);
     await standalone.ready();
+    expect((await fixture.run(["state-machine", "delete", "etcd"])).stderr).toContain(
+      `the key-value store of cluster "${fixture.cluster}", including all keys and leases`,
+    );
     await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
     expect(await standalone.owner.exited).toMatchObject({ code: 8 });
     await fixture.node(1).waitForLine(/etcd\.deleted/);

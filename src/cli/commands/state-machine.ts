@@ -111,7 +111,7 @@ async function deleteByName(
   const names = rows.map((each) => each.name);
   if (row === undefined) throw notFoundError(name, names, suggestions);
   if (!isConfirmed) {
-    terminal.printMessage(formatDeletionWarning(row, clock.wallMs()));
+    terminal.printMessage(formatDeletionWarning(row, cluster, clock.wallMs()));
     if (!(await confirmAction("Continue?", "Nothing was changed.", context)))
       return EXIT.notApplied;
   }

@@ -4,7 +4,11 @@ import type { LogIndex, WallMs } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatSize, labeled, lines } from "../../diagnostics/format.ts";
-import { incompleteReasonOf, type StateMachineStatus } from "../../protocol/state-machines.ts";
+import {
+  incompleteReasonOf,
+  RESERVED_NAME,
+  type StateMachineStatus,
+} from "../../protocol/state-machines.ts";
 import { type Column, formatTable, left, right } from "./table.ts";
 
 /**
@@ -56,8 +60,14 @@ export function formatStateMachineTable(
 /** Describes what the deletion of a state machine destroys, for the confirmation prompt. */
 export function formatDeletionWarning(
   { name, id, snapshot }: StateMachineStatus,
+  cluster: string,
   nowMs: WallMs,
 ): string {
+  if (name === RESERVED_NAME)
+    return lines(
+      `This will permanently delete the key-value store of cluster "${cluster}", including all keys and leases.`,
+      "Its running etcd servers will stop. A server that you start afterward creates an empty store.",
+    );
   const contents =
     snapshot === null
       ? "the effect of all its commands"
