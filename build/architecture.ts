@@ -30,7 +30,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   // The etcd server also imports src/index.ts, so that it uses only what any program can use.
   etcd: ["os", "base"],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
-  node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
+  node: ["etcd", "diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
   lookup: ["storage", "transport", ...FOUNDATION],
   client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
@@ -128,6 +128,12 @@ const RESTRICTIONS: readonly Restriction[] = [
   ...SIDE_EFFECTS,
   ...layersOf("", ALLOWED_IMPORTS),
   ...layersOf("etcd/", ALLOWED_ETCD_IMPORTS),
+  {
+    message: "A node may use the store only to recognize the commands of a 1.1.0 server.",
+    within: ["node/"],
+    except: ["node/replica/append-validation.ts"],
+    paths: ["etcd/"],
+  },
   {
     message: "Import the file that defines it.",
     except: ["etcd/"],

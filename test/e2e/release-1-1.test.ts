@@ -10,7 +10,7 @@ import {
   extractRelease,
   noPreviousReleaseReason,
 } from "../support/e2e/previous-release.ts";
-import { EtcdEndpoint, startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { EtcdEndpoint, startEtcdCluster, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
 
 if (noPreviousReleaseReason !== null)
   console.warn(`skipped: the tests with release 1.1.0 (${noPreviousReleaseReason})`);
@@ -124,6 +124,20 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.1.0", () =
     expect(await keysOf(server(1))).toEqual(["before", "later"]);
   });
 
+  it("leave a separate server of 1.1.0 able to write and to renew leases", async () => {
+    const { old, current, server, upgrade } = await startOldCluster(1);
+    const separate = await startEtcdServer(old);
+    await separate.ready();
+    await separate.post("lease/grant", { ID: 7, TTL: 600 });
+    await upgrade(1);
+    await current.runUntil(["log", "--all"], /require raft 1\.2\.0/);
+    await separate.ready();
+    await put(separate, "later");
+    const renewal = await separate.post("lease/keepalive", { ID: 7 });
+    expect(renewal).toMatchObject({ result: { TTL: "600" } });
+    expect(await keysOf(server(1))).toEqual(["later"]);
+  });
+
   it("delete the store at the request of the current executable", async () => {
     const { current } = await startOldCluster(1);
     await current.mustRun(["state-machine", "delete", "etcd", "--yes"]);
@@ -161,6 +175,7 @@ describe.skipIf(noPreviousReleaseReason !== null)("a replica of release 1.1.0", 
     for (const call of [
       () => foreign.propose({ type: "put" }),
       () => foreign.propose(Buffer.from("bytes")),
+      () => foreign.propose(Uint8Array.of(1, 2, 3)),
       () => foreign.snapshot(),
       () => client.deleteStateMachine("etcd"),
     ])

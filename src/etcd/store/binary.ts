@@ -67,8 +67,11 @@ export class BinaryWriter {
 export class BinaryReader {
   readonly #bytes: Uint8Array;
   #offset = 0;
+  #remainingIntegers: number;
 
-  constructor(bytes: Uint8Array) {
+  /** @param maxIntegers - The limit on integers and lengths, which bounds the time of decoding. */
+  constructor(bytes: Uint8Array, maxIntegers = Infinity) {
+    this.#remainingIntegers = maxIntegers;
     // The `slice` of a subclass such as `Buffer` may return a view instead of a copy.
     this.#bytes = bytes.constructor === Uint8Array ? bytes : new Uint8Array(bytes);
   }
@@ -80,6 +83,7 @@ export class BinaryReader {
 
   /** Reads a safe integer. */
   integer(): number {
+    if (this.#remainingIntegers-- === 0) throw new RangeError("there are too many values");
     const first = this.#byte();
     let magnitude = first & 0x3f;
     for (let byte = first, weight = 0x40; byte & CONTINUES; weight *= 0x80) {

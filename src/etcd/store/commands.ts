@@ -24,6 +24,7 @@ import type {
 } from "../messages.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
 import { NO_BYTES } from "./keys.ts";
+import { MAX_TXN_OPERATIONS } from "./limits.ts";
 
 /** A change to the store. A request must have passed the checks in validation.ts. */
 export type StoreCommand =
@@ -77,6 +78,9 @@ const CODE = {
   checkpoint: 9,
   setClusterId: 10,
 } as const;
+
+/** A limit that no valid command reaches. A transaction has 3 lists of items with few integers. */
+const MAX_COMMAND_INTEGERS = 3 * MAX_TXN_OPERATIONS * 16;
 
 type FieldValue = Uint8Array | number | bigint | boolean;
 
@@ -223,6 +227,19 @@ export function decodeCommand(encoded: Uint8Array): StoreCommand {
         "If a newer release of raft wrote the command, upgrade this server.",
       { cause },
     );
+  }
+}
+
+/** Reports whether untrusted bytes are exactly one command that a server could have encoded. */
+export function isStoreCommand(encoded: Uint8Array): boolean {
+  try {
+    const reader = new BinaryReader(encoded, MAX_COMMAND_INTEGERS);
+    const command = readCommand(reader);
+    // Check the ID, because a Protocol Buffers message with one string has the same encoding.
+    if (command.type === "setClusterId" && !/^[0-9a-f]{32}$/.test(command.clusterId)) return false;
+    return reader.isAtEnd;
+  } catch {
+    return false;
   }
 }
 

@@ -1,11 +1,27 @@
 /** Checks an untrusted append request, so that every member can process the resulting record. */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { isStoreCommand } from "../../etcd/store/commands.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
 import { checkPayloads, minFormatOf, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
-import { readPrefix, reservedIdOf, VERSIONS_FORMAT } from "../../protocol/state-machines.ts";
+import {
+  PREFIX_BYTES,
+  readPrefix,
+  reservedIdOf,
+  VERSIONS_FORMAT,
+} from "../../protocol/state-machines.ts";
 import type { LogSummary } from "../../state/summary.ts";
+
+/** The offset of the type in MessagePack's ext 8, ext 16 and ext 32, by their first byte. */
+const EXTENSION_TYPE_OFFSETS = new Map([
+  [0xc7, 2],
+  [0xc8, 3],
+  [0xc9, 5],
+]);
+/** The extension type of msgpackr for typed arrays, and the code that follows it. */
+const TYPED_ARRAY = 0x74;
+const UINT8_ARRAY = 1;
 
 /**
  * Returns the reason why the leader must not append a request, or null if the request is valid.
@@ -31,13 +47,29 @@ export function validateAppend(request: AppendRequest, format: number): string |
  * from another program.
  *
  * The library refuses the store's name since release 1.2.0. The library of 1.1.0 does not, and its
- * payloads have version 0. The servers of 1.1.0 use that library too, so it is accepted until the
- * format shows that all members are upgraded. One replica sends all payloads of a request.
+ * payloads have version 0. The servers of 1.1.0 use that library too, and would lose their clients'
+ * leases if they could not write, so the store's own commands are accepted. A chunk cannot be
+ * recognized by itself, and a server works without writing snapshots.
+ *
+ * The check starts when the format shows that every possible leader makes it. One replica sends all
+ * payloads of a request, so the first one identifies the program.
  */
-export function mayMisuseReservedName(request: AppendRequest, summary: LogSummary): boolean {
+export function mayMisuseReservedName(
+  request: AppendRequest,
+  summary: Pick<LogSummary, "format" | "stateMachines">,
+): boolean {
   if (request.type !== "stateMachineAppend" || summary.format < VERSIONS_FORMAT) return false;
   if (hasControlCommand(RECORD_KIND[request.kind])) return false;
   const payload = firstPayloadOf(request.payloads);
   const prefix = readPrefix(payload, 0, payload.length);
-  return prefix?.version === 0 && prefix.id === reservedIdOf(summary.stateMachines);
+  if (prefix?.version !== 0 || prefix.id !== reservedIdOf(summary.stateMachines)) return false;
+  const bytes = request.kind === "command" ? byteArrayIn(payload.subarray(PREFIX_BYTES)) : null;
+  return bytes === null || !isStoreCommand(bytes);
+}
+
+/** Returns the content of a `Uint8Array` that the library has encoded, or null for other values. */
+function byteArrayIn(value: Uint8Array): Uint8Array | null {
+  const at = EXTENSION_TYPE_OFFSETS.get(value[0] ?? 0);
+  if (at === undefined || value[at] !== TYPED_ARRAY || value[at + 1] !== UINT8_ARRAY) return null;
+  return value.subarray(at + 2);
 }
