@@ -303,6 +303,15 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     expect(rows[2]).toContain("The log is empty.");
   });
 
+  it("fits the 16-digit indexes of a restored cluster into their columns", async () => {
+    const page = await openRecording({ events: [startEvent(1, { lastIndex: 1e15 + 4_711 })] });
+    await page.keyboard.press("End");
+    const header = page.locator("thead th").last();
+    expect(await header.textContent()).toMatch(/004,711$/);
+    expect(await header.evaluate((cell) => cell.scrollWidth - cell.clientWidth)).toBe(0);
+    expect(await header.getAttribute("title")).toBe("1,000,000,000,004,711");
+  });
+
   it("needs a bounded number of elements for thousands of steps and terms", async () => {
     const events = nodeIds(2_000).flatMap((term): TraceEvent[] => [
       startEvent(1, { role: "leader", term }, 2 * term),

@@ -51,8 +51,8 @@ export function LogTable(props: LogTableProps): VNode {
             <tr>
               <th scope="col">index</th>
               {columns.map((index) => (
-                <th key={index} scope="col" data-long={index >= 1e8}>
-                  {formatNumber(index)}
+                <th key={index} scope="col" title={formatNumber(index)}>
+                  {formatColumnIndex(index)}
                 </th>
               ))}
             </tr>
@@ -88,6 +88,12 @@ export function LogTable(props: LogTableProps): VNode {
       <Legend />
     </div>
   );
+}
+
+/** Keeps only the last six digits of an index that is too wide, as it is after a restore. */
+function formatColumnIndex(index: LogIndex): string {
+  const text = formatNumber(index);
+  return index < 1e8 ? text : `…${text.slice(-"000,000".length)}`;
 }
 
 interface CellsProps extends RowProps {
