@@ -116,7 +116,11 @@ export function isSuccessorOf(
 ): boolean {
   if (predecessor === null || cluster !== other.cluster || predecessor.clusterId !== logIdOf(other))
     return false;
-  return other.predecessor === null || predecessor.earlierIndexes.includes(other.predecessor.index);
+  const otherGap = indexGaps(other.predecessor).at(-1);
+  if (otherGap === undefined) return true;
+  // Two restores of one backup differ only in where their gaps end.
+  const inherited = indexGaps(predecessor).slice(0, -1);
+  return inherited.some(({ from, to }) => from === otherGap.from && to === otherGap.to);
 }
 
 /** Returns 0 if `first` was restored or recovered from `second`, 1 for the reverse, else null. */

@@ -8,6 +8,7 @@ import type { BootstrapRecord } from "../../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../../src/protocol/cluster-id.ts";
+import { encodeIndexGaps, type IndexGap } from "../../../../src/protocol/successor.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
 
 type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;
@@ -41,6 +42,20 @@ describe("mergeSuccessors (stops an old cluster from voting once a restored clus
     expect(waiting).toEqual(WAITING);
     expect(mergeSuccessors(waiting, BOOTSTRAP_RECORD, false, [])).toEqual(WAITING);
     expect(awaitedSuccessorOf(waiting)?.clusterId).toBe(SUCCESSOR_ID);
+  });
+
+  it("ignores the successor of an earlier restore of the same backup", () => {
+    const withGaps = (...gaps: IndexGap[]): BootstrapRecord => ({
+      ...SUCCESSOR,
+      predecessor: { ...SUCCESSOR.predecessor!, ...encodeIndexGaps(gaps) },
+    });
+    const [first, second] = [
+      { from: 21, to: 4e14 },
+      { from: 21, to: 6e14 },
+    ];
+    const hellos = [helloWith(withGaps(first, { from: 4e14 + 9, to: 5e14 }))];
+    expect(mergeSuccessors([], withGaps(first), false, hellos)).toHaveLength(1);
+    expect(mergeSuccessors([], withGaps(second), false, hellos)).toEqual([]);
   });
 
   it("lets the old cluster's leader keep voting when it discovers the restored cluster", () => {
