@@ -43,8 +43,8 @@ export type EtcdEvent =
 export interface RunEtcdOptions {
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
-  /** The name of the cluster, by which clients can check that they have reached the right port. */
-  readonly cluster: string;
+  /** Returns the body for `GET /raft`, given the current client if there is one yet. */
+  readonly identify: (client: RaftClient | null) => object;
   /** The name of this server in the member list. */
   readonly name: string;
   /** True to create the state machine only when the first call arrives. */
@@ -64,12 +64,13 @@ export interface RunEtcdOptions {
  * @throws {ListenError} If the port is in use or not permitted.
  */
 export async function runEtcd(options: RunEtcdOptions): Promise<"stopped" | "deleted"> {
-  const { port, cluster, clock, signal, onEvent } = options;
+  const { port, clock, signal, onEvent } = options;
   const gate = new ApiGate(clock);
   const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
-  const listener = await listenEtcd({ port, cluster, api: gate.api, onInternalError });
-  const runner = new ServerRunner(gate, listener, options);
   let client: RaftClient | null = null;
+  const identify = (): object => options.identify(client);
+  const listener = await listenEtcd({ port, identify, api: gate.api, onInternalError });
+  const runner = new ServerRunner(gate, listener, options);
   try {
     onEvent({ type: "listening", port: listener.port, url: runner.url });
     for (;;) {

@@ -44,6 +44,17 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     expect(await neighbor.mustRun(["log", "--raw"])).toBe("");
   });
 
+  it("ignores another user's etcd server, although its cluster has the same name", async () => {
+    const [mine, neighbor] = createLab();
+    await mine.bootstrap(1);
+    await mine.node(1).kill();
+    await neighbor.bootstrap(1);
+    const env = { XDG_STATE_HOME: join(mine.directory, "other-user") };
+    await mine.start(["etcd"], { env }).waitForLine(/etcd\.serving/);
+    await expectFailure(mine, ["kv", "put", "a", "b"], 3, /same name.* add --etcd 2379/);
+    expect((await mine.run(["kv", "get", "a", "--etcd", "2379"])).code).toBe(9);
+  });
+
   it("writes to its restored cluster, although a neighbor has the same name", async () => {
     const [mine, partner, neighbor] = createLab();
     const backup = join(mine.directory, "backup");

@@ -7,6 +7,7 @@ import { ignoreRaftError, type RaftError } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
+import { logIdOf } from "../../protocol/cluster-id.ts";
 import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
 import { explainClientError } from "../cluster/client-failure.ts";
@@ -70,7 +71,10 @@ export const etcdCommand: RaftCommand = {
     const reporter = new EventReporter(target, parent, log, context);
     const outcome = await runEtcd({
       port,
-      cluster: target.cluster,
+      identify: (client) => ({
+        raftCluster: target.cluster,
+        logId: client?.bootstrapRecord ? logIdOf(client.bootstrapRecord) : null,
+      }),
       name: hostname(),
       isOnDemand: parent?.isOnDemand ?? false,
       connect: (isReplacement) =>

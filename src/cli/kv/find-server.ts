@@ -3,7 +3,7 @@
 import { isClusterName } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { candidateClusters } from "../../lookup/own-nodes.ts";
+import { candidateClusters, ownLogIds } from "../../lookup/own-nodes.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CLIENT_TIMEOUT_MS, DEFAULT_ETCD_PORT } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
@@ -17,10 +17,12 @@ import { type KvServer, readJson, sendRequest } from "./connection.ts";
 const MAX_IDENTITY_BYTES = 4_096;
 
 /** What listens on one port. */
-type Occupant = { readonly port: number } & (
-  | { readonly type: "server"; readonly cluster: string }
-  | { readonly type: "nothing" | "unresponsive" | "other program" }
-);
+type Occupant = { readonly port: number } &
+  /** `logId` is null if the server has not reached its cluster, or is of release 1.1.0. */
+  (
+    | { readonly type: "server"; readonly cluster: string; readonly logId: string | null }
+    | { readonly type: "nothing" | "unresponsive" | "other program" }
+  );
 
 /** Searches for the server. Call it before each request that follows a long wait. */
 export type FindServer = () => Promise<KvServer>;
@@ -56,8 +58,12 @@ export async function createServerFinder(
   return async () => {
     const ports = new Set([...knownPorts(), specifiedPort || DEFAULT_ETCD_PORT]);
     const probes = [...ports].map((port) => probe(port, Math.max(timeoutMs, CLIENT_TIMEOUT_MS)));
+    // Another user of this machine may serve an unrelated cluster that has the same name.
+    const logIds = specifiedPort === 0 ? ownLogIds(readOwnNodes(machine), target.cluster) : [];
     const isOwn = (occupant: Occupant): boolean =>
-      occupant.type === "server" && occupant.cluster === target.cluster;
+      occupant.type === "server" &&
+      occupant.cluster === target.cluster &&
+      (occupant.logId === null || logIds.length === 0 || logIds.includes(occupant.logId));
     // Take the first match, so that a port that does not respond causes no delay.
     const match = await new Promise<Occupant | null>((resolve) => {
       const checks = probes.map((each) => each.then((found) => isOwn(found) && resolve(found)));
@@ -76,10 +82,11 @@ async function probe(port: number, timeoutMs: number): Promise<Occupant> {
   const timeout = AbortSignal.timeout(timeoutMs);
   try {
     const response = await sendRequest(port, "/raft", null, timeout);
-    const body = (await readJson(response, MAX_IDENTITY_BYTES)) as { raftCluster?: unknown } | null;
-    const cluster = body?.raftCluster;
+    const body = (await readJson(response, MAX_IDENTITY_BYTES)) as Record<string, unknown> | null;
+    const cluster = body?.["raftCluster"];
+    const logId = typeof body?.["logId"] === "string" ? body["logId"] : null;
     return isClusterName(cluster)
-      ? { port, type: "server", cluster }
+      ? { port, type: "server", cluster, logId }
       : { port, type: "other program" };
   } catch (error) {
     if (timeout.aborted) return { port, type: "unresponsive" };
@@ -111,13 +118,13 @@ function noServerError(
   ];
   const lines = [
     `found no etcd server of cluster "${cluster}" ${where}`,
-    ...occupants.flatMap(describeOccupant),
+    ...occupants.flatMap((occupant) => describeOccupant(occupant, cluster)),
     ...(ownPorts.length > 0 ? useAdvice : startAdvice),
   ];
   return new CommandError(lines.join("\n"), EXIT.unreachable, { code: "NO_SERVER" });
 }
 
-function describeOccupant(occupant: Occupant): readonly string[] {
+function describeOccupant(occupant: Occupant, ownCluster: string): readonly string[] {
   const { port } = occupant;
   switch (occupant.type) {
     case "nothing":
@@ -128,7 +135,9 @@ function describeOccupant(occupant: Occupant): readonly string[] {
       return [`Port ${port} belongs to another program, such as etcd itself.`];
     case "server":
       return [
-        `The server on port ${port} belongs to cluster "${occupant.cluster}". To use it, add --cluster ${occupant.cluster}.`,
+        occupant.cluster === ownCluster
+          ? `The server on port ${port} belongs to another cluster with the same name as that of your nodes. To use it, add --etcd ${port}.`
+          : `The server on port ${port} belongs to cluster "${occupant.cluster}". To use it, add --cluster ${occupant.cluster}.`,
       ];
   }
 }

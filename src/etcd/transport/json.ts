@@ -42,9 +42,9 @@ const HTTP_STATUS: Readonly<Record<GrpcStatus, number>> = {
 /**
  * Creates a server that does not listen. Pass it sockets with its `connection` event.
  *
- * @param cluster - The name that `GET /raft` reports. That path is not part of etcd's API.
+ * @param identify - Returns the body for `GET /raft`. That path is not part of etcd's API.
  */
-export function createJsonServer(registry: CallRegistry, cluster: string | null): Server {
+export function createJsonServer(registry: CallRegistry, identify: () => object): Server {
   const machineName = hostname();
   const pipelined = new WeakMap<Socket, number>();
   // Like etcd, the server never closes an idle connection, because a client that is about to reuse
@@ -54,7 +54,7 @@ export function createJsonServer(registry: CallRegistry, cluster: string | null)
     // A failed request or response also emits `close`, which ends its call.
     request.on("error", ignore);
     response.on("error", ignore);
-    const handle = (): void => handleRequest(registry, machineName, cluster, request, response);
+    const handle = (): void => handleRequest(registry, machineName, identify, request, response);
     if (response.socket !== null) return handle();
     // Pipelined requests run one after the other, so that a read sees the write before it.
     const { socket } = request;
@@ -72,7 +72,7 @@ export function createJsonServer(registry: CallRegistry, cluster: string | null)
 function handleRequest(
   registry: CallRegistry,
   machineName: string,
-  cluster: string | null,
+  identify: () => object,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
@@ -83,7 +83,7 @@ function handleRequest(
   const denial = checkAccess(headers.host ?? null, headers.origin ?? null, machineName);
   if (denial !== null) return sendError(response, denial);
   if (path === "/raft" && request.method === "GET")
-    return sendJson(response, 200, Buffer.from(JSON.stringify({ raftCluster: cluster })));
+    return sendJson(response, 200, Buffer.from(JSON.stringify(identify())));
   const method = findMethod(API_PATH.exec(path)?.[1] ?? "");
   if (method === null) {
     const message = /^\/v2(\/|$)/.test(path)

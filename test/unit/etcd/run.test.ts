@@ -26,7 +26,7 @@ async function start() {
   const events: EtcdEvent[] = [];
   const controller = new AbortController();
   const outcome = runEtcd({
-    ...{ port: 0, cluster: "raft", name: "host", isOnDemand: false, clock: systemClock },
+    ...{ port: 0, identify: () => ({}), name: "host", isOnDemand: false, clock: systemClock },
     connect: async () => client,
     signal: controller.signal,
     onEvent: (event) => void events.push(event),
