@@ -190,19 +190,25 @@ export class RequestRouter {
     if (this.#deps.shutdown.isShuttingDown)
       return respond(rejection("stopping", "the node is shutting down"));
     if (request.type === "readAllKinds")
-      return replica.reads.handleRequest({ ...request, type: "read" }, respond, nowMs);
+      return replica.reads.handleRequest({ ...request, type: "read" }, respond, nowMs, from);
     if (request.type === "read") {
       const respondToOldClient: Respond = (response) => respond(limitForOldClient(response));
       const isClient = from.remote.kind === "client";
-      return replica.reads.handleRequest(request, isClient ? respondToOldClient : respond, nowMs);
+      return replica.reads.handleRequest(
+        request,
+        isClient ? respondToOldClient : respond,
+        nowMs,
+        from,
+      );
     }
     if (request.type === "readEntries")
-      return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs);
+      return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs, from);
     if (request.type === "readIndex") {
       if (replica.core.role !== "leader") return respond(rejection("not leader"));
-      return replica.reads.handleRequest(null, respond, nowMs);
+      return replica.reads.handleRequest(null, respond, nowMs, from);
     }
-    if (request.type === "sessions") return replica.reads.handleSessionsRequest(respond, nowMs);
+    if (request.type === "sessions")
+      return replica.reads.handleSessionsRequest(respond, nowMs, from);
     const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
     if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     if (replica.core.role !== "leader") return forward();

@@ -146,8 +146,9 @@ export class LeaseManager {
     const pending = request.type === "get" ? null : this.#maybeAppendChange(request, nowMs);
     if (pending !== null) return pending;
     const token = "token" in request ? request.token : 0;
-    if (request.name !== null && this.#deps.log.state.leases.isHeld({ name: request.name, token }))
-      this.#renewedMs.set(token, nowMs);
+    const isRenewal =
+      request.name !== null && this.#deps.log.state.leases.isHeld({ name: request.name, token });
+    if (isRenewal) this.#renewedMs.set(token, nowMs);
     this.#deps.reads.handleRequest(
       null,
       (response) => {
@@ -156,6 +157,7 @@ export class LeaseManager {
         if (result !== null) respond(result);
       },
       nowMs,
+      isRenewal ? token : null,
     );
     return null;
   }

@@ -8,6 +8,9 @@
  *        or for its timeout.
  *
  * A response never contains an entry that this node does not know to be committed.
+ *
+ * One reader cannot starve the others. It gets at most half of the capacity that they leave, and
+ * its reads move to the end of the queue whenever it has used up the limits of an iteration.
  */
 
 import { buggify } from "../../base/buggify.ts";
@@ -19,12 +22,13 @@ import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { LogRead } from "../../storage/types.ts";
+import type { Connection } from "../../transport/types.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";
 import { TimeSlice } from "../time-slice.ts";
 
-/** The number of pending reads at which the node rejects further reads as "busy". */
+/** The capacity of the queue. The node rejects a read that does not fit as "busy". */
 const MAX_PENDING_READS = 10_000;
 /** The size limit for the records in one read response. The client requests the rest separately. */
 const MAX_RESPONSE_BYTES = 1 << 20;
@@ -50,8 +54,15 @@ const SEEK_COST_BYTES = 16 << 10;
  */
 const RETRY_DELAY_MS = 1;
 
+/**
+ * The source of a read: a connection, or the fencing token of the lease that the read renews. All
+ * other confirmations of the leadership share the value null.
+ */
+type Reader = Connection | LogIndex | null;
+
 /** A read that this node has accepted and not yet responded to. */
 interface PendingRead {
+  readonly reader: Reader;
   readonly respond: Respond;
   /** The client's read request, or null if the caller needs only the read index. */
   readonly request: ReadRequest | null;
@@ -82,10 +93,14 @@ export class ReadQueue {
   lastLeaderContactMs: MonotonicMs | null = null;
   readonly #deps: ReadQueueDependencies;
   readonly #pending = new Map<number, PendingRead>();
+  /** The number of pending reads of each reader that has any. */
+  readonly #pendingCounts = new Map<Reader, number>();
   /** The time for the responses of one iteration, in which thousands of reads can get ready. */
   readonly #slice: TimeSlice;
   #nextId = 1;
   #iterationBytes = 0;
+  /** The last reader that was served within the limits of an iteration. */
+  #lastReader: Reader = null;
 
   constructor(deps: ReadQueueDependencies) {
     this.#deps = deps;
@@ -94,8 +109,18 @@ export class ReadQueue {
 
   /** Resets the limits on bytes and time. Call at the start of every loop iteration. */
   beginIteration(): void {
+    if (this.#slice.isUsedUp || this.#iterationBytes >= MAX_BYTES_PER_ITERATION)
+      this.#moveToEnd(this.#lastReader);
     this.#iterationBytes = 0;
     this.#slice.reset();
+  }
+
+  #moveToEnd(reader: Reader): void {
+    for (const [id, pending] of [...this.#pending]) {
+      if (pending.reader !== reader) continue;
+      this.#pending.delete(id);
+      this.#pending.set(id, pending);
+    }
   }
 
   /**
@@ -103,12 +128,19 @@ export class ReadQueue {
    *
    * @param request - The read, or null to obtain only a read index. Only the leader accepts null.
    */
-  handleRequest(request: ReadRequest | null, respond: Respond, nowMs: MonotonicMs): void {
-    if (this.#pending.size >= MAX_PENDING_READS || buggify("busy read"))
+  handleRequest(
+    request: ReadRequest | null,
+    respond: Respond,
+    nowMs: MonotonicMs,
+    reader: Reader = null,
+  ): void {
+    const count = this.#pendingCounts.get(reader) ?? 0;
+    if (count >= MAX_PENDING_READS - this.#pending.size || buggify("busy read"))
       return respond(rejection("busy", "the node has too many pending reads"));
     const { core } = this.#deps;
     const id = this.#nextId++;
     const pending: PendingRead = {
+      reader,
       respond,
       request,
       index: request?.consistency === "stale" ? core.commitIndex : null,
@@ -118,6 +150,7 @@ export class ReadQueue {
     if (pending.index === null && !this.#requestReadIndex(id, request, nowMs))
       return respond(rejection(core.leader === null ? "no leader" : "not leader"));
     this.#pending.set(id, pending);
+    this.#pendingCounts.set(reader, count + 1);
     if (pending.index !== null) this.#maybeRespond(id, pending, nowMs);
   }
 
@@ -126,7 +159,12 @@ export class ReadQueue {
    * like a read of the first index. The response includes as many of the other entries as the byte
    * limit of the current loop iteration allows.
    */
-  handleEntriesRequest(indexes: readonly LogIndex[], respond: Respond, nowMs: MonotonicMs): void {
+  handleEntriesRequest(
+    indexes: readonly LogIndex[],
+    respond: Respond,
+    nowMs: MonotonicMs,
+    reader: Reader,
+  ): void {
     const [from] = indexes;
     if (from === undefined)
       return respond(rejection("bad request", "the read request contains no index"));
@@ -141,6 +179,7 @@ export class ReadQueue {
       { type: "read", from, maxBytes: 0, consistency, waitMs: 0 },
       onResponse,
       nowMs,
+      reader,
     );
   }
 
@@ -148,7 +187,7 @@ export class ReadQueue {
    * Handles a read of the session table. Like a linearizable read of the log, the request waits
    * until this node has every entry that was committed before the request arrived.
    */
-  handleSessionsRequest(respond: Respond, nowMs: MonotonicMs): void {
+  handleSessionsRequest(respond: Respond, nowMs: MonotonicMs, reader: Reader): void {
     const onResponse: Respond = (response) =>
       respond(
         response.type === "records"
@@ -161,6 +200,7 @@ export class ReadQueue {
       { type: "read", from, maxBytes: 0, consistency, waitMs: 0 },
       onResponse,
       nowMs,
+      reader,
     );
   }
 
@@ -274,10 +314,11 @@ export class ReadQueue {
 
   /** Serves a read whose read index is committed, or postpones it if its records are not ready. */
   #respond(id: number, pending: PendingRead, index: LogIndex, nowMs: MonotonicMs): void {
+    const isOverBudget = this.#iterationBytes >= MAX_BYTES_PER_ITERATION;
+    if (!isOverBudget) this.#lastReader = pending.reader;
     if (pending.request === null)
       return this.#finish(id, pending, { type: "readIndex", index, term: this.#deps.core.term });
     const { from } = pending.request;
-    const isOverBudget = this.#iterationBytes >= MAX_BYTES_PER_ITERATION;
     const response = isOverBudget ? null : this.#readRecords(pending.request, nowMs);
     if (isOverBudget || (response === null && nowMs < pending.deadlineMs))
       pending.pollUntilMs = nowMs + RETRY_DELAY_MS;
@@ -291,6 +332,9 @@ export class ReadQueue {
 
   #finish(id: number, pending: PendingRead, response: Response): void {
     this.#pending.delete(id);
+    const count = this.#pendingCounts.get(pending.reader)! - 1;
+    if (count === 0) this.#pendingCounts.delete(pending.reader);
+    else this.#pendingCounts.set(pending.reader, count);
     pending.respond(response);
   }
 

@@ -103,3 +103,39 @@ describe("ReadQueue with stale reads", () => {
     expect(responses[1]).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 5 });
   });
 });
+
+describe("ReadQueue with several readers", () => {
+  it("keeps room for another reader, however many long polls the first ones send", () => {
+    const { reads, responses, send } = setUp(1);
+    const poll = { type: "read", from: 9, maxBytes: 0, consistency: "stale", waitMs: 99 } as const;
+    const flood = (reader: number): number => {
+      let accepted = 10_000;
+      for (let count = 0; count < 10_000; count++)
+        reads.handleRequest(poll, () => accepted--, 0, reader);
+      return accepted;
+    };
+    expect([1, 2, 3].map(flood)).toEqual([5_000, 2_500, 1_250]);
+    send({ consistency: "stale" });
+    expect(responses).toMatchObject([{ type: "records" }]);
+    reads.processPending(99);
+    expect(flood(1)).toBe(5_000);
+  });
+
+  it("lets the readers take turns if each response uses up an iteration", () => {
+    const { leader, reads } = setUp(1);
+    const served: number[] = [];
+    for (const reader of [1, 1, 1, 1, 1, 2, 2, 3]) {
+      const respondSlowly = (): void => {
+        served.push(reader);
+        leader.nowMs += TIME_SLICE_MS;
+      };
+      reads.handleRequest(null, respondSlowly, 0, reader);
+    }
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 1, 0);
+    for (let iteration = 0; iteration < 7; iteration++) {
+      reads.beginIteration();
+      reads.processPending(leader.nowMs);
+    }
+    expect(served).toEqual([1, 2, 3, 1, 2, 1, 1, 1]);
+  });
+});
