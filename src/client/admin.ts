@@ -55,11 +55,6 @@ import {
 
 /** By default, the client stops waiting for a joining member after this long without progress. */
 export const JOIN_STALL_TIMEOUT_MS = 60_000;
-/**
- * The default time for a change to complete after the leader has been found. A change needs several
- * syncs in sequence, and each can take seconds on slow disks.
- */
-export const CHANGE_TIMEOUT_MS = 15_000;
 /** The default interval at which the client polls the leader while it waits for a change. */
 const POLL_INTERVAL_MS = 50;
 /**
@@ -133,22 +128,11 @@ const RETENTION_POLICY_RULES: Rules<RetentionPolicy> = {
 export class AdminClient extends LeaseClientBase {
   /** The "user@host" under which nodes and other users see this client. */
   protected readonly userHost: string;
-  readonly #isTimeoutSpecified: boolean;
 
   /** @internal */
   constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
     super(rpc, timeoutMs);
     this.userHost = userHost;
-    this.#isTimeoutSpecified = timeoutMs !== undefined;
-  }
-
-  /**
-   * Returns the deadline for a change that starts now, after the leader has been found. That is the
-   * call's `deadlineMs` if the caller has chosen a timeout.
-   */
-  #changeDeadlineMs({ timeoutMs }: CallOptions, deadlineMs: MonotonicMs): MonotonicMs {
-    const isChosen = timeoutMs !== undefined || this.#isTimeoutSpecified;
-    return isChosen ? deadlineMs : this.nowMs + CHANGE_TIMEOUT_MS;
   }
 
   /**
@@ -357,7 +341,7 @@ export class AdminClient extends LeaseClientBase {
     checkOptions(options, CALL_OPTION_RULES);
     let deadlineMs = this.deadlineMs(options);
     const before = await this.#findLeader(deadlineMs);
-    deadlineMs = this.#changeDeadlineMs(options, deadlineMs);
+    deadlineMs = this.changeDeadlineMs(options, deadlineMs);
     if (before.id === to) return { ...before, wasAlreadyLeader: true };
     let failureReason = "no other voter took over before the timeout";
     let nextAttemptMs = -Infinity;
@@ -467,7 +451,7 @@ export class AdminClient extends LeaseClientBase {
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
     let deadlineMs = this.deadlineMs(options);
     const { retention } = await this.#leaderReport(deadlineMs);
-    deadlineMs = this.#changeDeadlineMs(options, deadlineMs);
+    deadlineMs = this.changeDeadlineMs(options, deadlineMs);
     const replacesIndex = options.dryRun === true ? null : retention.index;
     return (
       await this.rpc.request({ type: "retention", replacesIndex, policy }, "leader", deadlineMs)
@@ -491,7 +475,7 @@ export class AdminClient extends LeaseClientBase {
     checkOptions(options, CALL_OPTION_RULES);
     let deadlineMs = this.deadlineMs(options);
     await this.#findLeader(deadlineMs);
-    deadlineMs = this.#changeDeadlineMs(options, deadlineMs);
+    deadlineMs = this.changeDeadlineMs(options, deadlineMs);
     try {
       return (await this.rpc.request({ type: "trim", firstEntry }, "leader", deadlineMs))
         .firstEntry;
@@ -673,7 +657,7 @@ export class AdminClient extends LeaseClientBase {
     callDeadlineMs: MonotonicMs,
   ): Promise<Configuration> {
     const first = configurationOf(await this.#leaderReport(callDeadlineMs));
-    const deadlineMs = this.#changeDeadlineMs(options, callDeadlineMs);
+    const deadlineMs = this.changeDeadlineMs(options, callDeadlineMs);
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {

@@ -256,7 +256,8 @@ export class RaftClient extends AdminClient {
     checkOptions(options, DELETE_STATE_MACHINE_OPTION_RULES);
     const { id, allowReserved, ...callOptions } = options;
     checkNotReserved(name, allowReserved);
-    return deleteStateMachine(this.#tableAccess(callOptions), name, id);
+    const changeMs = this.changeDeadlineMs(callOptions, this.deadlineMs(callOptions)) - this.nowMs;
+    return deleteStateMachine(this.#tableAccess(callOptions), changeMs, name, id);
   }
 
   #tableAccess(options: CallOptions): TableAccess {

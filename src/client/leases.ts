@@ -24,7 +24,12 @@ import {
 } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
-import { type CallOptions, CALL_OPTION_RULES, DEFAULT_CALL_TIMEOUT_MS } from "./options.ts";
+import {
+  type CallOptions,
+  CALL_OPTION_RULES,
+  CHANGE_TIMEOUT_MS,
+  DEFAULT_CALL_TIMEOUT_MS,
+} from "./options.ts";
 import type { RpcOptions, RpcClient } from "./rpc.ts";
 import {
   checkArgument,
@@ -137,10 +142,11 @@ const JOB_RESULT_RULES: Rules<JobResult> = {
 export class LeaseClientBase {
   /** @internal */
   protected readonly rpc: RpcClient;
-  readonly #timeoutMs: number;
+  /** The timeout that the user has chosen for all calls, if any. */
+  readonly #timeoutMs: number | undefined;
 
   /** @internal */
-  constructor(rpc: RpcClient, timeoutMs = DEFAULT_CALL_TIMEOUT_MS) {
+  constructor(rpc: RpcClient, timeoutMs?: number) {
     this.rpc = rpc;
     this.#timeoutMs = timeoutMs;
   }
@@ -156,7 +162,18 @@ export class LeaseClientBase {
    * @internal
    */
   protected deadlineMs({ timeoutMs }: CallOptions = {}): MonotonicMs {
-    return this.nowMs + (timeoutMs ?? this.#timeoutMs);
+    return this.nowMs + (timeoutMs ?? this.#timeoutMs ?? DEFAULT_CALL_TIMEOUT_MS);
+  }
+
+  /**
+   * Returns the deadline for a change that starts now, after the leader has been found. That is the
+   * call's `deadlineMs` if the caller has chosen a timeout.
+   *
+   * @internal
+   */
+  protected changeDeadlineMs({ timeoutMs }: CallOptions, deadlineMs: MonotonicMs): MonotonicMs {
+    const isChosen = timeoutMs !== undefined || this.#timeoutMs !== undefined;
+    return isChosen ? deadlineMs : this.nowMs + CHANGE_TIMEOUT_MS;
   }
 
   /**
@@ -348,9 +365,8 @@ export class LeaseClientBase {
       throw new RaftError("LEASE_NOT_FOUND", `there is no ${KIND_NOUNS[kind]} named "${name}"`);
     checkKind(lease, kind);
     const { token } = lease;
-    const [remaining] = (
-      await this.#request({ type: "release", name, token, deletes: true }, deadlineMs)
-    ).rows;
+    const deletion = { type: "release", name, token, deletes: true } as const;
+    const [remaining] = (await this.#request(deletion, this.changeDeadlineMs({}, deadlineMs))).rows;
     if (remaining?.token !== token) return;
     throw notDeletedError(remaining);
   }

@@ -20,6 +20,11 @@ import {
 export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
 /** The default timeout of the calls that do not append entries. */
 export const DEFAULT_CALL_TIMEOUT_MS = 2_000;
+/**
+ * The default time for a change to complete after the leader has been found. A change needs several
+ * syncs in sequence, and each can take seconds on slow disks.
+ */
+export const CHANGE_TIMEOUT_MS = 15_000;
 
 /** The options of `RaftClient.connect`. */
 export interface ConnectOptions extends Partial<ClientOptions> {
@@ -73,9 +78,9 @@ export interface ClientOptions {
   readonly knownAddresses?: readonly Address[];
   /**
    * The default timeout of each call, in milliseconds. If omitted, it is 5,000 for `send` and 2,000
-   * for other calls, and a transfer, a trim or a change of the members or the retention policy gets
-   * another 15,000 once the leader is found. It does not apply to `renew` or to the calls that take
-   * `JoinOptions`.
+   * for other calls, and a transfer, a trim, a deletion or a change of the members or the retention
+   * policy gets another 15,000 once the leader is found. It does not apply to `renew` or to the
+   * calls that take `JoinOptions`.
    */
   readonly timeoutMs?: number;
   /**

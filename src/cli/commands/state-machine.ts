@@ -8,7 +8,7 @@ import { advice } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { FLAGS } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
+import { CHANGE_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
@@ -26,7 +26,7 @@ export const stateMachineCommand: RaftCommand = {
     "`state-machine delete NAME` permanently deletes the state and stops all replicas. The command asks for confirmation. It needs the cluster key, not a client key, and it works even if the disks are full. A program that replicates the name afterward creates a new state machine, which starts from the initial state.",
   ],
   positionals: { usage: "[list | delete NAME]", min: 0, max: 2, choices: ["list", "delete"] },
-  args: { yes: FLAGS.yes, json: FLAGS.json, ...CLIENT_FLAGS },
+  args: { yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
   json: {
     shape:
       "{cluster, stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}]}",

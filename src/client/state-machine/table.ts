@@ -96,11 +96,13 @@ export async function upgradeStateMachine(
 /**
  * Deletes a state machine, and returns its last row.
  *
+ * @param timeoutMs - The timeout of the deletion itself, after the state machine has been found.
  * @param expectedId - The ID that the state machine must have, or undefined to accept any.
  * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
  */
 export async function deleteStateMachine(
   access: TableAccess,
+  timeoutMs: number,
   name: string,
   expectedId?: LogIndex,
 ): Promise<StateMachineStatus> {
@@ -117,10 +119,11 @@ export async function deleteStateMachine(
     );
   // The request has the ID, so a delayed attempt cannot delete a later state machine of that name.
   const body = { type: "deleteStateMachine", id: row.id, name } as const;
-  await request(access, { ...body, isReserved: name === RESERVED_NAME }).catch((error: unknown) => {
+  const send = (isReserved: boolean) => request({ ...access, timeoutMs }, { ...body, isReserved });
+  await send(name === RESERVED_NAME).catch((error: unknown) => {
     // A node of release 1.1.0 cannot decode the flag, and does not need it.
     if (!isRaftError(error, "UPGRADE_REQUIRED")) throw error;
-    return request(access, { ...body, isReserved: false });
+    return send(false);
   });
   return row;
 }
