@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { DELAY_MEMORY_MS } from "../../src/raft/adaptive-timeout.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";
+import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { diskWithSyncsOf, SLOW_CONDITIONS } from "../support/simulator/nemesis/slowness.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
@@ -110,6 +111,58 @@ describe("a slow cluster", () => {
     const fixture = await ScenarioFixture.bootstrapped();
     fixture.cluster.network.quality = { ...HEALTHY_LINK, minDelayMs: 400, maxDelayMs: 410 };
     expect(await failoverMs(fixture)).toBeLessThan(10_000);
+  });
+});
+
+describe("a client of a cluster with slow disks", () => {
+  const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 60_000 };
+
+  /** Connects a client with the default timeouts and administrative permission. */
+  async function setUp() {
+    const fixture = await ScenarioFixture.bootstrapped();
+    const { cluster } = fixture;
+    const wait = <T>(call: Promise<T>) => fixture.waitFor("the call", call);
+    const client = await wait(cluster.addClient({}, fixture.leader()!.host).connect());
+    const slowDown = (syncMs: number): void => {
+      for (const each of cluster.machines.values()) each.diskQuality = diskWithSyncsOf(syncMs);
+    };
+    return { fixture, client, wait, slowDown };
+  }
+
+  it.each([300, 2_000])("deletes a consumer with syncs of %i ms", async (syncMs) => {
+    const { client, wait, slowDown } = await setUp();
+    const { token } = acquiredLease(await wait(client.acquire("mailer", "consumer", HOLDER)));
+    await wait(client.release("mailer", token));
+    slowDown(syncMs);
+    await wait(client.deleteLease("mailer", "consumer"));
+    expect(await wait(client.leases())).toEqual([]);
+  });
+
+  it("deletes a state machine with syncs of 2 s", async () => {
+    const { client, wait, slowDown } = await setUp();
+    await wait(client.replicate("empty", { initial: () => ({}), apply() {} }));
+    slowDown(2_000);
+    await wait(client.deleteStateMachine("empty"));
+    expect(await wait(client.stateMachines())).toEqual([]);
+  });
+
+  it("reports an unknown outcome if its acquisition commits after the timeout", async () => {
+    const { fixture, client, wait, slowDown } = await setUp();
+    slowDown(2_500);
+    const error = await wait(client.acquire("job", "once", HOLDER).catch((each: unknown) => each));
+    expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    await runForMs(fixture, 6_000);
+    expect(await wait(client.leases())).toMatchObject([{ holder: { id: HOLDER.holderId } }]);
+  });
+
+  it("gets a lock whose acquisition takes longer to commit than its TTL", async () => {
+    const { fixture, client, wait, slowDown } = await setUp();
+    slowDown(3_000);
+    client.send("delays the acquisition by one sync").catch(() => {});
+    await runForMs(fixture, 100);
+    const options = { ...HOLDER, ttlMs: 5_000, timeoutMs: 20_000 };
+    const { token, ttlMs } = acquiredLease(await wait(client.acquire("vip", "lock", options)));
+    expect(await wait(client.renew("vip", token, { ttlMs }))).toBe(true);
   });
 });
 

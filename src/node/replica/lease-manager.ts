@@ -125,7 +125,7 @@ export class LeaseManager {
    *
    * @param respond - Used only if this method returns null. It is called when a quorum has
    *   confirmed the state of the lease, or when a wait ends. It is not called if the client's own
-   *   release is still uncommitted.
+   *   acquisition, release or deletion is still uncommitted.
    * @returns A rejection, or the response to send once the change is committed. Null if there is
    *   nothing to append.
    */
@@ -145,6 +145,7 @@ export class LeaseManager {
     }
     const pending = request.type === "get" ? null : this.#maybeAppendChange(request, nowMs);
     if (pending !== null) return pending;
+    if (request.type !== "get" && this.#handleUncommittedRetry(request, nowMs)) return null;
     const token = "token" in request ? request.token : 0;
     const isRenewal =
       request.name !== null && this.#deps.log.state.leases.isHeld({ name: request.name, token });
@@ -160,6 +161,26 @@ export class LeaseManager {
       isRenewal ? token : null,
     );
     return null;
+  }
+
+  /**
+   * Reports whether `change` repeats an acquisition or a deletion that is not committed yet. Such a
+   * retry gets no response, because the committed state would tell the client that it has failed.
+   * A repeated acquisition renews the lease, because a slow commit could otherwise use up the TTL.
+   */
+  #handleUncommittedRetry(change: LeaseChange, nowMs: MonotonicMs): boolean {
+    const { core, log } = this.#deps;
+    const latest = log.state.leases.get(change.name);
+    if (change.type === "release")
+      return (
+        change.deletes &&
+        latest === undefined &&
+        this.#committedLease(change.name)?.token === change.token
+      );
+    if (change.type !== "acquire" || latest?.holder?.id !== change.holder.id) return false;
+    if (latest.token <= core.commitIndex) return false;
+    this.#renewedMs.set(latest.token, nowMs);
+    return true;
   }
 
   /**
