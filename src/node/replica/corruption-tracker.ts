@@ -12,7 +12,6 @@ import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
-import type { RaftTimings } from "../../raft/types.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
@@ -26,7 +25,6 @@ import { PeerRepair } from "./repair.ts";
 
 /** The dependencies of `CorruptionTracker`. */
 export interface CorruptionTrackerDependencies {
-  readonly timings: Pick<RaftTimings, "electionMaxMs">;
   readonly core: Core;
   readonly store: Pick<OpenedStore, "log" | "hardState" | "minCommitIndexToVote">;
   readonly peers: Pick<Peers, "connectionTo">;
@@ -74,7 +72,7 @@ export class CorruptionTracker {
    * Call this method in every iteration of the event loop.
    */
   tick(nowMs: MonotonicMs): void {
-    const { core, timings } = this.#deps;
+    const { core } = this.#deps;
     const log = this.#log;
     for (const { to } of log.repair.corruptRanges) this.#corruptRangeEnds.add(to);
     if (!log.isStateKnown && this.#reported !== "membership unknown") {
@@ -88,7 +86,7 @@ export class CorruptionTracker {
     const isBlocked =
       core.role === "leader" && (log.repair.corruptRanges.at(-1)?.to ?? 0) > core.commitIndex;
     this.#blockedSinceMs = isBlocked ? Math.min(this.#blockedSinceMs, nowMs) : Infinity;
-    if (nowMs - this.#blockedSinceMs >= STUCK_ELECTION_TIMEOUTS * timings.electionMaxMs) {
+    if (nowMs - this.#blockedSinceMs >= STUCK_ELECTION_TIMEOUTS * core.timings.electionMaxMs) {
       this.#reported = "membership known";
       this.#corruptionTerm = core.term;
       core.reportLogCorrupt(false);

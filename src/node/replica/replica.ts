@@ -206,14 +206,7 @@ export class Replica {
       trimmer,
       append,
     });
-    this.#corruptionTracker = new CorruptionTracker({
-      timings,
-      core,
-      store,
-      peers,
-      endpoint,
-      directory,
-    });
+    this.#corruptionTracker = new CorruptionTracker({ core, store, peers, endpoint, directory });
     this.scrubber = new Scrubber(log, clock);
     this.#divergenceCheck = new DivergenceCheck(this.core, log);
     this.#stallWatch = new StallWatch(this.core);

@@ -1,0 +1,39 @@
+/** Tests when a leader gives up because its uncommitted entries are corrupt. */
+
+import { describe, expect, it, vi } from "vitest";
+import {
+  CorruptionTracker,
+  type CorruptionTrackerDependencies,
+} from "../../../../src/node/replica/corruption-tracker.ts";
+import { STUCK_ELECTION_TIMEOUTS } from "../../../../src/node/replica/leadership-transfer.ts";
+import { stub } from "../../../support/stub.ts";
+
+describe("CorruptionTracker", () => {
+  it("waits longer for a leader's first commit if the election timeout has grown", () => {
+    const timings = { electionMaxMs: 400 };
+    const reportLogCorrupt = vi.fn<(isMembershipUnknown: boolean) => void>();
+    const log = { isStateKnown: true, repair: { corruptRanges: [{ from: 5, to: 6 }] } };
+    const configuration = { members: [] };
+    const tracker = new CorruptionTracker(
+      stub<CorruptionTrackerDependencies>({
+        core: {
+          role: "leader",
+          term: 2,
+          commitIndex: 0,
+          durableIndex: 7,
+          termAt: () => 0,
+          configuration,
+          timings,
+          reportLogCorrupt,
+        },
+        store: { log, hardState: { term: 1 }, minCommitIndexToVote: 0 },
+      }),
+    );
+    tracker.tick(0);
+    timings.electionMaxMs = 1_600;
+    tracker.tick(STUCK_ELECTION_TIMEOUTS * 1_600 - 1);
+    expect(reportLogCorrupt).not.toHaveBeenCalled();
+    tracker.tick(STUCK_ELECTION_TIMEOUTS * 1_600);
+    expect(reportLogCorrupt).toHaveBeenCalledOnce();
+  });
+});
