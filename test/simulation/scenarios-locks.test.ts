@@ -34,6 +34,20 @@ function rejectionOf(description: string, promise: Promise<unknown>): Promise<un
 }
 
 describe("a lock", () => {
+  it("is taken from a dead holder only once one leader has lasted for a whole TTL", async () => {
+    fixture = await ScenarioFixture.bootstrapped();
+    const client = await fixture.connectClient();
+    const ttlElections = ANA.ttlMs / fixture.cluster.electionTimeoutMs;
+    await acquireLock(client, ANA);
+    for (let election = 0; election < 3; election++) {
+      await fixture.replaceLeader();
+      await fixture.runFor(0.6 * ttlElections);
+    }
+    expect((await acquireLock(client, BEN)).acquired).toBe(false);
+    await fixture.runFor(0.5 * ttlElections);
+    expect((await acquireLock(client, BEN)).acquired).toBe(true);
+  });
+
   it("is not granted by an isolated leader that cannot commit the acquisition", async () => {
     fixture = await ScenarioFixture.bootstrapped();
     const oldLeader = fixture.leader()!;
