@@ -85,7 +85,9 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     const running = startWriter(cluster, "steady");
     const written = (): number[] => readTokens(cluster, "steady");
     await until("the command writes", () => written()[0]);
-    await cluster.node((await cluster.leader()).id).kill();
+    // Let the leader hand over, because on a busy machine the nodes may have lengthened their
+    // election timeouts beyond half the TTL. scenarios-with-lock.test.ts covers a crash.
+    await cluster.node((await cluster.leader()).id).stop();
     // Wait long enough that the command would have been killed if no renewal had been confirmed.
     await sleep(4_500);
     const lines = written().length;
