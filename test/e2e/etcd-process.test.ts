@@ -38,7 +38,9 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
     const standalone = await startEtcdServer(fixture);
     await standalone.ready();
-    expect((await fixture.run(["state-machine", "delete", "etcd"])).stderr).toContain(
+    const { stderr } = await fixture.run(["state-machine", "delete", "etcd"]);
+    expect(stderr).toContain("restart all etcd clients");
+    expect(stderr).toContain(
       `the key-value store of cluster "${fixture.cluster}", including all keys and leases`,
     );
     await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
