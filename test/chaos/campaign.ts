@@ -116,7 +116,9 @@ export async function runTrials(
     }
   };
   await Promise.all(
-    Array.from({ length: Math.min(concurrency, target) }, (_, worker) => runWorker(worker)),
+    Array.from({ length: Math.min(concurrency, Math.ceil(target)) }, (_, worker) =>
+      runWorker(worker),
+    ),
   );
   return { completed, failed: failures.length, failures, isUnsafe };
 }

@@ -6,6 +6,7 @@
  *     npm run chaos -- --ci                      do a fixed amount of work, without a time limit
  *     npm run chaos -- --only kill --seconds 30  run some campaigns (NAME,NAME), for 30 s each
  *     --again                                    with --only: update those parts of the scoreboard
+ *     --scale 0.25                               multiply the target of each campaign
  *     --seed 7                                   the first seed (default 1); see also `npm run explore`
  *     --json FILE                                also write the results to FILE as JSON
  *
@@ -68,6 +69,8 @@ interface RunOptions {
   readonly seed: number;
   /** True to use the small targets for CI instead of the targets for a one-hour run. */
   readonly usesCiTargets: boolean;
+  /** The factor by which the target of each campaign is multiplied. */
+  readonly scale: number;
   /**
    * Whether to write the whole scoreboard, update only the selected campaigns, or (if null) leave
    * the scoreboard unchanged.
@@ -98,6 +101,7 @@ function parseOptions(): RunOptions {
       only: { type: "string" },
       again: { type: "boolean", default: false },
       seconds: { type: "string" },
+      scale: { type: "string", default: "1" },
       seed: { type: "string" },
       json: { type: "string" },
       /**
@@ -122,6 +126,7 @@ function parseOptions(): RunOptions {
     seconds,
     seed: seed === undefined ? GATE_SEED : parseInteger("--seed", seed),
     usesCiTargets: ci,
+    scale: parsePositiveNumber("--scale", values.scale),
     // A CI run or a run of selected campaigns must not replace the results of a full run.
     scoreboardMode: again ? "again" : only === undefined && !ci ? "whole" : null,
   };
@@ -214,8 +219,8 @@ class CampaignRunner {
   }
 
   async #runCampaign(campaign: Campaign, seconds: number): Promise<void> {
-    const { seed, usesCiTargets } = this.#options;
-    const target = usesCiTargets ? campaign.targets.ci : campaign.targets.hour;
+    const { seed, scale, usesCiTargets } = this.#options;
+    const target = scale * (usesCiTargets ? campaign.targets.ci : campaign.targets.hour);
     this.#startedCount += 1;
     const reason = campaign.skipReason?.() ?? null;
     const startedMs = performance.now();

@@ -50,7 +50,14 @@ export const SIMULATOR_FLAGS: Readonly<Record<string, readonly string[]>> = {
  * The number of runs within which a campaign must detect a bug. A campaign gets several runs
  * because the timing of real processes varies.
  */
-const MAX_CAMPAIGN_ATTEMPTS = 3;
+const MAX_CAMPAIGN_ATTEMPTS = 15;
+/** The size of each such run, relative to a run in CI. Most bugs show early. */
+const CAMPAIGN_SCALE = 0.2;
+/**
+ * The distance between the first seeds of two such runs. It is odd, because a campaign can treat
+ * even and odd seeds differently, and a short run may use only one seed.
+ */
+const SEEDS_PER_ATTEMPT = 101;
 /** The time after which a suite is considered to hang and is killed. */
 const SUITE_TIMEOUT_SECONDS = 240;
 
@@ -116,9 +123,9 @@ async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
     const suiteResults: SuiteResult[] = [];
     for (const suite of bug.detectedBy) {
       const attempts = isTestFile(suite) || isSimulator(suite) ? 1 : MAX_CAMPAIGN_ATTEMPTS;
-      let suiteResult = await runSuite(directory, suite);
+      let suiteResult = await runSuite(directory, suite, 0);
       for (let attempt = 1; attempt < attempts && suiteResult?.failedCheck === null; attempt++)
-        suiteResult = await runSuite(directory, suite);
+        suiteResult = await runSuite(directory, suite, attempt);
       if (suiteResult !== null) suiteResults.push(suiteResult);
     }
     return suiteResults;
@@ -142,12 +149,16 @@ export function applyEdit({ file, find, replace }: Edit, text: string): string {
 }
 
 /** Runs a suite in the patched copy. Returns null if the suite cannot run on this machine. */
-async function runSuite(directory: string, suite: string): Promise<SuiteResult | null> {
+async function runSuite(
+  directory: string,
+  suite: string,
+  attempt: number,
+): Promise<SuiteResult | null> {
   const startedMs = performance.now();
   const temporary = join(directory, "tmp");
   mkdirSync(temporary, { recursive: true });
   let output = "";
-  for (const command of commandsOf(suite)) {
+  for (const command of commandsOf(suite, attempt)) {
     const child = Bun.spawn([process.execPath, ...command], {
       cwd: directory,
       // Unset CI, so that the suite does not retry after the expected failure.
@@ -172,7 +183,7 @@ async function runSuite(directory: string, suite: string): Promise<SuiteResult |
   return { suite, failedCheck, seconds: (performance.now() - startedMs) / 1_000 };
 }
 
-function commandsOf(suite: string): readonly (readonly string[])[] {
+function commandsOf(suite: string, attempt: number): readonly (readonly string[])[] {
   if (isTestFile(suite)) {
     const vitest = ["--bun", join("node_modules", ".bin", "vitest"), "run", "--pool=threads"];
     const flags = ["--config", "test/vitest.config.ts", "--reporter", "tap-flat", "--bail", "1"];
@@ -182,7 +193,8 @@ function commandsOf(suite: string): readonly (readonly string[])[] {
     const flags = ["--first", "--seeds", String(MAX_SIMULATOR_SEEDS), "--elections", "25"];
     return [["test/support/simulator/run.ts", ...flags, ...SIMULATOR_FLAGS[suite]!]];
   }
-  return [[BUILD_SCRIPT], ["test/chaos/run.ts", "--only", suite, "--ci"]];
+  const flags = ["--ci", `--scale=${CAMPAIGN_SCALE}`, `--seed=${2 + attempt * SEEDS_PER_ATTEMPT}`];
+  return [[BUILD_SCRIPT], ["test/chaos/run.ts", "--only", suite, ...flags]];
 }
 
 function isSimulator(suite: string): boolean {
