@@ -167,7 +167,8 @@ export class LeaseClientBase {
 
   /**
    * Returns the deadline for a change that starts now, after the leader has been found. That is the
-   * call's `deadlineMs` if the caller has chosen a timeout.
+   * call's `deadlineMs` if the caller has chosen a timeout, and otherwise `CHANGE_TIMEOUT_MS` from
+   * now.
    *
    * @internal
    */

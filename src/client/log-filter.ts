@@ -21,7 +21,7 @@ export class LogFilter {
     return clusterId === this.#options.clusterId || this.#logIds.has(logIdOf(bootstrapRecord));
   }
 
-  /** Reports whether the client may use a node. Reads the local data unless that is known. */
+  /** Like `accepts`, but first reads the local nodes' data if the log is not accepted yet. */
   examine(hello: NodeHello): boolean {
     if (hello.bootstrapRecord === null || this.accepts(hello)) return true;
     const logId = logIdOf(hello.bootstrapRecord);

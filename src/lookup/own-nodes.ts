@@ -42,8 +42,9 @@ export function listOwnNodes(
 
 /**
  * Returns the names of the clusters that the user may mean: those of the running nodes or, if none
- * runs, those of the stopped nodes together with `alternatives`. A trial counts only if it is the
- * node that was used last, and there are no alternatives.
+ * runs, those of the stopped nodes together with `alternatives`. A stopped node of the demo, or
+ * one that has never been part of a cluster, counts only if it was used last and there are no
+ * alternatives.
  *
  * @param alternatives - Clusters that this machine uses otherwise, for example through a service.
  */
@@ -56,13 +57,13 @@ export function candidateClusters(
   const lastUsedMs = ({ identity }: OwnNode): number => identity?.lastUsedMs ?? 0;
   const [latest] = nodes.toSorted((a, b) => lastUsedMs(b) - lastUsedMs(a));
   const stopped = nodes.filter(
-    (node) => !isTrial(node) || (node === latest && alternatives.length === 0),
+    (node) => !isDemoOrUnused(node) || (node === latest && alternatives.length === 0),
   );
   return [...stopped.map(({ cluster }) => cluster), ...alternatives];
 }
 
 /** Reports whether a node belongs to `raft up --local`, or has never been part of a cluster. */
-export function isTrial({ cluster, identity }: OwnNode): boolean {
+export function isDemoOrUnused({ cluster, identity }: OwnNode): boolean {
   return cluster === LOCAL_CLUSTER || identity?.bootstrapRecord === null;
 }
 

@@ -494,8 +494,7 @@ export class DataDirectory {
     this.#isDirty = false;
   }
 
-  /** Like `#save`, for a change that is safe to lose. If the disk is full, `tick` writes it
-   *  later. */
+  /** Saves a change that is safe to lose. If the disk is full, `tick` writes it later. */
   #saveOrDefer(change: Partial<Identity>): void {
     this.#identity = { ...this.#identity, ...change };
     this.#isDirty = !writeIdentityUnlessFull(this.#disk, this.#identity);

@@ -457,6 +457,7 @@ export class Peers {
     const remoteHostsAdvertised = [...this.known.values()]
       .filter(({ address }) => isRemote(address))
       .flatMap(({ hello }) => hello.addresses.map(({ host }) => host));
+    // An address that another machine also has, such as one behind NAT, cannot identify this one.
     const unique = external.filter((host) => !remoteHostsAdvertised.includes(host));
     const reached = directory
       .rememberedAddresses()

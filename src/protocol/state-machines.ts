@@ -277,6 +277,7 @@ export function encodePrefixed(prefix: PayloadPrefix, content: Uint8Array): Uint
   writeU64(bytes, 0, prefix.id);
   writeU64(bytes, 8, prefix.senderId);
   writeU64(bytes, 16, prefix.counter);
+  // The counter has 6 bytes, so the version overwrites the first 2 of the 8 that were just written.
   writeU16(bytes, 16, prefix.version);
   bytes.set(content, PREFIX_BYTES);
   return bytes;

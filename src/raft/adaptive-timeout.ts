@@ -64,7 +64,7 @@ export class AdaptiveTimeout {
   }
 
   /**
-   * Lengthens the timeout toward a delay, unless that delay is an outage.
+   * Lengthens the timeout after a delay, by a factor of at most `MAX_GROWTH`. Ignores an outage.
    *
    * @param cause - The words that precede the duration in `reason`, such as "a commit took".
    */
@@ -75,8 +75,10 @@ export class AdaptiveTimeout {
     this.cover(cause, delayMs, nowMs, MAX_GROWTH * this.#timeoutAt(startedMs));
   }
 
-  /** Lengthens the timeout in one step until it covers `delayMs`, or reaches `limitMs` or the
-   *  cap. */
+  /**
+   * Lengthens the timeout in one step until it covers `delayMs`, or reaches `limitMs` or
+   * `MAX_ADAPTED_TIMEOUT_MS`. Unlike `recordDelay`, it also counts a delay above that maximum.
+   */
   cover(cause: string, delayMs: number, nowMs: MonotonicMs, limitMs = Infinity): void {
     if (!this.isSignificant(delayMs)) return;
     let timeoutMs = this.configured.electionMinMs;

@@ -141,8 +141,7 @@ export class Core {
     return this.#state.isLogStateKnown;
   }
 
-  /** The timings in effect. After false alarms, the election timeouts exceed the configured
-   *  ones. */
+  /** The timings in effect. After false alarms, they have longer election timeouts. */
   get timings(): RaftTimings {
     return this.#state.timings;
   }

@@ -51,7 +51,7 @@ export function quorumContactMs(state: CoreState, leadership: LeaderState): Mono
   );
 }
 
-/** Remembers the leader that this follower is giving up, if that leader has been silent. */
+/** Suspects the current leader of a crash if it has been silent. Call before replacing it. */
 export function maybeSuspectLeader(state: CoreState): void {
   const { leader, leaderContactMs: sinceMs } = state;
   if (leader === null || !state.timeout.isSignificant(state.nowMs - sinceMs)) return;
@@ -69,7 +69,7 @@ export function maybeSuspectFollowers(state: CoreState, leadership: LeaderState)
   state.suspicion = { bootIds, sinceMs, cause: QUORUM_SILENCE };
 }
 
-/** Measures the silence of `from` if this node had given that process up. */
+/** Measures the silence of `from` if this node has suspected that process of a crash. */
 export function detectFalseAlarm(state: CoreState, from: NodeIdentity): void {
   const { suspicion } = state;
   if (suspicion === null || !suspicion.bootIds.includes(from.bootId)) return;

@@ -52,7 +52,7 @@ export interface CoreState {
   leader: NodeIdentity | null;
   /** The time of the last message from a leader, or when this node started or stepped down. */
   leaderContactMs: MonotonicMs;
-  /** The silent processes that this node last gave up. Null once one of them is heard again. */
+  /** The processes that this node last suspected of a crash. Null once one proves to be alive. */
   suspicion: Suspicion | null;
   /** The start times of the elections and pre-votes that recently timed out, by their round. */
   readonly expiredCampaigns: Map<number, MonotonicMs>;

@@ -179,7 +179,7 @@ export function readClientSettings(
         readOwnNodes(context.machine),
         isForAllClusters ? null : cluster,
       ),
-      // The client has the same default, and waits longer for changes unless a timeout is set.
+      // Omit the client's own default, because passing it would also limit the wait for a change.
       ...((args.text("timeout") !== null || timeoutMs !== CLIENT_TIMEOUT_MS) && { timeoutMs }),
       multicastPort,
       loopbackOnly: args.loopbackOnly(),

@@ -14,7 +14,7 @@ import {
   serviceKeyPath,
   defaultKeyPaths,
 } from "../../lookup/key-file.ts";
-import { candidateClusters, isTrial } from "../../lookup/own-nodes.ts";
+import { candidateClusters, isDemoOrUnused } from "../../lookup/own-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import { systemEntropy } from "../../os/entropy.ts";
@@ -103,7 +103,7 @@ export const keyCommand: RaftCommand = {
     const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
     // The name in a key file overrides the local nodes, so it must be theirs even if they are
     // stopped.
-    const established = readOwnNodes(machine).filter((node) => !isTrial(node));
+    const established = readOwnNodes(machine).filter((node) => !isDemoOrUnused(node));
     const clusters =
       running.length > 0
         ? running.map((node) => node.cluster)

@@ -74,10 +74,11 @@ export const stopCommand: RaftCommand = {
     const localNodes = findLocalNodes(context.machine);
     const targetNodeId = typeof target === "number" ? target : null;
     // If the user specified a node, choose the cluster as every other command does. Otherwise,
-    // choose among the clusters that have a node running on this machine.
+    // choose among the clusters that have a node running on this machine. If none runs, use the
+    // cluster of the stopped nodes, provided that there is only one.
     const isNodeSpecified = target !== null && target !== "all";
     const running = localNodes.flatMap(({ lock, cluster }) => (lock === null ? [] : cluster));
-    const isOnlyStopped =
+    const hasOneStoppedCluster =
       running.length === 0 && new Set(listOwnClusters(context.machine)).size === 1;
     const stopOrRedirect = (commandClient: CommandClient): Promise<ExitCode> =>
       stopNodes(target, localNodes, args, commandClient, context).catch((error: unknown) => {
@@ -87,7 +88,7 @@ export const stopCommand: RaftCommand = {
       });
     return withClient(args, context, stopOrRedirect, {
       targetNodeId,
-      candidateClusters: isNodeSpecified || isOnlyStopped ? undefined : running,
+      candidateClusters: isNodeSpecified || hasOneStoppedCluster ? undefined : running,
     });
   },
 };

@@ -17,12 +17,15 @@ import { type KvServer, readJson, sendRequest } from "./connection.ts";
 const MAX_IDENTITY_BYTES = 4_096;
 
 /** What listens on one port. */
-type Occupant = { readonly port: number } &
-  /** `logId` is null if the server has not reached its cluster, or is of release 1.1.0. */
-  (
-    | { readonly type: "server"; readonly cluster: string; readonly logId: string | null }
-    | { readonly type: "nothing" | "unresponsive" | "other program" }
-  );
+type Occupant = { readonly port: number } & (
+  | {
+      readonly type: "server";
+      readonly cluster: string;
+      /** The ID of the log. Null if the server has not reached its cluster, or runs 1.1.0. */
+      readonly logId: string | null;
+    }
+  | { readonly type: "nothing" | "unresponsive" | "other program" }
+);
 
 /** Searches for the server. Call it before each request that follows a long wait. */
 export type FindServer = () => Promise<KvServer>;

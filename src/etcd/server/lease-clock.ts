@@ -24,6 +24,7 @@ export class LeaseClock {
   #term: Term;
   /** The start of the first write since the last successful one, or Infinity if there is none. */
   #writingSinceMs: MonotonicMs = Infinity;
+  /** The longest outage that `takeOutageMs` has not returned yet, or null if there is none. */
   #outageMs: number | null = null;
 
   constructor(clock: Clock, replica: Pick<StoreReplica, "msSinceContact" | "appliedTerm">) {

@@ -42,6 +42,7 @@ interface LeaseTimer {
   readonly lease: StoreLease;
   /** The time on the lease clock at which the age of the lease equals its TTL. */
   readonly ttlEndMs: number;
+  /** The time that the lease may outlive its TTL, because of an outage since its last renewal. */
   readonly graceMs: number;
   /** The number of the first tick at or after the end of the grace period. */
   readonly tick: number;

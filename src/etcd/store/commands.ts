@@ -79,7 +79,10 @@ const CODE = {
   setClusterId: 10,
 } as const;
 
-/** A limit that no valid command reaches. A transaction has 3 lists of items with few integers. */
+/**
+ * The limit on the integers that `isStoreCommand` decodes. It allows 16 for each item in the three
+ * lists of a transaction: the comparisons, and the operations on success and on failure.
+ */
 const MAX_COMMAND_INTEGERS = 3 * MAX_TXN_OPERATIONS * 16;
 
 type FieldValue = Uint8Array | number | bigint | boolean;

@@ -127,6 +127,7 @@ export class ReadQueue {
    * Handles a read request, and calls `respond` once, either immediately or later.
    *
    * @param request - The read, or null to obtain only a read index. Only the leader accepts null.
+   * @param reader - The source whose share of the queue this read uses.
    */
   handleRequest(
     request: ReadRequest | null,

@@ -114,6 +114,7 @@ export function firstRestorableIndex(log: OfflineLog): LogIndex {
   if (firstIndex === 1) return result;
   const isComplete = (row: StateMachineRow) => incompleteReasonOf(row, firstIndex) === null;
   let table = log.stateBeforeFirstEntry().summary.stateMachines;
+  // The state machines that cannot raise the result further, because they are complete or deleted.
   const resolvedIds = new Set(table.rows.filter(isComplete).map(({ id }) => id));
   for (let next = firstIndex; next <= log.lastIndex;) {
     const { bytes, lastIndex } = log.read(next, READ_CHUNK_BYTES);
