@@ -49,9 +49,6 @@ function booleanFlag(description: string, alias?: string) {
   return { type: "boolean" as const, description, ...(alias === undefined ? {} : { alias }) };
 }
 
-/** The default timeout of client commands that do not append entries. */
-export const CLIENT_TIMEOUT_MS = DEFAULT_CALL_TIMEOUT_MS;
-
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;
 
@@ -109,7 +106,7 @@ export const FLAGS = {
   timeout: valueFlag(
     "TIME",
     "Time to wait for the cluster to respond",
-    formatDurationArgument(CLIENT_TIMEOUT_MS),
+    formatDurationArgument(DEFAULT_CALL_TIMEOUT_MS),
   ),
   "data-dir": valueFlag(
     "DIR",

@@ -5,16 +5,16 @@
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { MIN_DISCOVERY_MS } from "../../client/failures.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, abbreviateList } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
-import { CLIENT_TIMEOUT_MS } from "../args/options.ts";
 
 /** The default timeout of client commands, in seconds. */
-const DEFAULT_TIMEOUT_SECONDS = CLIENT_TIMEOUT_MS / 1_000;
+const DEFAULT_TIMEOUT_SECONDS = DEFAULT_CALL_TIMEOUT_MS / 1_000;
 
 /** A description of a node on this machine that belongs to the unreachable cluster. */
 export interface LocalNodeSummary {

@@ -4,7 +4,7 @@ import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
 import { parsePeers } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
-import { CHANGE_TIMEOUT_MS } from "../../client/options.ts";
+import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { savedPeerAddresses } from "../../lookup/node-directories.ts";
@@ -14,7 +14,7 @@ import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { CLIENT_TIMEOUT_MS, customFlag, pickFlags } from "../args/options.ts";
+import { customFlag, pickFlags } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
@@ -29,7 +29,7 @@ const WAIT_NOTICE_DELAY_MS = 1_200;
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
 
 /** The default of --timeout in the help of a command that changes the cluster's settings. */
-export const CHANGE_TIMEOUT_TEXT = `${formatDurationArgument(CLIENT_TIMEOUT_MS)}, and another ${formatDurationArgument(CHANGE_TIMEOUT_MS)} for the change`;
+export const CHANGE_TIMEOUT_TEXT = `${formatDurationArgument(DEFAULT_CALL_TIMEOUT_MS)}, and another ${formatDurationArgument(CHANGE_TIMEOUT_MS)} for the change`;
 
 /** The options of a command that changes the cluster's settings, and waits longer by default. */
 export const CHANGE_FLAGS = {
@@ -146,7 +146,7 @@ export function readClientSettings(
   args: ArgumentReader,
   context: CommandContext,
   {
-    defaultTimeoutMs = CLIENT_TIMEOUT_MS,
+    defaultTimeoutMs = DEFAULT_CALL_TIMEOUT_MS,
     isForAllClusters = false,
     acceptsAnyLog = isForAllClusters,
     candidateClusters,
@@ -180,7 +180,9 @@ export function readClientSettings(
         isForAllClusters ? null : cluster,
       ),
       // Omit the client's own default, because passing it would also limit the wait for a change.
-      ...((args.text("timeout") !== null || timeoutMs !== CLIENT_TIMEOUT_MS) && { timeoutMs }),
+      ...((args.text("timeout") !== null || timeoutMs !== DEFAULT_CALL_TIMEOUT_MS) && {
+        timeoutMs,
+      }),
       multicastPort,
       loopbackOnly: args.loopbackOnly(),
       userHost: userAtHost(),

@@ -9,12 +9,13 @@ import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../bench/ent
 import type { Verification } from "../../bench/entry-tracker.ts";
 import { LoadGenerator } from "../../bench/load-generator.ts";
 import type { LoadStats } from "../../bench/types.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../os/entropy.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { BENCH, CLIENT_TIMEOUT_MS, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
+import { BENCH, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
 import { parseSeconds } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -174,7 +175,7 @@ async function readLastEntryIndex({
   timeoutMs,
 }: CommandClient): Promise<number> {
   let last = 0;
-  const readTimeoutMs = isTimeoutSpecified ? timeoutMs : CLIENT_TIMEOUT_MS;
+  const readTimeoutMs = isTimeoutSpecified ? timeoutMs : DEFAULT_CALL_TIMEOUT_MS;
   for await (const { index } of client.log({ last: 1, timeoutMs: readTimeoutMs })) last = index;
   return last;
 }

@@ -3,7 +3,7 @@
 
 import { once } from "node:events";
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_SEND_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import {
   type Gateway,
@@ -12,7 +12,7 @@ import {
   openGateway,
 } from "../../http/gateway.ts";
 import { localHosts } from "../../os/host.ts";
-import { CLIENT_TIMEOUT_MS, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
@@ -76,7 +76,7 @@ export const httpCommand: RaftCommand = {
       else {
         // Warn if the cluster is unreachable, because its name may be mistyped. Keep the gateway
         // running, because the nodes may start later.
-        void client.status({ timeoutMs: CLIENT_TIMEOUT_MS }).catch((error: unknown) => {
+        void client.status({ timeoutMs: DEFAULT_CALL_TIMEOUT_MS }).catch((error: unknown) => {
           const failure = explain(error);
           if (failure instanceof CommandError && !signal.aborted)
             log({ event: "http.cluster_unavailable", message: failure.message });

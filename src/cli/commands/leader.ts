@@ -6,8 +6,9 @@
 import { formatAddress } from "../../base/hosts.ts";
 import { parseTimeout } from "../../base/parse.ts";
 import { leaderJson } from "../../client/json.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import type { LeaderInfo } from "../../client/types.ts";
-import { CLIENT_TIMEOUT_MS, customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   CHANGE_FLAGS,
@@ -22,7 +23,7 @@ import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
  * The maximum duration of one attempt of `raft leader --wait`. Each attempt chooses the cluster
  * again, because the default cluster can change while the command waits.
  */
-const MAX_ATTEMPT_MS = 4 * CLIENT_TIMEOUT_MS;
+const MAX_ATTEMPT_MS = 4 * DEFAULT_CALL_TIMEOUT_MS;
 
 /** The declaration of `raft leader`. */
 export const leaderCommand: RaftCommand = {
@@ -66,12 +67,16 @@ export const leaderCommand: RaftCommand = {
     args.throwIfInvalid();
     // Double the timeout after each attempt, because the first timeout may be too short on a busy
     // machine.
-    for (let attemptMs = CLIENT_TIMEOUT_MS; ; attemptMs = Math.min(2 * attemptMs, MAX_ATTEMPT_MS)) {
+    for (
+      let attemptMs = DEFAULT_CALL_TIMEOUT_MS;
+      ;
+      attemptMs = Math.min(2 * attemptMs, MAX_ATTEMPT_MS)
+    ) {
       const remainingMs = deadlineMs - clock.monotonicMs();
       // If too little time remains for two full attempts, give all of that time to this attempt.
       const isLastAttempt = !shouldWait || remainingMs < 2 * attemptMs;
       const timeoutMs = isLastAttempt ? Math.max(0, remainingMs) : attemptMs;
-      const reportsLongWait = attemptMs === CLIENT_TIMEOUT_MS;
+      const reportsLongWait = attemptMs === DEFAULT_CALL_TIMEOUT_MS;
       const show = async ({ client }: CommandClient): Promise<ExitCode> => {
         const leader = await client.leader(shouldWait ? { wait: true, timeoutMs } : {});
         const text = args.isEnabled("json")

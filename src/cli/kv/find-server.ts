@@ -2,10 +2,11 @@
 
 import { isClusterName } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { candidateClusters, ownLogIds } from "../../lookup/own-nodes.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { CLIENT_TIMEOUT_MS, DEFAULT_ETCD_PORT } from "../args/options.ts";
+import { DEFAULT_ETCD_PORT } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
 import { type ClusterTarget, listOwnClusters, readTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
@@ -51,7 +52,9 @@ export async function createServerFinder(
   const nodes = specifiedPort === 0 ? readOwnNodes(machine) : [];
   let candidates = listOwnClusters(machine);
   if (!nodes.some(({ isRunning }) => isRunning) && args.text("cluster") === null) {
-    const found = await Promise.all(knownPorts().map((port) => probe(port, CLIENT_TIMEOUT_MS)));
+    const found = await Promise.all(
+      knownPorts().map((port) => probe(port, DEFAULT_CALL_TIMEOUT_MS)),
+    );
     const served = found.flatMap((each) => (each.type === "server" ? each.cluster : []));
     if (served.length > 0) candidates = candidateClusters(nodes, served);
     // If the specified port is wrong, the error should say so instead of asking for a cluster.
@@ -60,7 +63,9 @@ export async function createServerFinder(
   const target = readTarget(args, context, candidates, true);
   return async () => {
     const ports = new Set([...knownPorts(), specifiedPort || DEFAULT_ETCD_PORT]);
-    const probes = [...ports].map((port) => probe(port, Math.max(timeoutMs, CLIENT_TIMEOUT_MS)));
+    const probes = [...ports].map((port) =>
+      probe(port, Math.max(timeoutMs, DEFAULT_CALL_TIMEOUT_MS)),
+    );
     // Another user of this machine may serve an unrelated cluster that has the same name.
     const logIds = specifiedPort === 0 ? ownLogIds(readOwnNodes(machine), target.cluster) : [];
     const isOwn = (occupant: Occupant): boolean =>
@@ -74,7 +79,9 @@ export async function createServerFinder(
     });
     if (match !== null) return { port: match.port, timeoutMs, suggestions: target.suggestions };
     const otherPorts = listEtcdPorts(machine).filter((port) => !ports.has(port));
-    const others = await Promise.all(otherPorts.map((port) => probe(port, CLIENT_TIMEOUT_MS)));
+    const others = await Promise.all(
+      otherPorts.map((port) => probe(port, DEFAULT_CALL_TIMEOUT_MS)),
+    );
     const ownPorts = others.filter(isOwn).map(({ port }) => port);
     throw noServerError(target, await Promise.all(probes), specifiedPort, ownPorts);
   };
