@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { hostname } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { orNull } from "../os/disk.ts";
 import {
   isDirectory,
@@ -40,7 +40,8 @@ export function recordCustomDirectory(machine: HostEnvironment, directory: strin
     writeFileAtomically(join(state, FOLDER_NAME, hash + suffix), Buffer.from(directory));
     // Keep the records of other machines, which may share this home directory.
     for (const record of records)
-      if (record.file.endsWith(suffix) && !isDirectory(record.directory)) removeFile(record.file);
+      if (basename(record.file).slice(HASH_DIGITS) === suffix && !isDirectory(record.directory))
+        removeFile(record.file);
   });
 }
 
