@@ -49,14 +49,12 @@ const endToEnd = ["test/e2e/*.test.ts"];
 const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
 
 /**
- * End-to-end tests that wait for a minute or more. Their project starts first, because Vitest
- * orders projects by name, so the other tests run during the wait.
+ * End-to-end tests that keep both cores busy, and therefore run one file at a time. Next to them,
+ * other tests miss deadlines that cannot be extended, such as Patroni's.
  */
-const longWaits = ["test/e2e/{etcd-patroni,slow-disks}.test.ts"];
-
-/** End-to-end tests that keep both cores busy, and therefore run one file at a time. */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-*,raft-bench,resource-usage,simulate}.test.ts",
+  "test/e2e/{etcd-patroni,ui-live,ui-replay}.test.ts",
 ];
 
 const measuresCoverage = process.argv.includes("--coverage");
@@ -134,12 +132,11 @@ export default defineConfig({
         sequence: { groupOrder: 0 },
       },
       { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
-      { ...onExecutable, name: "full:apps", include: longWaits, sequence: { groupOrder: 1 } },
       {
         ...onExecutable,
         name: "full:e2e",
         include: endToEnd,
-        exclude: [...mainPaths, ...longWaits, ...exclusive],
+        exclude: [...mainPaths, ...exclusive],
         sequence: { groupOrder: 1 },
       },
       {

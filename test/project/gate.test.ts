@@ -51,7 +51,7 @@ describe("the Vitest projects", () => {
   });
 
   it.each([
-    ["true", ["quick:e2e", "full:apps", "full:e2e", "full:exclusive"]],
+    ["true", ["quick:e2e", "full:e2e", "full:exclusive"]],
     ["", []],
   ])("retry only the set-up of end-to-end tests, and only in CI (CI=%j)", async (ci, expected) => {
     const retried = (await loadProjects(ci)).filter(({ retry }) => (retry?.count ?? 0) > 0);
