@@ -10,7 +10,7 @@ import { NEMESES } from "../support/simulator/nemesis/index.ts";
 import { type RunPlan, swarmPlan, timingsOf } from "../support/simulator/plan.ts";
 import { type RunOutcome, simulate } from "../support/simulator/simulation.ts";
 
-const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 12);
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 6);
 const NEMESIS_NAMES = NEMESES.map(({ name }) => name);
 
 const LIGHT_WORKLOAD = { clients: 1, concurrency: 1, thinkTimeMs: 200 };

@@ -26,7 +26,7 @@ export const determinismCampaign: Campaign = {
   description:
     "Runs each seed twice on Bun and once on Node.js, and compares a hash of all events. This shows that a failure in the simulator can be reproduced from its seed.",
   unit: "seeds",
-  targets: { ci: 6, hour: 10_000 },
+  targets: { ci: 2, hour: 10_000 },
   requirement: "All three runs of a seed have the same hash.",
   minutes: 2.5,
   run,

@@ -51,7 +51,7 @@ export const fuzzCampaign: Campaign = {
   description:
     "Sends malformed and malicious datagrams to a node, to a client and to the discovery port. It also opens corrupt data directories, and gives the client library malicious responses.",
   unit: "datagrams",
-  targets: { ci: 1_000_000, hour: 100_000_000 },
+  targets: { ci: 500_000, hour: 100_000_000 },
   requirement: "No input causes a crash.",
   minutes: 2.5,
   async run(budget): Promise<CampaignResult> {

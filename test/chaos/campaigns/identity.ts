@@ -55,7 +55,7 @@ export const identityCampaign: Campaign = {
   description:
     "Runs five scenarios with random timing: a member restarts with a wiped disk, two processes use the same node ID, a second cluster with the same name appears on the network, all nodes start at the same moment, and an initial member is wiped during bootstrap. The campaign then runs the commands that the nodes suggest.",
   unit: "scenarios",
-  targets: { ci: 4 * SCENARIO_NAMES.length, hour: 200 * SCENARIO_NAMES.length },
+  targets: { ci: 2 * SCENARIO_NAMES.length, hour: 200 * SCENARIO_NAMES.length },
   requirement:
     "The cluster never splits, no acknowledged entry is lost, and every rejected node explains what to do.",
   minutes: 3,

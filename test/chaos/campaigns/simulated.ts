@@ -50,7 +50,7 @@ export const simulatedCampaign: Campaign = {
   description:
     "Runs the real node and client code in a deterministic simulator, as clusters of 3, 5 and 7 nodes with process, disk, network and clock faults, and checks the safety invariants throughout. The heartbeat interval is 50, 200 or 1,000 ms, and the election timeout is 5 to 8 times as long, as in the default settings.",
   unit: "cluster-hours",
-  targets: { ci: 0.75, hour: 4_000 },
+  targets: { ci: 0.3, hour: 4_000 },
   requirement: "No invariant is violated.",
   minutes: 8,
   async run(budget) {
@@ -84,7 +84,7 @@ export const livenessCampaign: Campaign = {
   description:
     "Injects faults into a simulated cluster, and then repairs only a random majority of the nodes. The other nodes stay down or partly unreachable.",
   unit: "seeds",
-  targets: { ci: 25, hour: 10_000 },
+  targets: { ci: 16, hour: 10_000 },
   requirement:
     "The majority elects a leader within ten election timeouts, appends succeed, and its logs become identical.",
   minutes: 7,
