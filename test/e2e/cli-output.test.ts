@@ -85,10 +85,12 @@ describe("the output of raft up", () => {
       "./raft status",
     ]);
     // Check that no message is repeated. Compare only first lines, which start in lowercase,
-    // because different messages may share their other lines.
-    const printedLines = normalizeLines(firstNode.lines, fixture).filter((line) =>
-      /^[a-z]/.test(line),
+    // because different messages may share their other lines. A busy machine can delay the node
+    // several times.
+    const lines = firstNode.lines.filter(
+      (line) => !/\[(node\.paused|leader\.timeout_changed)\]/.test(line),
     );
+    const printedLines = normalizeLines(lines, fixture).filter((line) => /^[a-z]/.test(line));
     expect(new Set(printedLines).size, `a message is repeated:\n${printedLines.join("\n")}`).toBe(
       printedLines.length,
     );

@@ -40,9 +40,9 @@ describe.runIf(canTrace)("a cluster with slow disks on all nodes", () => {
     await fixture.mustRun(["kv", "put", "disk", "slow", ...PATIENT]);
     await fixture.mustRun(["lock", "job", "--ttl", "30s", "--", "true"]);
     await waitForText(fixture.node((await fixture.leader()).id), /lengthened the election timeout/);
-    expect((await fixture.run(["status"])).stdout).toMatch(
-      /Node \d has lengthened its election timeout to \d+ ms, because/,
-    );
+    await fixture
+      .start(["status"])
+      .waitForLine(/Node \d has lengthened its election timeout to \d+ ms, because/);
     expect((await fixture.run(["status", "--json"])).stdout).toMatch(
       /"electionTimeoutMs":\d{4},"electionTimeoutReason":"\w/,
     );

@@ -12,6 +12,7 @@ import {
   until,
 } from "../support/e2e/cluster-fixture.ts";
 import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { withoutTimeoutNotice } from "../support/e2e/process-fixture.ts";
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const isLinux = process.platform === "linux";
@@ -44,7 +45,8 @@ function allCommandLines(): string {
 
 /** Returns the lines of a verdict, with every number replaced, because times change. */
 function linesOf({ summary, details, problems }: Health): readonly string[] {
-  return normalize([summary, ...details, ...problems.flat().map(({ text }) => text)].join("\n"));
+  const paragraphs = problems.map((lines) => lines.map(({ text }) => text).join("\n"));
+  return normalize(withoutTimeoutNotice([summary, ...details, ...paragraphs].join("\n\n")));
 }
 
 function normalize(text: string): readonly string[] {

@@ -6,6 +6,7 @@
  */
 import { hostname } from "node:os";
 import { executable, withoutLogPrefix, type ProcessFixture } from "./cluster-fixture.ts";
+import { withoutTimeoutNotice } from "./process-fixture.ts";
 
 /**
  * Replaces everything in `text` that varies between runs with a placeholder: HH:MM:SS for times, D
@@ -31,12 +32,6 @@ export function normalizeOutput(text: string, fixture: ProcessFixture): string {
     .replace(/\([0-9a-f]{8}\)/g, "(CLUSTERID)")
     .replace(/[ \t]+/g, " ")
     .trim();
-}
-
-/** Removes the paragraph of `raft status` on lengthened timeouts, which a busy machine can
- *  cause. */
-export function withoutTimeoutNotice(text: string): string {
-  return text.replace(/\n\nNode \d+ has lengthened its election timeout[^]*?\sminutes\./, "");
 }
 
 /** Applies `normalizeOutput` to each line. */

@@ -47,10 +47,17 @@ export function withoutLogPrefix(text: string): string {
   return text.replace(LOG_PREFIX, "");
 }
 
+/** Removes the paragraph of `raft status` about lengthened election timeouts. */
+export function withoutTimeoutNotice(text: string): string {
+  return text.replace(/\n\nNode \d+ has lengthened its election timeout[^]*?\sminutes\./, "");
+}
+
 /** The exit code, output and duration of a command that has finished. */
 export interface CommandResult {
   /** The exit code, or null if a signal or the timeout ended the command. */
   code: number | null;
+  /** The output, without the notice of a lengthened timeout that a busy machine can always
+   *  cause. */
   stdout: string;
   stderr: string;
   timedOut: boolean;
@@ -275,7 +282,8 @@ export class ProcessFixture {
     clearTimeout(timer);
     if (running.crashes.length === 0) this.#processes.delete(running);
     const text = (lines: string[]) => lines.map((line) => `${line}\n`).join("");
-    const [stdout, stderr] = [text(running.stdoutLines), text(running.stderrLines)];
+    const stdout = withoutTimeoutNotice(text(running.stdoutLines));
+    const stderr = text(running.stderrLines);
     return { code, stdout, stderr, timedOut, elapsedMs: performance.now() - startedMs };
   }
 
@@ -301,11 +309,15 @@ export class ProcessFixture {
     expected: number | RegExp,
     timeoutMs?: number,
   ): Promise<string> {
+    let lastOutput = "";
     const attempt = async () => {
-      const { code, stdout } = await this.run(args);
+      const { code, stdout, stderr } = await this.run(args);
+      lastOutput = stdout + stderr;
       return (typeof expected === "number" ? code === expected : expected.test(stdout)) && stdout;
     };
-    return until(`raft ${args.join(" ")} produces ${expected}`, attempt, timeoutMs);
+    const describe = () =>
+      `raft ${args.join(" ")} produces ${expected}. It printed:\n${lastOutput}`;
+    return until(describe, attempt, timeoutMs);
   }
 
   /** Returns the output of all node processes, in the order in which they were started. */

@@ -9,7 +9,6 @@ import { mkdirSync, symlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import { delimiter, join } from "node:path";
 import { expect, type TestContext } from "vitest";
-import { withoutTimeoutNotice } from "../e2e/normalize-output.ts";
 import { ProcessFixture } from "../e2e/process-fixture.ts";
 import type { RunningProcess } from "../e2e/running-process.ts";
 import { until } from "../e2e/wait.ts";
@@ -166,7 +165,7 @@ class LabFixture {
     };
     const attempt = async (): Promise<boolean> => {
       const result = await this.#machine.run(["-c", `exec 2>&1; ${line}`], options);
-      output = withoutTimeoutNotice(result.stdout);
+      output = result.stdout;
       if (documented.length === 0 ? result.code === 0 : this.#matches(documented, output))
         return true;
       if (!REPEATABLE.test(line) || this.hadUnplannedElection) throw new Error(formatFailure());
