@@ -28,9 +28,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   // The examples import the package by its name, as a user's program does.
   examples: [],
   // The etcd server also imports src/index.ts, so that it uses only what any program can use.
-  etcd: ["os", "base"],
+  etcd: ["protocol", "os", "base"],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
-  node: ["etcd", "diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
+  node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
   lookup: ["storage", "transport", ...FOUNDATION],
   client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
@@ -52,7 +52,7 @@ const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The folders whose code uses neither the runtime nor asynchronous functions. */
-const PURE = ["raft/", "base/", "trace/", "ui/portable/", "etcd/store/"];
+const PURE = ["raft/", "base/", "trace/", "ui/portable/", "etcd/store/", "protocol/kv/"];
 const BROWSER = ["ui/page/", "ui/portable/"];
 
 const RUNTIME_GLOBALS = [
@@ -128,12 +128,6 @@ const RESTRICTIONS: readonly Restriction[] = [
   ...SIDE_EFFECTS,
   ...layersOf("", ALLOWED_IMPORTS),
   ...layersOf("etcd/", ALLOWED_ETCD_IMPORTS),
-  {
-    message: "A node may use the store only to recognize the commands of a 1.1.0 server.",
-    within: ["node/"],
-    except: ["node/replica/append-validation.ts"],
-    paths: ["etcd/"],
-  },
   {
     message: "Import the file that defines it.",
     except: ["etcd/"],

@@ -25,7 +25,7 @@ import type {
   TxnResponse,
   WatchRequest,
   WatchResponse,
-} from "./messages.ts";
+} from "../protocol/kv/messages.ts";
 
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
 export const ETCD_VERSION = "3.5.13";

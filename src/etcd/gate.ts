@@ -5,7 +5,7 @@
 
 import type { Clock } from "../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "./api.ts";
-import { type EtcdError, etcdError } from "./errors.ts";
+import { type EtcdError, etcdError } from "../protocol/kv/errors.ts";
 
 /** The longest time for which a call waits for a server. */
 export const MAX_GATE_WAIT_MS = 3_000;

@@ -8,7 +8,7 @@
 
 import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
-import { EtcdError, GRPC_STATUS } from "./errors.ts";
+import { EtcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
 import { ApiGate } from "./gate.ts";
 import { EtcdServer } from "./server/server.ts";
 import { STATE_MACHINE_NAME } from "./store/definition.ts";

@@ -5,7 +5,7 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { EtcdError } from "../../src/etcd/errors.ts";
+import { EtcdError } from "../../src/protocol/kv/errors.ts";
 import { encodeGrpcMessage, GrpcReader, JsonReader } from "../../src/etcd/transport/framing.ts";
 import { toJson } from "../../src/etcd/transport/json-codec.ts";
 import { TXN_REQUEST } from "../../src/etcd/transport/schemas.ts";

@@ -4,7 +4,7 @@
  */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import type { LeaseId } from "../../src/etcd/messages.ts";
+import type { LeaseId } from "../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
 import { putRequest } from "../support/etcd/store-fixture.ts";
 import {

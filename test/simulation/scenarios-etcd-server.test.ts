@@ -2,7 +2,7 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { MAX_REQUEST_BYTES } from "../../src/etcd/api.ts";
-import { COMPARE_TARGET } from "../../src/etcd/messages.ts";
+import { COMPARE_TARGET } from "../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/etcd/server/server.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";

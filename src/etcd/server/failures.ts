@@ -2,7 +2,13 @@
 
 import { isRaftError, type RaftErrorCode } from "../../index.ts";
 import type { EtcdCall } from "../api.ts";
-import { deadlineError, EtcdError, etcdError, type EtcdErrorName, GRPC_STATUS } from "../errors.ts";
+import {
+  deadlineError,
+  EtcdError,
+  etcdError,
+  type EtcdErrorName,
+  GRPC_STATUS,
+} from "../../protocol/kv/errors.ts";
 
 /** The longest time for which a call waits for the cluster. It equals etcd's default. */
 export const MAX_CLUSTER_WAIT_MS = 7_000;

@@ -1,6 +1,6 @@
 /** Finds the intervals that contain a key, without examining every interval. */
 
-import type { KeyInterval, KeyString } from "../store/keys.ts";
+import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
 
 /**
  * A set of nonempty intervals, grouped by the longest prefix that all keys of an interval share.

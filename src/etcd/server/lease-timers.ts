@@ -13,7 +13,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { afterPendingIo, type Clock } from "../../os/clock.ts";
-import type { LeaseId } from "../messages.ts";
+import type { LeaseId } from "../../protocol/kv/messages.ts";
 import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";
 import type { Store } from "../store/store.ts";
 import { LeaseClock } from "./lease-clock.ts";

@@ -6,7 +6,7 @@ import {
   type RaftClient,
   type StateMachineReplica,
 } from "../../index.ts";
-import { encodeCommand, type StoreCommand, type StoreResult } from "../store/commands.ts";
+import { encodeCommand, type StoreCommand, type StoreResult } from "../../protocol/kv/commands.ts";
 import type { Store } from "../store/store.ts";
 
 /** The timeout of a checkpoint or an expiry. It must allow for several syncs of a slow disk. */

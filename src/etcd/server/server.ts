@@ -11,7 +11,12 @@ import {
   type ResponseStream,
   type StreamHandler,
 } from "../api.ts";
-import { type EtcdError, etcdError, type EtcdErrorName, unsupportedError } from "../errors.ts";
+import {
+  type EtcdError,
+  etcdError,
+  type EtcdErrorName,
+  unsupportedError,
+} from "../../protocol/kv/errors.ts";
 import type {
   AlarmRequest,
   CompactionRequest,
@@ -37,15 +42,15 @@ import type {
   TxnResponse,
   WatchRequest,
   WatchResponse,
-} from "../messages.ts";
+} from "../../protocol/kv/messages.ts";
 import {
   encodeCommand,
   type StoreCommand,
   type StoreResponses,
   type StoreResult,
-} from "../store/commands.ts";
+} from "../../protocol/kv/commands.ts";
 import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
-import { OVERHEAD_BYTES, SIZE_LIMITS, type SizeLimits } from "../store/limits.ts";
+import { OVERHEAD_BYTES, SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,
@@ -54,7 +59,7 @@ import {
   validatePut,
   validateRange,
   validateTxn,
-} from "../store/validation.ts";
+} from "../../protocol/kv/validation.ts";
 import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";

@@ -2,8 +2,13 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../os/clock.ts";
-import type { ResponseHeader, Revision, WatchCreateRequest, WatchEvent } from "../messages.ts";
-import { type KeyInterval, toKeyString } from "../store/keys.ts";
+import type {
+  ResponseHeader,
+  Revision,
+  WatchCreateRequest,
+  WatchEvent,
+} from "../../protocol/kv/messages.ts";
+import { type KeyInterval, toKeyString } from "../../protocol/kv/keys.ts";
 import type { Store } from "../store/store.ts";
 import { IntervalIndex } from "./interval-index.ts";
 

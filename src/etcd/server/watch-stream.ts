@@ -11,7 +11,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { ResponseStream, StreamHandler } from "../api.ts";
-import { etcdError } from "../errors.ts";
+import { etcdError } from "../../protocol/kv/errors.ts";
 import {
   EVENT_TYPE,
   type Revision,
@@ -20,9 +20,9 @@ import {
   type WatchEvent,
   type WatchRequest,
   type WatchResponse,
-} from "../messages.ts";
+} from "../../protocol/kv/messages.ts";
 import { sizeOf } from "../store/key-space.ts";
-import { rangeContains, toInterval } from "../store/keys.ts";
+import { rangeContains, toInterval } from "../../protocol/kv/keys.ts";
 import type { Watch, WatchHub, WatchOwner } from "./watch-hub.ts";
 
 /**

@@ -1,8 +1,8 @@
 /** Defines the state machine `etcd`, whose state is a `Store`. */
 
 import type { StateMachine } from "../../index.ts";
-import { decodeCommand, type StoreResult } from "./commands.ts";
-import { SIZE_LIMITS, type SizeLimits } from "./limits.ts";
+import { decodeCommand, type StoreResult } from "../../protocol/kv/commands.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 

@@ -8,10 +8,16 @@ import {
   type LeaseId,
   type Revision,
   type WatchEvent,
-} from "../messages.ts";
+} from "../../protocol/kv/messages.ts";
 import { countKeys, countLeading, createKeyTree, type KeyTree, removeKeys } from "./key-tree.ts";
-import { type KeyString, NO_BYTES, rangeContains, toInterval, toKeyString } from "./keys.ts";
-import { OVERHEAD_BYTES } from "./limits.ts";
+import {
+  type KeyString,
+  NO_BYTES,
+  rangeContains,
+  toInterval,
+  toKeyString,
+} from "../../protocol/kv/keys.ts";
+import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 
 /** Everything that is needed to rebuild a `KeySpace`. */
 export interface KeySpaceContents {

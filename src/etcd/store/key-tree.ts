@@ -1,7 +1,7 @@
 /** Adapts the B+ tree of the package sorted-btree to keys, and counts ranges in it. */
 
 import { bulkLoad } from "sorted-btree/extended/bulkLoad.js";
-import type { KeyInterval, KeyString } from "./keys.ts";
+import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
 
 const MAX_NODE_SIZE = 64;
 /** The share of its keys beyond which a removal builds a new tree instead of changing the tree. */

@@ -1,8 +1,8 @@
 /** Holds the leases, and the keys that are attached to each. It has no clock. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import type { KeyValue, LeaseId } from "../messages.ts";
-import { type KeyString, toKeyString } from "./keys.ts";
+import type { KeyValue, LeaseId } from "../../protocol/kv/messages.ts";
+import { type KeyString, toKeyString } from "../../protocol/kv/keys.ts";
 
 /** A lease of the key-value store. A renewal replaces the object instead of changing it. */
 export interface StoreLease {

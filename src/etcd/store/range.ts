@@ -6,9 +6,9 @@ import {
   type RangeResponse,
   SORT_ORDER,
   SORT_TARGET,
-} from "../messages.ts";
+} from "../../protocol/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
-import { compareBytes, NO_BYTES } from "./keys.ts";
+import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
 
 const SORT_ORDERS: readonly number[] = Object.values(SORT_ORDER);
 

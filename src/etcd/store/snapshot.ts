@@ -4,8 +4,8 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { KeyValue, Revision } from "../messages.ts";
-import { BinaryReader, BinaryWriter } from "./binary.ts";
+import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
+import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
 import type { LeaseAge, StoreLease } from "./lease-registry.ts";
 import type { StoreContents } from "./store.ts";
 

@@ -3,7 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { ApplyContext } from "../../index.ts";
-import type { EtcdErrorName } from "../errors.ts";
+import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -20,10 +20,10 @@ import type {
   TxnRequest,
   TxnResponse,
   WatchEvent,
-} from "../messages.ts";
-import type { StoreCommand, StoreResult } from "./commands.ts";
+} from "../../protocol/kv/messages.ts";
+import type { StoreCommand, StoreResult } from "../../protocol/kv/commands.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
-import { toKeyString } from "./keys.ts";
+import { toKeyString } from "../../protocol/kv/keys.ts";
 import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
@@ -31,11 +31,11 @@ import {
   MIN_LEASE_TTL_SECONDS,
   OVERHEAD_BYTES,
   type SizeLimits,
-} from "./limits.ts";
+} from "../../protocol/kv/limits.ts";
 import { readRange } from "./range.ts";
 import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
-import { isReadOnlyTxn } from "./validation.ts";
+import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
 
 /** Everything that is needed to rebuild a `Store`. */
 export interface StoreContents extends KeySpaceContents {

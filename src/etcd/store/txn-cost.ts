@@ -10,9 +10,9 @@ import {
   SORT_ORDER,
   SORT_TARGET,
   type TxnRequest,
-} from "../messages.ts";
+} from "../../protocol/kv/messages.ts";
 import { type KeySpace, sizeOf } from "./key-space.ts";
-import { OVERHEAD_BYTES } from "./limits.ts";
+import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import { hasFilter } from "./range.ts";
 
 /**

@@ -3,7 +3,7 @@
  * store. All conditions, including nested ones, see the store as it was before the transaction.
  */
 
-import type { EtcdErrorName } from "../errors.ts";
+import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import {
   type Compare,
   COMPARE_RESULT,
@@ -11,9 +11,14 @@ import {
   type KeyValue,
   type RequestOp,
   type TxnRequest,
-} from "../messages.ts";
+} from "../../protocol/kv/messages.ts";
 import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
-import { compareBytes, type KeyString, rangeContains, toKeyString } from "./keys.ts";
+import {
+  compareBytes,
+  type KeyString,
+  rangeContains,
+  toKeyString,
+} from "../../protocol/kv/keys.ts";
 import type { LeaseRegistry } from "./lease-registry.ts";
 
 /** The outcome of the conditions of a transaction. */

@@ -6,7 +6,7 @@
 import type { Readable, Writable } from "node:stream";
 import type { Clock } from "../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
-import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
+import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
 import type { MessageSchema } from "./schema.ts";

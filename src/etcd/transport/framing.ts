@@ -2,7 +2,7 @@
 
 import { gunzipSync } from "node:zlib";
 import { MAX_REQUEST_BYTES } from "../api.ts";
-import { EtcdError, etcdError, GRPC_STATUS } from "../errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { fromJson, invalidJson, parseJson } from "./json-codec.ts";
 import { decodeProtobuf, encodeProtobuf } from "./protobuf-codec.ts";
 import type { MessageSchema } from "./schema.ts";

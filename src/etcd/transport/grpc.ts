@@ -13,7 +13,7 @@ import {
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from "node:http2";
-import { EtcdError, GRPC_STATUS } from "../errors.ts";
+import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, GrpcReader } from "./framing.ts";
 import { findMethod } from "./methods.ts";

@@ -3,7 +3,7 @@
  * https://protobuf.dev/programming-guides/json with the original field names.
  */
 
-import { EtcdError, GRPC_STATUS } from "../errors.ts";
+import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import {
   type AnyMessage,
   checkDepth,

@@ -10,7 +10,7 @@ import {
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import { isCrossOrigin, namesThisMachine } from "../../base/hosts.ts";
-import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../errors.ts";
+import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";
 import { invalidJson, toJson } from "./json-codec.ts";

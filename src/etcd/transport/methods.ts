@@ -1,7 +1,7 @@
 /** Lists etcd's methods with their gRPC paths and JSON paths, including the rejected methods. */
 
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
-import { EtcdError, etcdError, GRPC_STATUS, unsupportedError } from "../errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS, unsupportedError } from "../../protocol/kv/errors.ts";
 import type { MessageSchema } from "./schema.ts";
 import * as schemas from "./schemas.ts";
 

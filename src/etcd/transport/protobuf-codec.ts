@@ -7,7 +7,7 @@
  */
 
 import protobuf from "protobufjs/minimal.js";
-import { EtcdError, GRPC_STATUS } from "../errors.ts";
+import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import {
   type AnyMessage,
   checkDepth,

@@ -3,7 +3,7 @@
  * JSON codec, so the two cannot disagree.
  */
 
-import { etcdError } from "../errors.ts";
+import { etcdError } from "../../protocol/kv/errors.ts";
 
 /**
  * The type of a field. `int64` is a number that is clamped to ±(2^53 - 1), while `signedId` and

@@ -3,7 +3,7 @@
  * API reference (https://etcd.io/docs/v3.5/dev-guide/api_reference_v3/) and can never change.
  */
 
-import type * as etcd from "../messages.ts";
+import type * as etcd from "../../protocol/kv/messages.ts";
 import { defineMessage, type FieldDefinition, type MessageSchema } from "./schema.ts";
 
 const REPEATED = { repeated: true };

@@ -1,7 +1,7 @@
 /** Checks an untrusted append request, so that every member can process the resulting record. */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { isStoreCommand } from "../../etcd/store/commands.ts";
+import { isStoreCommand } from "../../protocol/kv/commands.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
 import { checkPayloads, minFormatOf, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";

@@ -1,7 +1,7 @@
 /** Provides a simulated cluster with etcd servers, for scripted tests. */
 
 import type { EtcdCall, StreamHandler } from "../../../src/etcd/api.ts";
-import { EtcdError } from "../../../src/etcd/errors.ts";
+import { EtcdError } from "../../../src/protocol/kv/errors.ts";
 import type {
   LeaseId,
   LeaseIdRequest,
@@ -9,10 +9,10 @@ import type {
   PutResponse,
   WatchRequest,
   WatchResponse,
-} from "../../../src/etcd/messages.ts";
+} from "../../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL } from "../../../src/etcd/server/failures.ts";
 import { EtcdServer } from "../../../src/etcd/server/server.ts";
-import { SIZE_LIMITS, type SizeLimits } from "../../../src/etcd/store/limits.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
 import { randomId } from "../../../src/os/entropy.ts";
 import { entropyOf } from "../../../src/sim/random-streams.ts";

@@ -1,9 +1,9 @@
 /** Generates random commands for the store. They use few keys and leases, so that they interact. */
 
 import * as fc from "fast-check";
-import type { RequestOp, TxnRequest } from "../../../src/etcd/messages.ts";
-import type { StoreCommand } from "../../../src/etcd/store/commands.ts";
-import { validateTxn } from "../../../src/etcd/store/validation.ts";
+import type { RequestOp, TxnRequest } from "../../../src/protocol/kv/messages.ts";
+import type { StoreCommand } from "../../../src/protocol/kv/commands.ts";
+import { validateTxn } from "../../../src/protocol/kv/validation.ts";
 import { bytes } from "./store-fixture.ts";
 
 /** Returns `usual` four times out of five. */

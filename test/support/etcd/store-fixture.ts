@@ -8,7 +8,7 @@ import type {
   RangeRequest,
   RequestOp,
   TxnRequest,
-} from "../../../src/etcd/messages.ts";
+} from "../../../src/protocol/kv/messages.ts";
 import { decodeValue, encodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import {
   captureSnapshot,
@@ -19,9 +19,9 @@ import {
   type StoreCommand,
   type StoreResponses,
   type StoreResult,
-} from "../../../src/etcd/store/commands.ts";
+} from "../../../src/protocol/kv/commands.ts";
 import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
-import { SIZE_LIMITS, type SizeLimits } from "../../../src/etcd/store/limits.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { Store, StoreChange } from "../../../src/etcd/store/store.ts";
 
 /** Converts a string with one character per byte to bytes. */

@@ -3,7 +3,7 @@
  * undoes a failed command by restoring a copy. It shares no logic with the real store.
  */
 
-import type { EtcdErrorName } from "../../../src/etcd/errors.ts";
+import type { EtcdErrorName } from "../../../src/protocol/kv/errors.ts";
 import type {
   Compare,
   DeleteRangeRequest,
@@ -14,10 +14,10 @@ import type {
   RequestOp,
   TxnRequest,
   WatchEvent,
-} from "../../../src/etcd/messages.ts";
-import type { StoreCommand } from "../../../src/etcd/store/commands.ts";
+} from "../../../src/protocol/kv/messages.ts";
+import type { StoreCommand } from "../../../src/protocol/kv/commands.ts";
 import type { StoreLease } from "../../../src/etcd/store/lease-registry.ts";
-import type { SizeLimits } from "../../../src/etcd/store/limits.ts";
+import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 
 const EMPTY = new Uint8Array(0);
 const ZERO = { createRevision: 0, modRevision: 0, version: 0, value: EMPTY, lease: 0n };

@@ -1,9 +1,9 @@
 /** Derives all changes of the key-value store from the committed log of a simulated run. */
 
 import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
-import type { KeyValue } from "../../../src/etcd/messages.ts";
+import type { KeyValue } from "../../../src/protocol/kv/messages.ts";
 import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
-import type { SizeLimits } from "../../../src/etcd/store/limits.ts";
+import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { Store } from "../../../src/etcd/store/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";

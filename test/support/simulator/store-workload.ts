@@ -5,7 +5,7 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { EtcdApi, EtcdCall } from "../../../src/etcd/api.ts";
-import { EtcdError, etcdError, type EtcdErrorName } from "../../../src/etcd/errors.ts";
+import { EtcdError, etcdError, type EtcdErrorName } from "../../../src/protocol/kv/errors.ts";
 import {
   COMPARE_TARGET,
   type DeleteRangeResponse,
@@ -14,8 +14,8 @@ import {
   type PutResponse,
   type RangeResponse,
   type RequestOp,
-} from "../../../src/etcd/messages.ts";
-import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/etcd/store/limits.ts";
+} from "../../../src/protocol/kv/messages.ts";
+import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/protocol/kv/limits.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import {

@@ -2,9 +2,9 @@
 
 import { describe, expect, it, vi } from "vitest";
 import type { EtcdApi, StreamHandler } from "../../../src/etcd/api.ts";
-import { EtcdError, GRPC_STATUS } from "../../../src/etcd/errors.ts";
+import { EtcdError, GRPC_STATUS } from "../../../src/protocol/kv/errors.ts";
 import { ApiGate, MAX_GATE_WAIT_MS } from "../../../src/etcd/gate.ts";
-import type { WatchRequest } from "../../../src/etcd/messages.ts";
+import type { WatchRequest } from "../../../src/protocol/kv/messages.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 import { stub } from "../../support/stub.ts";
 

@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { IntervalIndex } from "../../../../src/etcd/server/interval-index.ts";
-import { type KeyInterval, toInterval } from "../../../../src/etcd/store/keys.ts";
+import { type KeyInterval, toInterval } from "../../../../src/protocol/kv/keys.ts";
 import { bytes } from "../../../support/etcd/store-fixture.ts";
 
 function search(index: IntervalIndex<KeyInterval>, key: string): KeyInterval[] {

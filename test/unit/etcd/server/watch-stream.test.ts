@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { WATCH_FILTER, type WatchResponse } from "../../../../src/etcd/messages.ts";
+import { WATCH_FILTER, type WatchResponse } from "../../../../src/protocol/kv/messages.ts";
 import {
   CATCH_UP_STEP_EVENTS,
   MAX_WATCHES,

@@ -6,13 +6,13 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
-import { BinaryReader, BinaryWriter } from "../../../../src/etcd/store/binary.ts";
+import { BinaryReader, BinaryWriter } from "../../../../src/protocol/kv/binary.ts";
 import {
   decodeCommand,
   encodeCommand,
   type StoreCommand,
-} from "../../../../src/etcd/store/commands.ts";
-import { validateTxn } from "../../../../src/etcd/store/validation.ts";
+} from "../../../../src/protocol/kv/commands.ts";
+import { validateTxn } from "../../../../src/protocol/kv/validation.ts";
 import {
   bytes,
   condition,

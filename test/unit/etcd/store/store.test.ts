@@ -7,7 +7,7 @@ import {
   EVENT_TYPE,
   SORT_ORDER,
   SORT_TARGET,
-} from "../../../../src/etcd/messages.ts";
+} from "../../../../src/protocol/kv/messages.ts";
 import {
   bytes,
   condition,

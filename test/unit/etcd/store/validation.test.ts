@@ -1,14 +1,14 @@
 /** Tests the checks that need no state. */
 
 import { describe, expect, it } from "vitest";
-import type { RequestOp } from "../../../../src/etcd/messages.ts";
+import type { RequestOp } from "../../../../src/protocol/kv/messages.ts";
 import {
   isReadOnlyTxn,
   isSerializableTxn,
   validateDeleteRange,
   validateRange,
   validateTxn,
-} from "../../../../src/etcd/store/validation.ts";
+} from "../../../../src/protocol/kv/validation.ts";
 import {
   condition,
   deleteRequest,

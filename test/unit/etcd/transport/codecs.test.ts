@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import type protobuf from "protobufjs";
 import { describe, expect, it } from "vitest";
-import { etcdError } from "../../../../src/etcd/errors.ts";
+import { etcdError } from "../../../../src/protocol/kv/errors.ts";
 import { fromJson, parseJson, toJson } from "../../../../src/etcd/transport/json-codec.ts";
 import { type Method, METHODS } from "../../../../src/etcd/transport/methods.ts";
 import { decodeProtobuf, encodeProtobuf } from "../../../../src/etcd/transport/protobuf-codec.ts";

@@ -5,7 +5,7 @@ import { constants } from "node:http2";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, vi } from "vitest";
-import { EtcdError, etcdError, GRPC_STATUS } from "../../../../src/etcd/errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../../../../src/protocol/kv/errors.ts";
 import { encodeGrpcMessage } from "../../../../src/etcd/transport/framing.ts";
 import { PUT_REQUEST } from "../../../../src/etcd/transport/schemas.ts";
 import { FAKE_HEADER } from "../../../support/etcd/fake-etcd-api.ts";

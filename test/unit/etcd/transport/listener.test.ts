@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { GRPC_STATUS } from "../../../../src/etcd/errors.ts";
+import { GRPC_STATUS } from "../../../../src/protocol/kv/errors.ts";
 import { listenEtcd } from "../../../../src/etcd/transport/listener.ts";
 import { FakeEtcdApi } from "../../../support/etcd/fake-etcd-api.ts";
 import {

@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { encode } from "../../../../src/base/schema.ts";
 import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
-import { encodeCommand } from "../../../../src/etcd/store/commands.ts";
-import { MAX_TXN_OPERATIONS } from "../../../../src/etcd/store/limits.ts";
+import { encodeCommand } from "../../../../src/protocol/kv/commands.ts";
+import { MAX_TXN_OPERATIONS } from "../../../../src/protocol/kv/limits.ts";
 import {
   mayMisuseReservedName,
   validateAppend,

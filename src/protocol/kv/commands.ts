@@ -2,11 +2,11 @@
  * Defines the commands of the state machine `etcd`, and their encoding.
  *
  * Commands stay in users' logs, so the codes and the order of the fields in this file must never
- * change. README.md describes the format.
+ * change. etcd/store/README.md describes the format.
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { EtcdErrorName } from "../errors.ts";
+import type { EtcdErrorName } from "./errors.ts";
 import type {
   Compare,
   DeleteRangeRequest,
@@ -21,7 +21,7 @@ import type {
   Revision,
   TxnRequest,
   TxnResponse,
-} from "../messages.ts";
+} from "./messages.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
 import { NO_BYTES } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";

@@ -1,9 +1,9 @@
 /**
- * Writes and reads the integers and byte arrays of which commands and snapshots consist. README.md
- * describes the encoding.
+ * Writes and reads the integers and byte arrays of which commands and snapshots consist.
+ * etcd/store/README.md describes the encoding.
  */
 
-import type { LeaseId } from "../messages.ts";
+import type { LeaseId } from "./messages.ts";
 import { NO_BYTES } from "./keys.ts";
 
 /** The length of the longest integer, which has a sign and 53 bits. */

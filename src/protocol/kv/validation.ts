@@ -3,7 +3,7 @@
  * reads or proposes. If a request has several defects, they report the same one as etcd 3.5.
  */
 
-import type { EtcdErrorName } from "../errors.ts";
+import type { EtcdErrorName } from "./errors.ts";
 import {
   type DeleteRangeRequest,
   type PutRequest,
@@ -11,7 +11,7 @@ import {
   type RequestOp,
   SORT_TARGET,
   type TxnRequest,
-} from "../messages.ts";
+} from "./messages.ts";
 import { isUnbounded, type KeyInterval, type KeyString, toInterval, toKeyString } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";
 

@@ -1,6 +1,6 @@
 /** Compares keys and values in byte order, and interprets key ranges. */
 
-import type { KeyRange } from "../messages.ts";
+import type { KeyRange } from "./messages.ts";
 
 /** The byte array of length 0. */
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
