@@ -59,7 +59,12 @@ export type {
 export type { StateMachineChange, StateMachineStatus } from "./protocol/state-machines.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
-export type { NodeReport, PeerReport } from "./protocol/status-report.ts";
+export type {
+  NodeReport,
+  PeerReport,
+  ServiceReport,
+  StoreUsage,
+} from "./protocol/status-report.ts";
 export { type LeaseAction, LeaseDeadlines } from "./client/lease-deadlines.ts";
 export type { LockCallback, WithLockOptions } from "./client/with-lock.ts";
 export type { Diagnostic } from "./diagnostics/diagnostics.ts";

@@ -3,7 +3,7 @@
 import { formatAddress } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
 import type { NodeMetrics, NodeStats } from "../node/types.ts";
-import type { NodeReport } from "../protocol/status-report.ts";
+import type { NodeReport, StoreRequestStats } from "../protocol/status-report.ts";
 
 /**
  * The state of a node at one moment. The node sends it to the gateway's process as JSON, so its
@@ -21,6 +21,8 @@ export interface ParentStatus {
   readonly metrics?: NodeMetrics;
   /** The metrics of the node's process, in the Prometheus text format. Present if `metrics` is. */
   readonly processMetrics?: string;
+  /** The requests that the node's store service has completed, if it has one. */
+  readonly storeRequests?: readonly StoreRequestStats[];
 }
 
 /**

@@ -191,6 +191,7 @@ export class SelfDescription {
       stateMachines:
         replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
+      services: options.services?.reports(),
     };
   }
 

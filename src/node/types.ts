@@ -5,7 +5,7 @@ import type { Address } from "../base/hosts.ts";
 import type { NodeId, LogIndex } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
-import type { NodeReport } from "../protocol/status-report.ts";
+import type { NodeReport, ServiceReport } from "../protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { NodeEnd, NodeEventListener } from "./events.ts";
@@ -66,6 +66,14 @@ export interface NodeOptions {
    * requests.
    */
   readonly beforeStop?: () => Promise<void>;
+  /** The services that run beside this node. By default there are none. */
+  readonly services?: NodeServices;
+}
+
+/** A node's access to its services, which are separate processes. */
+export interface NodeServices {
+  /** Returns the last known state of each service. Must not wait for the services. */
+  reports(): readonly ServiceReport[];
 }
 
 /**

@@ -6,6 +6,7 @@
  * string. A new field needs `withDefault`, because older nodes do not send it.
  */
 
+import type { Histogram } from "../base/histogram.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
 import {
   choice,
@@ -36,6 +37,7 @@ import {
 } from "./state-machines.ts";
 
 const MAX_PEERS = 1_024;
+const MAX_SERVICES = 16;
 /** The maximum number of warnings in one status report. */
 export const MAX_WARNINGS = 8;
 /** The maximum length of a text field in a request, a response or a status report. */
@@ -46,7 +48,7 @@ export const messageText = text(MAX_TEXT_CHARACTERS);
 const multilineText = transform(
   rawText(MAX_TEXT_CHARACTERS),
   (value) => value.split("\n").map(printable).join("\n"),
-  (value) => value,
+  (value) => value.slice(0, MAX_TEXT_CHARACTERS),
 );
 
 const successorNode = struct({
@@ -153,6 +155,48 @@ const health = struct({
 });
 /** The part of a status report that lists problems that reduce the cluster's fault tolerance. */
 export type NodeHealth = ValueOf<typeof health>;
+
+const storeUsage = struct({
+  /** The size of the current keys, values and leases. The history does not count. */
+  dataBytes: uint,
+  /** The limit on `dataBytes`. */
+  quotaBytes: uint,
+  /** True if the largest valid write no longer fits. Smaller writes may still succeed. */
+  isRefusingWrites: bool,
+  keys: uint,
+  leases: uint,
+  /** The number of watches that this service serves. */
+  watches: uint,
+});
+/** The size of the key-value store, according to one node's replica of it. */
+export type StoreUsage = ValueOf<typeof storeUsage>;
+
+const serviceReport = struct({
+  kind: choice("store", "http", "ui"),
+  /** The URL of the service's TCP port, or null if it has none. */
+  address: nullable(messageText),
+  /** A service is "loading" while it reads the store, and "waiting" while it finds no quorum. */
+  state: choice("starting", "loading", "waiting", "serving", "down"),
+  /** The number of times that the node has restarted the service. */
+  restarts: uint,
+  /** A sentence that says why the service is down, with the remedy on further lines, or null. */
+  problem: nullable(multilineText),
+  /** Null unless the service has loaded the key-value store. */
+  store: nullable(storeUsage),
+});
+/** The state of a service, which is a process that a node runs for its clients. */
+export type ServiceReport = ValueOf<typeof serviceReport>;
+
+/** The requests of one method that a store service has completed. Only the metrics show them. */
+export interface StoreRequestStats {
+  /** "etcd" for the etcd port, and "native" for `raft kv` and `client.kv`. */
+  readonly api: "etcd" | "native";
+  readonly method: string;
+  /** The number of requests by result, which is "ok" or the kind of failure. */
+  readonly results: Record<string, number>;
+  /** The time from each request to its response, in milliseconds. */
+  readonly latency: Histogram;
+}
 
 /**
  * The schema of a status report. The decoder ignores unknown keys, so it can read the report of a
@@ -267,6 +311,11 @@ export const nodeReport = struct({
    */
   commitLatency: withDefault<{ readonly count: number; readonly sumMs: number } | undefined>(
     struct({ count: uint, sumMs: finiteNumber }),
+    undefined,
+  ),
+  /** The node's services. Undefined for an older release, and for a node inside a program. */
+  services: withDefault<readonly ServiceReport[] | undefined>(
+    list(serviceReport, MAX_SERVICES),
     undefined,
   ),
 });

@@ -49,8 +49,14 @@ import {
   type StoreResponses,
   type StoreResult,
 } from "../../protocol/kv/commands.ts";
+import type { StoreUsage } from "../../protocol/status-report.ts";
 import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
-import { OVERHEAD_BYTES, SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
+import {
+  MAX_TXN_OPERATIONS,
+  OVERHEAD_BYTES,
+  SIZE_LIMITS,
+  type SizeLimits,
+} from "../../protocol/kv/limits.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,
@@ -75,6 +81,8 @@ export const MAX_PENDING_CALLS = 10_000;
  * renewals, expiries and snapshots.
  */
 const MAX_PENDING_BYTES = 60_000_000;
+/** The most by which one request can enlarge the store. */
+const MAX_GROWTH_BYTES = MAX_REQUEST_BYTES + MAX_TXN_OPERATIONS * OVERHEAD_BYTES;
 /** The time within which a healthy server completes a linearizable read. */
 const HEALTH_TIMEOUT_MS = 2_000;
 /** The value of `AlarmRequest.action` that raises an alarm. */
@@ -175,6 +183,14 @@ export class EtcdServer implements EtcdApi {
   close(): Promise<void> {
     this.#stop();
     return this.#replica.close();
+  }
+
+  /** Returns the size of the store as far as the replica has applied it, in constant time. */
+  usage(): StoreUsage {
+    const usage = this.#store.usage();
+    // A store hardly ever reaches its quota, because it rejects the write that would exceed it.
+    const isRefusingWrites = usage.dataBytes + MAX_GROWTH_BYTES > usage.quotaBytes;
+    return { ...usage, isRefusingWrites, watches: this.#watches.size };
   }
 
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {

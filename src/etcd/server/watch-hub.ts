@@ -70,6 +70,11 @@ export class WatchHub {
     this.headerAt = headerAt;
   }
 
+  /** The number of watches. */
+  get size(): number {
+    return this.#watchCount;
+  }
+
   /** True if the server has {@link MAX_WATCHES} watches. */
   get isFull(): boolean {
     return this.#watchCount >= MAX_WATCHES;

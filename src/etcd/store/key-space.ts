@@ -96,6 +96,11 @@ export class KeySpace {
     return this.#compactRevision;
   }
 
+  /** The number of keys that exist now. */
+  get size(): number {
+    return this.#existing.size;
+  }
+
   /** The size of the current versions, in bytes. */
   get currentBytes(): number {
     return this.#currentBytes;

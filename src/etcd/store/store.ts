@@ -22,6 +22,7 @@ import type {
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
 import type { StoreCommand, StoreResult } from "../../protocol/kv/commands.ts";
+import type { StoreUsage } from "../../protocol/status-report.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
 import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
@@ -116,6 +117,16 @@ export class Store {
   /** The size of the superseded versions and tombstones after `compactRevision`, in bytes. */
   get historyBytes(): number {
     return this.#keys.historyBytes;
+  }
+
+  /** Returns the size of the store and its limit, in constant time. */
+  usage(): Pick<StoreUsage, "dataBytes" | "quotaBytes" | "keys" | "leases"> {
+    return {
+      dataBytes: this.dataBytes,
+      quotaBytes: this.#limits.maxDataBytes,
+      keys: this.#keys.size,
+      leases: this.#leases.size,
+    };
   }
 
   /** Evaluates a Range request that has passed `validateRange`. */

@@ -405,6 +405,7 @@ export const REPORT: NodeReport = {
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
+  services: undefined,
   isInLocalCluster: undefined,
   warnings: ["10.0.0.9 is heard"],
   peers: [

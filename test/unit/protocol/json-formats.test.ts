@@ -174,6 +174,7 @@ const REPORT: NodeReport = {
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
+  services: undefined,
   isInLocalCluster: undefined,
 };
 
