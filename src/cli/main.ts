@@ -12,8 +12,9 @@ import { LookupError } from "../lookup/lookup-error.ts";
 import { currentHost } from "../lookup/paths.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
+import { checkParentBuild, restoreProcessName } from "../os/same-build.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
-import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
+import { OLD_WATCHDOG_ARGUMENT, WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
@@ -72,6 +73,7 @@ onTerminationSignal((signal) => {
 process.on("uncaughtException", (error) => process.exit(reportError(error, "raft", process.argv)));
 process.on("unhandledRejection", (error) => process.exit(reportError(error, "raft", process.argv)));
 
+restoreProcessName();
 const exitCode = await dispatch(context.argv);
 await terminal.flush();
 const finalExitCode = reportLostOutput(
@@ -100,7 +102,8 @@ function exit(code: number): never {
 async function dispatch(argv: readonly string[]): Promise<number> {
   const [first, ...rest] = argv;
   try {
-    if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
+    if (first === WATCHDOG_ARGUMENT || first === OLD_WATCHDOG_ARGUMENT)
+      return await runAsWatchdog();
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined || first === "--help" || first === "-h")
       return print(await formatOverview());
@@ -115,14 +118,15 @@ async function dispatch(argv: readonly string[]): Promise<number> {
 
 /** Runs the watchdog process that `raft lock`, `raft once` and `raft consume` start. */
 async function runAsWatchdog(): Promise<ExitCode> {
-  const { runWatchdog } = await import("../supervisor/watchdog.ts");
+  const { refuseCommands, runWatchdog } = await import("../supervisor/watchdog.ts");
   if (process.send === undefined)
     throw new UsageError(
       `the watchdog is an internal process of "${context.executable} lock" and cannot be run directly`,
       false,
     );
   context.interceptSignals(() => {});
-  await runWatchdog(context.clock);
+  const mismatch = checkParentBuild(version, machine.environment, "this raft command");
+  await (mismatch === null ? runWatchdog(context.clock) : refuseCommands(mismatch));
   return 0;
 }
 

@@ -2,6 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { lookup } from "node:dns/promises";
+import { ownExecutable } from "../os/same-build.ts";
 import { isIpv4 } from "../base/hosts.ts";
 
 /**
@@ -47,7 +48,7 @@ function resolveInChildProcess(name: string, signal: AbortSignal): Promise<strin
       // A running child would keep the program alive after it has closed its client.
       signal,
     };
-    execFile(process.execPath, ["-e", LOOKUP_SCRIPT, name], options, (_, address) =>
+    execFile(ownExecutable(), ["-e", LOOKUP_SCRIPT, name], options, (_, address) =>
       resolve(isIpv4(address) ? address : null),
     );
   });

@@ -8,7 +8,7 @@
  * so the command has the terminal: Ctrl-C reaches it, and it can ask for a password.
  */
 
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { type Clock, sleep } from "../os/clock.ts";
@@ -23,6 +23,7 @@ import {
 import { catchSignals, sendSignal } from "../os/posix/signals.ts";
 import { keepTerminalSettingsOnExit } from "../os/posix/spawn.ts";
 import { isSuspended } from "../os/process.ts";
+import { type OwnProgram, spawnSameBuild } from "../os/same-build.ts";
 import type {
   ProcessEvent,
   ReceivedSignal,
@@ -31,8 +32,6 @@ import type {
   RunResult,
 } from "./types.ts";
 import {
-  decodeMessage,
-  encodeMessage,
   type MessageFromWatchdog,
   KILL_INTERVAL_MS,
   type MessageToWatchdog,
@@ -57,10 +56,8 @@ export interface Program {
 }
 
 /** The facilities that a {@link CommandRunner} needs from its caller. */
-export interface RunnerDependencies {
+export interface RunnerDependencies extends OwnProgram {
   readonly clock: Clock;
-  /** The command line that starts this executable again, in order to run the watchdog. */
-  readonly selfCommand: readonly string[];
   /** The environment variables of this process. */
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Receives reports about background processes and about the watchdog. */
@@ -148,18 +145,15 @@ class WatchdogProcess {
     const variables = Object.entries(dependencies.environment);
     const env = Object.fromEntries(variables.filter(([name]) => !name.startsWith("BUN_")));
     if (program.isBoundToLease && !IS_LINUX) env[NO_ORPHANS_VARIABLE] = "1";
-    const [self = "", ...selfArguments] = dependencies.selfCommand;
     // The arguments omit the lock's name. Otherwise `pkill -f NAME` would signal both processes,
     // which looks like a signal to the group and is not forwarded.
-    this.#child = spawn(self, [...selfArguments, WATCHDOG_ARGUMENT], {
+    this.#child = spawnSameBuild(dependencies, [WATCHDOG_ARGUMENT], {
       argv0: WATCHDOG_NAME,
       stdio,
       serialization: "advanced",
       env,
     });
-    this.#child.on("message", (encoded) =>
-      this.#handleMessage(decodeMessage(encoded) as MessageFromWatchdog),
-    );
+    this.#child.on("message", (message: MessageFromWatchdog) => this.#handleMessage(message));
     this.#child.on("error", (error) => void this.#handleExit(error.message));
     this.#child.on("exit", (code, signal) => void this.#handleExit(signal ?? `exit code ${code}`));
   }
@@ -197,7 +191,7 @@ class WatchdogProcess {
 
   #send(message: MessageToWatchdog): void {
     if (this.#queue !== null) this.#queue.push(message);
-    else if (this.isConnected) this.#child.send(encodeMessage(message), () => undefined);
+    else if (this.isConnected) this.#child.send(message, () => undefined);
   }
 
   #handleMessage(message: MessageFromWatchdog): void {

@@ -4,7 +4,13 @@ import type { Launch } from "../os/posix/launch.ts";
 import type { RunResult } from "./types.ts";
 
 /** The hidden command-line argument that makes the raft executable run as a watchdog. */
-export const WATCHDOG_ARGUMENT = "_guard";
+export const WATCHDOG_ARGUMENT = "_watchdog";
+
+/**
+ * The argument that release 1.1.0 passes instead. The two differ because a watchdog of 1.1.0 does
+ * not check its parent's build, and so must not start after a downgrade.
+ */
+export const OLD_WATCHDOG_ARGUMENT = "_guard";
 
 /** The watchdog's process name. It omits "raft", so that `pkill -9 raft` spares the watchdog. */
 export const WATCHDOG_NAME = "lock-watchdog";
@@ -36,46 +42,3 @@ export type MessageFromWatchdog =
   | { readonly type: "background running"; readonly pids: readonly number[] }
   | { readonly type: "background terminated" }
   | ({ readonly type: "finished" } & RunResult);
-
-type Message = MessageToWatchdog | MessageFromWatchdog;
-
-/**
- * The message types and keys that have a different name on the IPC channel. The names on the
- * channel are frozen. If the executable is replaced while a consumer runs, the consumer's next
- * watchdog is of a different release, and would ignore a message that it does not know.
- */
-const FROZEN_TYPES = new Map<Message["type"], string>([
-  ["run", "begin"],
-  ["renewed", "confirmed"],
-  ["lease lost", "lost"],
-  ["lease expiring", "given up"],
-  ["finished", "ended"],
-]);
-const FROZEN_KEYS = new Map<keyof RunMessage | keyof RunResult | "sentMs", string>([
-  ["ttlMs", "periodMs"],
-  ["sentMs", "askedMs"],
-  ["wasStarted", "began"],
-  ["exitCode", "exit"],
-  ["startError", "error"],
-]);
-
-/** Converts a message to the form in which it is sent on the IPC channel. */
-export function encodeMessage(message: Message): object {
-  return rename(message, FROZEN_TYPES, FROZEN_KEYS);
-}
-
-/** Converts a message from the form in which it is sent on the IPC channel. */
-export function decodeMessage(encoded: unknown): Message {
-  return rename(encoded as Message, invert(FROZEN_TYPES), invert(FROZEN_KEYS)) as Message;
-}
-
-type Names = ReadonlyMap<string, string>;
-
-function rename({ type, ...fields }: Message, types: Names, keys: Names): object {
-  const entries = Object.entries(fields).map(([key, value]) => [keys.get(key) ?? key, value]);
-  return { type: types.get(type) ?? type, ...Object.fromEntries(entries) };
-}
-
-function invert(names: Names): Names {
-  return new Map([...names].map(([name, frozenName]) => [frozenName, name]));
-}

@@ -27,8 +27,6 @@ import {
 import { killWhenThisProcessDies, spawnCommand } from "../os/posix/spawn.ts";
 import type { RunResult } from "./types.ts";
 import {
-  decodeMessage,
-  encodeMessage,
   KILL_INTERVAL_MS,
   type MessageFromWatchdog,
   type MessageToWatchdog,
@@ -57,19 +55,35 @@ export async function runWatchdog(clock: Clock): Promise<void> {
 
   let run: SupervisedRun | undefined;
   process.on("SIGCHLD", () => run?.reap());
-  process.on("message", (encoded) => {
-    const message = decodeMessage(encoded) as MessageToWatchdog;
+  process.on("message", (message: MessageToWatchdog) => {
     if (message.type === "run") run = new SupervisedRun(message, clock, receivedSignals);
     else run?.handleMessage(message);
   });
-  const disconnected = new Promise((resolve) => void process.on("disconnect", resolve));
-  send({ type: "ready" });
-  if (process.connected) await disconnected;
+  await serveUntilDisconnected();
   await run?.abandon();
 }
 
+/**
+ * Takes the place of {@link runWatchdog} if the parent is another build. It runs nothing, and fails
+ * each request with `startError`, which the parent prints. Parents since release 1.1.0 understand
+ * this one exchange, so it must not change.
+ */
+export async function refuseCommands(startError: string): Promise<void> {
+  process.on("message", (message: object) => {
+    if ("launch" in message)
+      send({ type: "finished", wasStarted: false, exitCode: 125, isLost: false, startError });
+  });
+  await serveUntilDisconnected();
+}
+
+async function serveUntilDisconnected(): Promise<void> {
+  const disconnected = new Promise((resolve) => void process.on("disconnect", resolve));
+  send({ type: "ready" });
+  if (process.connected) await disconnected;
+}
+
 function send(message: MessageFromWatchdog): void {
-  if (process.connected) process.send?.(encodeMessage(message), () => undefined);
+  if (process.connected) process.send?.(message, () => undefined);
 }
 
 /**

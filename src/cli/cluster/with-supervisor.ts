@@ -116,12 +116,13 @@ function checkProgram(
 function createRunner(
   program: SupervisedProgram,
   file: string,
-  { clock, selfCommand, machine, terminal }: CommandContext,
+  { clock, selfCommand, version, machine, terminal }: CommandContext,
 ): CommandRunner {
   try {
     return new CommandRunner(program, {
       clock,
       selfCommand,
+      version,
       environment: machine.environment,
       onEvent: (event) => terminal.printMessage(formatProcessEvent(event, file, program.name)),
     });

@@ -1,10 +1,8 @@
 /** `raft version` prints the version, commit and platform of this executable. */
 
 import { FLAGS } from "../args/options.ts";
+import { BUILD_COMMIT } from "../../os/same-build.ts";
 import type { RaftCommand } from "../command.ts";
-
-/** The Git commit, which the build compiles in. Undefined when raft runs from source. */
-declare const RAFT_COMMIT: string | undefined;
 
 /** The declaration of `raft version`. */
 export const versionCommand: RaftCommand = {
@@ -27,7 +25,7 @@ export const versionCommand: RaftCommand = {
   ],
   exitCodes: [],
   async run(args, { terminal, version, machine: { platform } }) {
-    const commit = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
+    const commit = BUILD_COMMIT;
     const { arch } = process;
     const text = args.isEnabled("json")
       ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })

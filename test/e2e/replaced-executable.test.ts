@@ -1,0 +1,70 @@
+/** Replaces the executable under a running consumer, which then needs a new watchdog. */
+
+import { spawnSync } from "node:child_process";
+import { copyFileSync, existsSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+
+/**
+ * Runs a consumer from a copy of `original`. After one entry, replaces the copy, kills the watchdog
+ * and appends the entry "second".
+ */
+async function replaceUnderConsumer(original: string, replacement: string) {
+  const fixture = await startCluster(1);
+  const client = await fixture.client({ timeoutMs: 30_000 });
+  const program = join(fixture.directory, "raft");
+  copyFileSync(original, program);
+  const { index } = await client.send("first");
+  const command = ["sh", "-c", 'echo "$(cat) $PPID"'];
+  const args = ["consume", "mailer", "--from", String(index), "--ttl", "600s", "--", ...command];
+  const consumer = fixture.start(args, { program });
+  const [, watchdog] = await consumer.waitForLine(/^first (\d+)$/);
+  const readOffset = async () => (await client.lease("mailer"))?.offset ?? 0;
+  await until("the offset is saved", async () => (await readOffset()) >= index);
+
+  rmSync(program);
+  symlinkSync(replacement, program);
+  process.kill(Number(watchdog), "SIGKILL");
+  await until("the watchdog is reaped", () => !existsSync(`/proc/${watchdog}`));
+  await client.send("second");
+  return { fixture, consumer, command };
+}
+
+describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
+  it("is its parent's build although the executable was replaced", async () => {
+    const { consumer } = await replaceUnderConsumer(executable, "/bin/false");
+    const [, watchdog] = await consumer.waitForLine(/^second (\d+)$/);
+    expect(readFileSync(`/proc/${watchdog}/comm`, "utf8")).toBe("lock-watchdog\n");
+  });
+
+  it.skipIf(noPreviousReleaseReason !== null)(
+    "runs nothing for a parent of release 1.1.0, and asks for a restart that loses no entry",
+    async () => {
+      const old = buildRelease("1.1.0");
+      const { fixture, consumer, command } = await replaceUnderConsumer(old, executable);
+      await consumer.waitForLine(/cannot run sh: the executable was replaced with raft \d/);
+      await consumer.waitForLine(/Restart this raft command/);
+      await consumer.stop();
+      expect(consumer.stdoutLines).toHaveLength(1);
+      await fixture.start(["consume", "mailer", "--", ...command]).waitForLine(/^second/);
+    },
+  );
+
+  it("has its parent's name, and accepts only its parent's version, when run from source", () => {
+    const script = `
+      import * as build from "${join(import.meta.dirname, "../../src/os/same-build.ts")}";
+      if (process.argv.at(-1) === "child") {
+        build.restoreProcessName();
+        const checks = ["1.2.0", "1.2.1"].map((v) => build.checkParentBuild(v, process.env, "it"));
+        console.log(JSON.stringify([fs.readFileSync("/proc/self/comm", "utf8"), ...checks]));
+      } else {
+        const program = { selfCommand: [process.execPath, ...process.execArgv], version: "1.2.0" };
+        build.spawnSameBuild(program, ["child"], { env: {}, stdio: "inherit" });
+      }`;
+    const { stdout } = spawnSync(process.execPath, ["-e", script], { argv0: "/opt/raft" });
+    const refusal = expect.stringContaining("replaced with raft 1.2.1 (from source)");
+    expect(JSON.parse(String(stdout))).toEqual(["raft\n", null, refusal]);
+  });
+});
