@@ -74,6 +74,8 @@ export interface RaftCommand {
   readonly exitCodes: readonly ExitCode[];
   /** The command's options by name, as citty argument definitions. */
   readonly args: Readonly<Record<string, FlagDefinition>>;
+  /** True if every option has an environment variable, which `variableOf` names. */
+  readonly hasOptionVariables?: boolean;
   /**
    * Runs the command and returns its exit code, which may come from a program that the command ran.
    *

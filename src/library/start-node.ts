@@ -46,8 +46,8 @@ export interface StartOptions {
   readonly peers?: readonly string[];
   /** The local IPv4 address to listen on. By default, the node listens on all interfaces. */
   readonly listen?: string | null;
-  /** The UDP port, or 0 to let the operating system choose. By default, the node uses its previous
-   *  port or 7400 plus its ID. If that port is taken, it picks a free one from 7401 to 7499. */
+  /** The UDP port, or 0 to let the operating system choose. By default, the node uses 7400 plus
+   *  its ID. If that port is taken, it picks a free one from 7401 to 7499 and keeps it. */
   readonly port?: number | null;
   /** If true, the node uses only the loopback interface, so other machines cannot reach it. */
   readonly loopbackOnly?: boolean;

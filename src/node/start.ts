@@ -61,7 +61,8 @@ export async function startNodeIn(
     );
     const { socket } = dataSocket;
     const { port } = socket.address;
-    directory.rememberPort(port === DISCOVERY_PORT + options.id ? null : port);
+    if (options.port === null)
+      directory.rememberPort(port === DISCOVERY_PORT + options.id ? null : port);
     const self = { id: options.id, incarnation: directory.identity.incarnation, bootId };
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;

@@ -35,7 +35,8 @@ export interface NodeOptions {
   /** The IP address to bind, or null for all interfaces (0.0.0.0). */
   readonly listen: string | null;
   /**
-   * The UDP port. Null selects the previous or default port, or else a free port from 7401 to 7499.
+   * The UDP port. If it is null, the node uses 7400 plus its ID. If that port is in use, the node
+   * picks a free one from 7401 to 7499, and prefers it from then on.
    */
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */

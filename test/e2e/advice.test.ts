@@ -84,14 +84,14 @@ describe("the advice that client commands print", () => {
     const dataDirFlag = ["--data-dir", `${fixture.directory}/far/away`];
     await fixture.up(2, "--voters", "2", ...dataDirFlag, ...key).ready();
     await fixture.node(2).stop();
-    const keylessNode = fixture.up(2, ...dataDirFlag);
+    const keylessNode = fixture.up(2, ...dataDirFlag, "--key-file", "off");
     await keylessNode.waitForLine(/Stop all nodes of one of them\.$/);
     expect(await fixture.mustRun(["clusters"])).toMatch(/a key of its own.*\n +\S+ key new/);
     await fixture.mustRun(["stop", "2"]);
     await fixture.up(2, ...dataDirFlag, ...key).ready();
     for (const flags of [[], key]) await fixture.mustRun(["send", "x", ...flags]);
     await fixture.node(2).stop();
-    await fixture.up(2, ...dataDirFlag).waitForLine(/two clusters are named/);
+    await fixture.up(2, ...dataDirFlag, "--key-file", "off").waitForLine(/two clusters are named/);
     expect((await fixture.run(["stop", "all"])).stderr).toBe("Stopped nodes 1 and 2.\n");
   });
 

@@ -102,7 +102,7 @@ describe("raft etcd", () => {
 
     await fixture.node(1).stop();
     expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "etcd"');
-    expect(await fixture.mustRun(["recover", "--yes"])).toContain("with --etcd PORT");
+    await fixture.mustRun(["recover", "--yes"]);
     await fixture.restart(1).waitForLine(/etcd\.not_started.*with --etcd PORT/);
     await server.owner.waitForLine(/etcd\.replica_stopped/);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("red\n");
@@ -138,9 +138,7 @@ describe("raft etcd", () => {
     const lost = await server.post<Response>("kv/put", { ...COLOR, value: btoa("red") });
 
     await fixture.node(1).stop();
-    expect(await fixture.mustRun(["restore", directory, "--id", "2"])).toContain(
-      "with --etcd PORT",
-    );
+    await fixture.mustRun(["restore", directory, "--id", "2"]);
     await fixture.up(2).ready();
     await server.owner.waitForLine(/etcd\.replica_stopped/);
     await server.ready();

@@ -36,10 +36,11 @@ describe("command-line parser", () => {
       // The argument parser (citty) must return only strings from the command line, and
       // booleans only for declared switches.
       for (const positional of args._ ?? []) expect(argv).toContain(positional);
-      for (const [name, { type }] of Object.entries(command.args)) {
+      for (const [name, { type, impliedValue }] of Object.entries(command.args)) {
         const value = args[name];
         if (value !== undefined) expect(typeof value).toBe(type);
-        if (typeof value === "string") expect(argv.some((text) => text.endsWith(value))).toBe(true);
+        if (typeof value === "string" && value !== impliedValue)
+          expect(argv.some((text) => text.endsWith(value))).toBe(true);
       }
       if (command.name !== "up") return;
       try {

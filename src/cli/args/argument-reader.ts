@@ -6,11 +6,18 @@ import { quoted } from "../../base/text.ts";
 import { LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE } from "../../lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
 import { FLAG_VARIABLES, type FLAGS } from "./options.ts";
+import { parseSwitch } from "./values.ts";
 
 /** The result of citty's parser: options by name, and positional arguments in `_`. */
 export type ParsedArguments = Readonly<Record<string, unknown>> & {
   readonly _?: readonly string[];
 };
+
+/** The unparsed value of an option, and the words with which an error message refers to it. */
+interface OptionText {
+  readonly text: string;
+  readonly label: string;
+}
 
 /**
  * Reads and validates a command's options and positional arguments. An option that is not on the
@@ -25,6 +32,8 @@ export class ArgumentReader {
   readonly problems: string[] = [];
   readonly #arguments: ParsedArguments;
   readonly #environment: Readonly<Record<string, string | undefined>>;
+  /** The options that {@link with} has set, and, as null, those that {@link without} has unset. */
+  #overrides: ReadonlyMap<string, OptionText | null> = new Map();
 
   constructor(
     parsedArguments: ParsedArguments,
@@ -38,17 +47,30 @@ export class ArgumentReader {
   }
 
   /**
+   * Returns a copy in which an option has the value `text`, as if it were on the command line.
+   *
+   * @param source - The origin of the value, for error messages.
+   */
+  with(name: keyof typeof FLAGS, text: string, source: string): ArgumentReader {
+    return this.#copy([[name, { text, label: formatValueLabel(text, source) }]]);
+  }
+
+  /** Returns a copy in which the named options are unset, even if their variables are set. */
+  without(names: readonly (keyof typeof FLAGS)[]): ArgumentReader {
+    return this.#copy(names.map((name) => [name, null]));
+  }
+
+  /**
    * Reports whether the option is on the command line, as opposed to in the environment or unset.
    */
   isSpecified(name: keyof typeof FLAGS): boolean {
-    return this.isEnabled(name) || typeof this.#arguments[name] === "string";
+    if (this.#overrides.has(name)) return this.#overrides.get(name) !== null;
+    return typeof this.#arguments[name] === "string" || this.#isFlagPresent(name);
   }
 
-  /** Reports whether a boolean option is on the command line. */
+  /** Reports whether a boolean option is on the command line, or has a value such as "on". */
   isEnabled(name: keyof typeof FLAGS): boolean {
-    // citty reads --no-wait as the negation of --wait.
-    if (name.startsWith("no-")) return this.#arguments[name.slice("no-".length)] === false;
-    return this.#arguments[name] === true;
+    return this.read(name, parseSwitch, this.#isFlagPresent(name));
   }
 
   /**
@@ -113,7 +135,20 @@ export class ArgumentReader {
     // unset shell variable.
     if (this.text("data-dir") === "")
       this.problems.push("option --data-dir requires a directory, but its value is empty");
-    if (this.problems.length > 0) throw new UsageError(this.problems);
+    if (this.problems.length > 0) throw new UsageError([...new Set(this.problems)]);
+  }
+
+  #copy(overrides: readonly (readonly [string, OptionText | null])[]): ArgumentReader {
+    const copy = new ArgumentReader(this.#arguments, this.#environment);
+    copy.#overrides = new Map([...this.#overrides, ...overrides]);
+    copy.problems.push(...this.problems);
+    return copy;
+  }
+
+  #isFlagPresent(name: keyof typeof FLAGS): boolean {
+    // citty reads --no-wait as the negation of --wait.
+    if (name.startsWith("no-")) return this.#arguments[name.slice("no-".length)] === false;
+    return this.#arguments[name] === true;
   }
 
   #parse<T, D>(
@@ -128,7 +163,9 @@ export class ArgumentReader {
     return fallback;
   }
 
-  #lookUp(name: keyof typeof FLAGS): { readonly text: string; readonly label: string } | null {
+  #lookUp(name: keyof typeof FLAGS): OptionText | null {
+    const override = this.#overrides.get(name);
+    if (override !== undefined) return override;
     const parsedArguments = this.#arguments[name];
     if (typeof parsedArguments === "string")
       return { text: parsedArguments, label: formatValueLabel(parsedArguments, `--${name}`) };

@@ -21,6 +21,8 @@ import { SCENARIO_NAMES } from "../../sim/scenarios/names.ts";
 export type FlagDefinition = ArgDef & {
   readonly description: string;
   readonly alias?: string;
+  /** The value of the option if it is given without one. By default, a value is required. */
+  readonly impliedValue?: string;
 } & (
     | { readonly type: "boolean" }
     | {
@@ -48,6 +50,9 @@ function valueFlag(
 function booleanFlag(description: string, alias?: string) {
   return { type: "boolean" as const, description, ...(alias === undefined ? {} : { alias }) };
 }
+
+/** The value that makes `raft up` forget a remembered option. */
+export const OFF = "off";
 
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;
@@ -366,7 +371,12 @@ export const ENTRY_TIMEOUT_FLAG = valueFlag(
   formatDurationArgument(BENCH.defaultEntryTimeoutMs),
 );
 
-/** The environment variables that supply an option that is not on the command line, by option. */
+/** Returns the environment variable of an option of `raft up`: RAFT_KEY_FILE for `key-file`. */
+export function variableOf(name: string): string {
+  return `RAFT_${name.toUpperCase().replaceAll("-", "_")}`;
+}
+
+/** The environment variables that supply an option to every command that has it, by option. */
 export const FLAG_VARIABLES: Readonly<Record<string, string>> = {
   cluster: CLUSTER_VARIABLE,
   "key-file": KEY_FILE_VARIABLE,

@@ -77,11 +77,14 @@ export function inspectOptions(
       rawArgs[index] = escapeLiteral(text);
     }
     for (const { name, spelling, hasValue } of used ?? []) {
-      const { type, valueHint = "VALUE" } = command.args[name] ?? {};
+      const { type, valueHint = "VALUE", impliedValue } = command.args[name] ?? {};
       if (name === "help") wantsHelp = true;
       if (type === "boolean" && hasValue) problems.push(`option ${spelling} does not take a value`);
       if (type !== "string") continue;
-      const next = hasValue ? "" : argv[++index];
+      const isImplied =
+        impliedValue !== undefined && !hasValue && /^-\D/.test(argv[index + 1] ?? "--");
+      if (isImplied) rawArgs[index] = `--${name}=${impliedValue}`;
+      const next = hasValue || isImplied ? "" : argv[++index];
       if (next === "--help" || next === "-h") wantsHelp = true;
       // Treat a negative number as the option's value, not as another option.
       if (next === undefined || /^-\D/.test(next)) {

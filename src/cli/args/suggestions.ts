@@ -114,6 +114,8 @@ export const OPTION_GUESSES: Guesses = {
  * such an option.
  */
 const OPTION_ADVICE: Guesses = {
+  "To remove a remembered option, give it the value off, as in '--http off' or '--etcd off'.":
+    "up --no-http, up --no-etcd, up --no-ui, up --no-peers, up --forget, up --reset",
   "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":
     "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",
   "A node logs to standard error. To write to a file, redirect it with '2>> FILE'. Alternatively, use '-d' to run the node in the background, with a log file next to its data directory.":

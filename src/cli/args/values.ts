@@ -13,6 +13,13 @@ export function parseNodeId(text: string): Parsed<NodeId> {
   return parseInteger(text, "a node ID", 1, MAX_NODE_ID);
 }
 
+/** Parses the value of an option that is either on or off. */
+export function parseSwitch(text: string): Parsed<boolean> {
+  if (["on", "true", "1"].includes(text)) return { ok: true, value: true };
+  if (["off", "false", "0"].includes(text)) return { ok: true, value: false };
+  return parseFailure("expected on or off");
+}
+
 /** Parses a log index, which is a positive integer. */
 export function parseIndex(text: string): Parsed<LogIndex> {
   return parseInteger(text, "an index", 1, Number.MAX_SAFE_INTEGER);

@@ -61,7 +61,6 @@ import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
   formatComplete,
-  formatEtcdReminder,
   formatIncomplete,
   formatStateMachineNames,
   incompleteRows,
@@ -205,12 +204,7 @@ export async function recoverCluster(
       throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
     }
     const usable = stored && { ...stored, firstIndex: Math.max(stored.firstIndex, intactFrom) };
-    const lines = [
-      formatRecovered(result),
-      ...formatComplete(usable),
-      ...formatEtcdReminder(usable),
-      startAdvice,
-    ];
+    const lines = [formatRecovered(result), ...formatComplete(usable), startAdvice];
     await terminal.writeOutput(`${lines.join("\n")}\n`);
     return 0;
   } finally {

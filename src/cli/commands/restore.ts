@@ -47,7 +47,6 @@ import { isUserDataDirectory } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
 import {
   formatComplete,
-  formatEtcdReminder,
   formatIncomplete,
   successorAdvice,
 } from "../output/stored-state-machines.ts";
@@ -175,7 +174,6 @@ async function restoreCluster(
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
     ...formatComplete(stored),
-    ...formatEtcdReminder(stored),
     advice("To start the node:", suggestions.up(node)),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);

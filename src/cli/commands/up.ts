@@ -27,6 +27,7 @@ import {
   readTail,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
+import { variableOf } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   formatSudoAdvice,
@@ -56,7 +57,9 @@ import {
 import { hasKeyValueStore } from "../output/stored-state-machines.ts";
 import { protectOutput } from "../ui/secret-output.ts";
 import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
-import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
+import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
+import { withVariables } from "../up/option-variables.ts";
+import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
 import { logPageEnd, type Servers, startServers, withPageAddress } from "../up/server-process.ts";
 import { printUnit } from "../up/service-setup.ts";
 
@@ -67,6 +70,7 @@ export const upCommand: RaftCommand = {
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
+    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, --http, --http-token-file, --etcd and --ui, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it.",
     "--size and --voters are used only to bootstrap a new cluster. --heartbeat-interval and --election-timeout must be the same on every node.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
@@ -77,14 +81,13 @@ export const upCommand: RaftCommand = {
     suggestFor: (argument) => (parseNodeId(argument).ok ? `--id ${argument}` : null),
   },
   args: UP_FLAGS,
+  hasOptionVariables: true,
   examples: [
     ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
     ["up --local 3 --ui", "Start that cluster, and print an address at which to watch it"],
-    [
-      "up --id 1 --etcd 2379",
-      "Start the node, and a key-value store for etcd clients on this machine",
-    ],
+    ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
+    ["up --id 1 --etcd off", "Restart the node with its remembered options, except --etcd"],
     ["up --id 1 -d", "Start the node in the background"],
     [
       "up --id 1 --print-systemd-unit",
@@ -104,14 +107,19 @@ export const upCommand: RaftCommand = {
   exitCodes: [7, 8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
-  async run(args, context) {
-    const logging = readLogSettings(args);
+  async run(commandLine, context) {
+    const given = withVariables(commandLine, context.machine);
+    const logging = readLogSettings(given);
     const format = isLocalChild(context.machine) ? "json" : logging.format;
     // Open the JSON logger early, so that a startup error is also logged as JSON.
-    if (format === "json" && !args.isEnabled("print-systemd-unit"))
+    if (format === "json" && !given.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
-    const settings = readUpSettings(args, logging, context);
-    if (args.isEnabled("print-systemd-unit")) return printUnit(args, settings, context);
+    const resolved = resolveOptions(given, logging, context);
+    const { args, settings, notice } = resolved;
+    if (args.isEnabled("print-systemd-unit")) {
+      if (notice !== null) context.terminal.printMessage(`The unit is ${notice}`);
+      return printUnit(args, settings, context);
+    }
     const { nodes, isParent } = settings;
     const [{ id, key }] = nodes;
     const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
@@ -122,7 +130,9 @@ export const upCommand: RaftCommand = {
     checkSudoUserData(settings, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
-    if (!isParent) return runNode(settings, log, context);
+    if (notice !== null && !settings.isChild)
+      log({ event: "node.options_remembered", message: notice });
+    if (!isParent) return runNode(resolved, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);
   },
@@ -230,10 +240,11 @@ async function remindOfEtcd(
 
 /** Starts the node and its optional servers, logs its events, and waits until it stops. */
 async function runNode(
-  settings: UpSettings,
+  resolved: ResolvedOptions,
   log: Logger,
   context: CommandContext,
 ): Promise<ExitCode> {
+  const { settings } = resolved;
   const { nodes, suggestions, isChild, logLevel } = settings;
   const hasServers = settings.servers.length > 0;
   if (suggestions.localSize === null) {
@@ -269,6 +280,7 @@ async function runNode(
   };
   const beforeStop = hasServers ? async () => servers?.stop() : undefined;
   const node = await startNodeOrThrow({ ...options, onEvent, beforeStop }, context);
+  saveOptions(resolved, log, context);
   if (options.dataDirArgument !== null && service === null)
     recordCustomDirectory(context.machine, options.dataDir);
   if (hasServers) {
@@ -393,7 +405,7 @@ async function detach(
     windowsHide: true,
     detached: true,
     stdio: ["ignore", "pipe", file],
-    env: { ...machine.environment, [DETACHED_VARIABLE]: "1" },
+    env: { ...machine.environment, [DETACHED_VARIABLE]: "1", [variableOf("detach")]: "" },
   });
   const exited = new Promise<number | null>((resolve) => {
     child.on("error", () => resolve(1));

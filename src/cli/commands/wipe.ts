@@ -30,6 +30,8 @@ import {
 } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
 import { formatStateMachineNames } from "../output/stored-state-machines.ts";
+import { belongsToUnit, formatStartCommand } from "../up/node-choice.ts";
+import { optionsPath, readOptionsFile } from "../up/options-file.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
@@ -38,6 +40,7 @@ export const wipeCommand: RaftCommand = {
   notes: [
     "This permanently deletes the node's copy of the log, its term and vote, and its identity. It affects only data on this machine; the other nodes keep their copies. If there is no other copy, the entries are lost. The command shows what it will delete and asks for confirmation.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID`. That command works only while the other voters form a quorum.",
+    "The node keeps its remembered options, such as --peers and --http, so that it can rejoin with the same addresses and services.",
   ],
   positionals: { usage: "[ID | all]", min: 0, max: 1 },
   args: {
@@ -194,7 +197,8 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
   return lines;
 }
 
-function wipeNode(node: LocalNode, { terminal, clock }: CommandContext): void {
+function wipeNode(node: LocalNode, context: CommandContext): void {
+  const { terminal, clock } = context;
   const lock = lockDataDirectory(node.directory, clock);
   try {
     wipeDirectory(node.directory);
@@ -203,5 +207,18 @@ function wipeNode(node: LocalNode, { terminal, clock }: CommandContext): void {
   }
   terminal.printMessage(
     `Wiped node ${node.id} of cluster "${node.cluster}". If you start it again, it will be a new, empty node.`,
+  );
+  const stored = readOptionsFile(node.directory);
+  if (stored === null || typeof stored === "string" || belongsToUnit(node, context.machine)) return;
+  const names = Object.keys(stored.options).filter(
+    (name) => !["cluster", "size", "voters"].includes(name),
+  );
+  if (names.length === 0) return;
+  const options = formatList(names.map((name) => `--${name}`));
+  terminal.printMessage(
+    advice(
+      `It still remembers ${options}, unless you delete ${optionsPath(node.directory)}. To start it:`,
+      formatStartCommand(node, context),
+    ),
   );
 }

@@ -1,7 +1,7 @@
 /** Formats `raft --help` and `raft COMMAND --help` from the declarations that the parser uses, so
  *  that the help cannot name a command or option that does not exist. Performs no I/O. */
 
-import { FLAG_VARIABLES, type FlagDefinition } from "../args/options.ts";
+import { FLAG_VARIABLES, type FlagDefinition, variableOf } from "../args/options.ts";
 import type { JsonHelp, RaftCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
 import { COMMAND_GROUPS } from "../registry.ts";
@@ -96,7 +96,7 @@ export function formatCommandHelp(executable: string, command: RaftCommand): str
     ...formatSection("JSON fields (--json)", json === undefined ? [] : formatJsonHelp(json)),
     ...formatSection(
       "Environment variables",
-      formatTwoColumns(describeVariables(Object.keys(args))),
+      formatTwoColumns(describeVariables(Object.keys(args), command.hasOptionVariables)),
     ),
     ...formatSection("Exit codes", formatExitCodes([...COMMON_EXIT_CODES, ...command.exitCodes])),
   ].join("\n");
@@ -110,9 +110,9 @@ function formatJsonHelp({ shape, fields }: JsonHelp): readonly string[] {
   return [...wrap(shape, 2), "", ...formatTwoColumns(fields)];
 }
 
-function describeVariables(flags: readonly string[]): readonly Pair[] {
+function describeVariables(flags: readonly string[], includesAll = false): readonly Pair[] {
   return flags.flatMap((flag): Pair[] => {
-    const variable = FLAG_VARIABLES[flag];
+    const variable = includesAll ? variableOf(flag) : FLAG_VARIABLES[flag];
     return variable === undefined ? [] : [[variable, `Used if --${flag} is not given`]];
   });
 }

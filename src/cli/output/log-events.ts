@@ -24,6 +24,8 @@ export const EVENT_LEVELS = {
   "node.unclean_shutdown": "warn",
   "node.paused": "warn",
   "node.option_ignored": "warn",
+  "node.options_remembered": "info",
+  "node.options_not_saved": "warn",
   "node.id_in_use": "error",
   "process.failed": "error",
   "process.output": "warn",

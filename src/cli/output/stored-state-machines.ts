@@ -39,13 +39,6 @@ export function hasKeyValueStore(rows: readonly { readonly name: string }[] = []
   return rows.some(({ name }) => name === RESERVED_NAME);
 }
 
-/** Returns a reminder of `--etcd`, which suggested commands omit, if the log has the store. */
-export function formatEtcdReminder(stored: StoredStateMachines | null): readonly string[] {
-  return hasKeyValueStore(stored?.stateMachines)
-    ? ["If the nodes served the key-value store with --etcd PORT, add that option again."]
-    : [];
-}
-
 /**
  * Returns a warning that names the incomplete state machines, or nothing if there are none.
  *

@@ -20,7 +20,7 @@ import { isSameFile } from "../../os/file-system.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, pickFlags } from "../args/options.ts";
+import { customFlag, DEFAULT_ETCD_PORT, FLAGS, OFF, pickFlags } from "../args/options.ts";
 import { parseEtcdPort, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
@@ -36,7 +36,7 @@ export const UP_FLAGS = {
   ...pickFlags("id", "local", "size", "voters"),
   cluster: customFlag(
     "cluster",
-    "Name of the cluster to create or join. If you omit it, raft uses the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
+    "Name of the cluster to create or join. If you omit it, raft uses the name that the node remembers, or else the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
     `"${DEFAULT_CLUSTER}", or "${LOCAL_CLUSTER}" with --local`,
   ),
   ...pickFlags("peers"),
@@ -44,8 +44,16 @@ export const UP_FLAGS = {
     "data-dir",
     "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
   ),
-  ...pickFlags("key-file", "listen", "port", "http", "http-token-file", "etcd", "ui", "detach"),
-  ...pickFlags("print-systemd-unit"),
+  ...pickFlags("key-file", "listen", "port", "http", "http-token-file"),
+  etcd: { ...FLAGS.etcd, valueHint: "[PORT]", impliedValue: String(DEFAULT_ETCD_PORT) },
+  ui: {
+    ...FLAGS.ui,
+    type: "string" as const,
+    valueHint: `[${OFF}]`,
+    defaultText: OFF,
+    impliedValue: "on",
+  },
+  ...pickFlags("detach", "print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };
@@ -66,7 +74,7 @@ const MAX_ELECTION_TIMEOUT_MS = 60_000;
 const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 3;
 
 /** The options that configure a single node, and therefore cannot be combined with `--local`. */
-const SINGLE_NODE_FLAGS = [
+export const SINGLE_NODE_FLAGS = [
   "id",
   "size",
   "voters",
@@ -104,6 +112,7 @@ export function isLocalChild({ environment }: HostEnvironment): boolean {
 /**
  * Reads and validates the options of `raft up`, and loads the cluster key.
  *
+ * @param knownCluster - The cluster of an existing node, which replaces the default name.
  * @throws {UsageError} If any options are invalid. The message lists all problems.
  * @throws {CommandError} If the key or the location of the data is unusable.
  */
@@ -111,6 +120,7 @@ export function readUpSettings(
   reader: ArgumentReader,
   logging: LogSettings,
   context: CommandContext,
+  knownCluster?: string,
 ): UpSettings {
   const { machine } = context;
   const isChild = isLocalChild(machine);
@@ -131,10 +141,11 @@ export function readUpSettings(
   if (reader.isEnabled("ui")) checkUiConflicts(reader, logging.level);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
+  const defaultName = knownCluster ?? (isLocal ? LOCAL_CLUSTER : null);
   const { cluster, key, keyPath, suggestions } = readTarget(
     reader,
     context,
-    isLocal ? [LOCAL_CLUSTER] : [],
+    defaultName === null ? [] : [defaultName],
   );
   if (key.node === null) {
     throw new CommandError(

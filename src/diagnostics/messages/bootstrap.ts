@@ -125,7 +125,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
         ({ initialVoters, nodeIds }) =>
           `${capitalize(formatNodes(nodeIds))} ${nodeIds.length === 1 ? "uses" : "use"} ${initialVotersFlag(initialVoters)}.`,
       ),
-      "Restart the nodes that have the wrong setting, so that all use the same one.",
+      "Restart the nodes that have the wrong setting, and give them the right one explicitly, because they remember the old one.",
     ),
 
   "not initial member": ({ id, initialVoters }, { cluster, suggestions }) => {

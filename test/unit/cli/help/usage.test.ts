@@ -66,7 +66,8 @@ describe.each(commands.map((command) => [command.name, command] as const))(
     it("lists all options, environment variables and exit codes of the command, and has an example", () => {
       for (const flag of Object.keys(command.args)) expect(help).toContain(`--${flag}`);
       for (const [flag, variable] of Object.entries(FLAG_VARIABLES))
-        expect(help.includes(variable)).toBe(flag in command.args);
+        if (command.hasOptionVariables !== true)
+          expect(help.includes(variable)).toBe(flag in command.args);
       for (const code of [0, 1, 2, ...command.exitCodes])
         expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
       expect(command.examples.length).toBeGreaterThan(0);

@@ -1,0 +1,38 @@
+/**
+ * Reads the options of `raft up` from the environment. Other commands read only the variables in
+ * `FLAG_VARIABLES`, because options such as `--port` and `--id` mean something else to them.
+ */
+
+import type { HostEnvironment } from "../../lookup/paths.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { FLAG_VARIABLES, type FLAGS, OFF, variableOf } from "../args/options.ts";
+import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
+
+type FlagName = keyof typeof FLAGS;
+
+/**
+ * Returns a reader that takes each option that is not on the command line from its variable. A
+ * variable is ignored if it is empty, or if the command line has an option that excludes it.
+ */
+export function withVariables(args: ArgumentReader, machine: HostEnvironment): ArgumentReader {
+  const excluded: FlagName[] = [];
+  if (args.isSpecified("local")) excluded.push(...SINGLE_NODE_FLAGS);
+  // A node of `--local` gets its `--id` from its parent process, and not from the user.
+  if (args.isSpecified("id") && !isLocalChild(machine)) excluded.push("local");
+  if (args.isSpecified("size") || args.isSpecified("voters")) excluded.push("size", "voters");
+  if (args.isSpecified("log-level")) excluded.push("verbose");
+  if (args.isSpecified("print-systemd-unit")) excluded.push("detach", "ui");
+  if (args.text("http") === OFF) excluded.push("http-token-file");
+  let result = args;
+  for (const name of Object.keys(UP_FLAGS) as FlagName[]) {
+    const variable = variableOf(name);
+    const text = machine.environment[variable] ?? "";
+    const isRead = args.isSpecified(name) || FLAG_VARIABLES[name] === variable;
+    if (text !== "" && !isRead && !excluded.includes(name))
+      result = result.with(name, text, `the environment variable ${variable}`);
+  }
+  // Validate the switches now, because some of them are used only after the other options.
+  for (const [name, { type }] of Object.entries(UP_FLAGS))
+    if (type === "boolean") result.isEnabled(name as FlagName);
+  return result;
+}

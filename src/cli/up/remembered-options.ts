@@ -1,0 +1,213 @@
+/**
+ * Completes the options of `raft up` with those of the node's previous start, and saves the result.
+ * An option comes from the command line, or else from the environment, or else from the options
+ * file. All three are text, and pass through the same validation.
+ */
+
+import { join } from "node:path";
+import { messageOf, shellQuote } from "../../base/text.ts";
+import { advice } from "../../diagnostics/format.ts";
+import { absolutePath, serviceDataDirectory } from "../../lookup/paths.ts";
+import { DiskFailure } from "../../os/disk.ts";
+import { isDirectory, listDirectories } from "../../os/file-system.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { OFF } from "../args/options.ts";
+import { parseClusterName, parseNodeId } from "../args/values.ts";
+import { type CommandContext, formatCommandLine } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { readLocalIdentity, readLockState } from "../host/local-nodes.ts";
+import { isUserDataDirectory } from "../host/paths.ts";
+import type { Logger, LogSettings } from "../output/logger.ts";
+import { belongsToUnit, chooseNode, type ChosenNode, formatStartCommand } from "./node-choice.ts";
+import { isLocalChild, readUpSettings, type UpSettings } from "./node-options.ts";
+import {
+  optionsPath,
+  type OptionValues,
+  readOptionsFile,
+  REMEMBERED_FLAGS,
+  type RememberedFlag,
+  type StoredOptions,
+  writeOptionsFile,
+} from "./options-file.ts";
+
+/** The options of one start, from all sources. */
+export interface ResolvedOptions {
+  readonly args: ArgumentReader;
+  readonly settings: UpSettings;
+  /** The message that lists the remembered options in use, or null if there are none. */
+  readonly notice: string | null;
+  /** The options to remember for the next start. */
+  readonly values: OptionValues;
+}
+
+/** A node together with the content of its options file. */
+type KnownNode = ChosenNode & StoredOptions;
+
+/**
+ * Adds the remembered options to those that the user has given, and validates them together.
+ *
+ * @throws {CommandError} If the node is ambiguous, an option is invalid, the options file is
+ *   corrupt (`OPTIONS_CORRUPT`), or the node's cluster key is gone (`CLUSTER_KEY_MISSING`).
+ */
+export function resolveOptions(
+  given: ArgumentReader,
+  logging: LogSettings,
+  context: CommandContext,
+): ResolvedOptions {
+  const { machine } = context;
+  const turnedOff = REMEMBERED_FLAGS.filter(
+    (name) => name !== "cluster" && given.text(name) === OFF,
+  );
+  let args = given.without(turnedOff);
+  const node = findKnownNode(args, context);
+  const retained = node === null ? {} : retainedOptions(node, given);
+  const used: string[] = [];
+  if (node !== null) {
+    const { cluster, id, directory } = node;
+    const isFound =
+      args.text("data-dir") === null && !isUserDataDirectory(machine, directory, cluster, id);
+    const values = { ...retained, ...(isFound && { "data-dir": directory }) };
+    for (const name of [...REMEMBERED_FLAGS, "data-dir"] as const) {
+      const text = values[name];
+      if (text === undefined || isSuspended(name, args, logging, node, context)) continue;
+      args = args.with(name, text, `--${name} in ${optionsPath(directory)}`);
+      used.push(name === "ui" ? "--ui" : `--${name} ${shellQuote(text, machine.platform)}`);
+    }
+  }
+  const notice = used.length === 0 ? null : formatNotice(used);
+  const settings = withNotice(notice, () => readUpSettings(args, logging, context, node?.cluster));
+  if (node !== null && settings.keyPath === null && !turnedOff.includes("key-file"))
+    checkNeedsNoKey(node, settings, context);
+  return { args, settings, notice, values: { ...retained, ...readValues(args, context) } };
+}
+
+/**
+ * Saves the options of a node that has just started, and therefore holds the lock of its directory.
+ * Only warns if that fails, because a member must also start on a full disk.
+ */
+export function saveOptions(
+  { settings, values }: ResolvedOptions,
+  log: Logger,
+  { machine }: CommandContext,
+): void {
+  const { nodes, isChild, keyPath } = settings;
+  const [{ id, key, dataDir }] = nodes;
+  const { cluster } = key;
+  // The nodes of `--local` share one file, which node 1 writes.
+  if ((isChild && id !== 1) || belongsToUnit({ cluster, id, directory: dataDir }, machine)) return;
+  const stored = { cluster, id: isChild ? null : id, hasKey: keyPath !== null, options: values };
+  try {
+    writeOptionsFile(isChild ? join(dataDir, "..") : dataDir, stored);
+  } catch (error) {
+    if (!(error instanceof DiskFailure)) throw error;
+    const message = `cannot remember the options of this start: ${messageOf(error)}\nThe node keeps running. Give the same options again when you restart it.`;
+    log({ event: "node.options_not_saved", message });
+  }
+}
+
+/** Returns the node to start if it has remembered options that apply, or else null. */
+function findKnownNode(args: ArgumentReader, context: CommandContext): KnownNode | null {
+  const { machine } = context;
+  const id = args.isSpecified("local") ? null : parseNodeId(args.text("id") ?? "");
+  const cluster = args.text("cluster");
+  // `readUpSettings` reports these mistakes together with all others.
+  if (id?.ok === false || (cluster !== null && !parseClusterName(cluster).ok)) return null;
+  const node = chooseNode(id?.value ?? null, args, context);
+  // An installed unit lists all options of its node, so that deleting one there takes effect.
+  if (node === null || belongsToUnit(node, machine)) return null;
+  const isInstalled =
+    node.id !== null && isDirectory(serviceDataDirectory(machine, node.cluster, node.id));
+  if (isInstalled && args.isEnabled("print-systemd-unit")) return null;
+  const stored = readOptionsFile(node.directory);
+  if (typeof stored === "string") throw corruptFileError(node, stored, context);
+  // A wiped directory may have belonged to another node.
+  return stored?.cluster === node.cluster && stored.id === node.id ? { ...node, ...stored } : null;
+}
+
+/** Returns the remembered options that the user has not replaced, and that have not expired. */
+function retainedOptions({ options, directory }: KnownNode, given: ArgumentReader): OptionValues {
+  // The initial voters expire with the bootstrap or a wipe. A wiped node that remembered `--size 1`
+  // would create a second cluster instead of rejoining the first.
+  const retainsVoters =
+    readLocalIdentity(directory)?.bootstrapRecord === null &&
+    !given.isSpecified("size") &&
+    !given.isSpecified("voters");
+  const names = REMEMBERED_FLAGS.filter((name) =>
+    name === "size" || name === "voters" ? retainsVoters : given.text(name) === null,
+  );
+  return Object.fromEntries(names.map((name) => [name, options[name]]));
+}
+
+/** Reports whether a remembered option does not apply to this start, but must be kept for later. */
+function isSuspended(
+  name: RememberedFlag | "data-dir",
+  args: ArgumentReader,
+  { level }: LogSettings,
+  { id, directory }: KnownNode,
+  { machine }: CommandContext,
+): boolean {
+  // Keep the token, so that turning the gateway off and on again does not remove its protection.
+  if (name === "http-token-file") return !args.isSpecified("http");
+  const hidesPageAddress =
+    level === "warn" || level === "error" || args.isEnabled("print-systemd-unit");
+  if (name === "ui" && hidesPageAddress) return true;
+  if (id !== null || isLocalChild(machine) || !["http", "etcd", "ui"].includes(name)) return false;
+  // While some nodes of `--local` run, the command that started them still holds the ports.
+  return listDirectories(directory).some((node) => readLockState(join(directory, node)) !== null);
+}
+
+/** Returns the options to remember, in a form that does not depend on the working directory. */
+function readValues(args: ArgumentReader, { machine }: CommandContext): OptionValues {
+  const entries = REMEMBERED_FLAGS.flatMap((name): [string, string][] => {
+    const text = args.text(name);
+    if (text === null || (name === "ui" && !args.isEnabled(name))) return [];
+    // `--local` tolerates RAFT_PEERS, but would reject a remembered `--peers`.
+    if (name === "peers" && args.isSpecified("local")) return [];
+    return [[name, name.endsWith("-file") ? absolutePath(machine, text) : text]];
+  });
+  return Object.fromEntries(entries);
+}
+
+function formatNotice(used: readonly string[]): string {
+  const example = used.findLast((option) => !/^--(cluster|data-dir) /.test(option))?.split(" ")[0];
+  const remedy =
+    example === undefined
+      ? "To start a node of another cluster, add --cluster NAME."
+      : `To change an option, give it again. To remove one, give it the value ${OFF}, as in ${example} ${OFF}.`;
+  return `using the remembered options ${used.join(" ")}\n${remedy}`;
+}
+
+/** Runs `read`, and adds `notice` to its error, which may be about an option that was not typed. */
+function withNotice(notice: string | null, read: () => UpSettings): UpSettings {
+  try {
+    return read();
+  } catch (error) {
+    if (notice === null || !(error instanceof CommandError)) throw error;
+    const { message, exitCode, details } = error;
+    throw new CommandError(`${message}\nThis command is ${notice}`, exitCode, details);
+  }
+}
+
+/** Refuses to expose the data of a node to the network only because its key file is missing. */
+function checkNeedsNoKey(node: KnownNode, { nodes }: UpSettings, context: CommandContext): void {
+  if (!node.hasKey || nodes.every(({ dataDir }) => readLocalIdentity(dataDir) === null)) return;
+  const message = advice(
+    `cannot start a node of cluster "${node.cluster}", because it last ran with a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
+      "Copy raft.key next to the raft executable, or add --key-file FILE. To run without authentication instead:",
+    `${formatCommandLine(context)} --key-file ${OFF}`,
+  );
+  throw new CommandError(message, EXIT.rejected);
+}
+
+function corruptFileError(node: ChosenNode, reason: string, context: CommandContext): CommandError {
+  const { platform } = context.machine;
+  const path = optionsPath(node.directory);
+  const paths = [path, `${path}.corrupt`].map((name) => shellQuote(name, platform));
+  const message = advice(
+    `cannot read the remembered options in ${path}: ${reason} (OPTIONS_CORRUPT)\n` +
+      "Nothing was changed, and the log is not affected. Correct the file, or set it aside and start the node once with all its options, such as --key-file, --peers and --http:",
+    `${platform === "win32" ? "move" : "mv"} ${paths.join(" ")}`,
+    node.id === null ? formatCommandLine(context) : formatStartCommand(node, context),
+  );
+  return new CommandError(message, EXIT.corrupt);
+}

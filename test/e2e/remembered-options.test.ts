@@ -1,0 +1,107 @@
+/** Tests that `raft up --id N` brings back a node with its cluster, addresses and services. */
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { boundSocket, freePort } from "../support/sockets.ts";
+
+/** Creates a machine on which only the options name the cluster. */
+function createMachine() {
+  return createFixture({ cluster: "lab", env: { RAFT_CLUSTER: "" } });
+}
+
+function isOpen(port: string): Promise<boolean> {
+  return fetch(`http://127.0.0.1:${port}/version`, { keepalive: false }).then(
+    () => true,
+    () => false,
+  );
+}
+
+async function waitUntilOpen(...ports: string[]): Promise<void> {
+  for (const port of ports) await until(`port ${port} is open`, () => isOpen(port));
+}
+
+describe("raft up without the options of the previous start", () => {
+  it("brings back the node and its services, also after a recovery, until one is turned off", async () => {
+    const fixture = createMachine();
+    const [http, etcd] = [String(await freePort()), String(await freePort())];
+    const options = ["--cluster", "lab", "--http", http, "--etcd", etcd];
+    await fixture.up(2, "--voters", "2", ...options).ready();
+    await fixture.mustRun(["send", "kept"]);
+    await fixture.node(2).stop();
+
+    const env = { RAFT_ID: "2", RAFT_DETACH: "on" };
+    const { stderr } = await fixture.run(["up"], { env });
+    onTestFinished(async () => void (await fixture.run(["stop", "2"])));
+    expect(stderr).toContain(`using the remembered options ${options.join(" ")}\n`);
+    await waitUntilOpen(http, etcd);
+    await fixture.mustRun(["stop", "2"]);
+
+    await fixture.mustRun(["recover", "--yes"]);
+    await fixture.up(2, "--etcd", "off").ready();
+    await waitUntilOpen(http);
+    expect(await isOpen(etcd)).toBe(false);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
+    const unit = await fixture.mustRun(["up", "--id", "2", "--print-systemd-unit"]);
+    expect(unit).toContain(` up --id 2 --http ${http} --cluster lab `);
+  });
+
+  it("brings back the services of --local", async () => {
+    const fixture = createMachine();
+    const http = String(await freePort());
+    const first = fixture.start(["up", "--local", "1", "--http", http]);
+    await first.ready();
+    await first.stop();
+    await fixture.start(["up", "--local", "1"]).ready();
+    await waitUntilOpen(http);
+  });
+
+  it("loses nothing to a failed start, a port that is in use or a corrupt file", async () => {
+    const fixture = createMachine();
+    const up = ["up", "--id", "1"];
+    const port = String(await freePort());
+    await fixture.up(1, "--size", "1", "--cluster", "lab", "--port", port).ready();
+    await fixture.mustRun(["send", "kept"]);
+    const path = join(fixture.dataDirOf(1), ".options.json");
+    const saved = readFileSync(path, "utf8");
+    await expectFailure(fixture, [...up, "--mtu", "1000"], 8, /already running/);
+    await fixture.node(1).stop();
+    const occupant = await boundSocket();
+    onTestFinished(() => void occupant.close());
+    const taken = String(occupant.address().port);
+    await expectFailure(fixture, [...up, "--port", taken], 8, /EADDRINUSE/);
+    await expectFailure(fixture, [...up, "--http", "x"], 2, /invalid value/);
+    expect(readFileSync(path, "utf8")).toBe(saved);
+
+    writeFileSync(path, saved.replace(port, taken));
+    await expectFailure(fixture, up, 8, /remembered options [^]*EADDRINUSE[^]*--port off/);
+    await fixture.up(1, "--port", "off").waitForLine(/node\.started.*:74\d\d /);
+    await fixture.node(1).ready();
+    await fixture.node(1).stop();
+
+    writeFileSync(path, saved.slice(0, 20));
+    const message = await expectFailure(fixture, up, 7, /OPTIONS_CORRUPT/);
+    const [, move = "", start = ""] = /(mv .*)\n.* (up .*)/.exec(message) ?? [];
+    await fixture.mustRun(["-c", move], { program: "sh" });
+    await fixture.start(start.split(" ")).ready();
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
+  });
+
+  it.skipIf(noPreviousReleaseReason)("leaves a directory that release 1.1.0 can use", async () => {
+    const fixture = createFixture();
+    const old = createFixture({ env: fixture.env, executable: buildRelease("1.1.0") });
+    await old.bootstrap(2);
+    await old.node(2).stop();
+    await fixture.up(2, "--mtu", "1000").ready();
+    await fixture.node(2).stop();
+    await old.up(2).ready();
+    await old.node(2).stop();
+    expect((await fixture.run(["wipe", "2", "--yes"])).stderr).toContain("still remembers --mtu");
+    await old.up(2).waitForLine(/node\.started/);
+    await old.node(2).stop();
+    await fixture.up(2).waitForLine(/remembered options --mtu 1000/);
+  });
+});
