@@ -17,6 +17,7 @@ export {
   type RaftErrorCode,
   type RaftErrorDetails,
 } from "./client/errors.ts";
+export type * from "./client/kv/types.ts";
 export type { AcquireOptions, AcquireResult, JobResult, RenewOptions } from "./client/leases.ts";
 export type {
   AddMemberOptions,

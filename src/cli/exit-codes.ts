@@ -65,6 +65,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   // The node was added, so the request did have an effect. It gets this exit code because
   // repeating the command is safe.
   JOIN_INCOMPLETE: EXIT.notApplied,
+  STORE_UNAVAILABLE: EXIT.notApplied,
   LOCK_BUSY: EXIT.notApplied,
   CLOSED: EXIT.notApplied,
   ABORTED: EXIT.notApplied,
@@ -95,6 +96,11 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   STATE_MACHINE_NOT_FOUND: EXIT.rejected,
   TOO_MANY_STATE_MACHINES: EXIT.rejected,
   TRIM_BLOCKED: EXIT.rejected,
+  TOO_LARGE: EXIT.rejected,
+  STORE_FULL: EXIT.rejected,
+  STORE_REPLACED: EXIT.rejected,
+  COMPACTED: EXIT.rejected,
+  FUTURE_REVISION: EXIT.rejected,
   UPGRADE_REQUIRED: EXIT.rejected,
   CLIENT_TOO_OLD: EXIT.rejected,
   PERMISSION_DENIED: EXIT.rejected,

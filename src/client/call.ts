@@ -75,6 +75,7 @@ const RESPONSE_TYPES = {
   upgradeStateMachine: "done",
   stateMachineAppend: "appended",
   trace: "trace",
+  store: "store",
   // A `caller` message, which names the user behind a request, is sent outside of any call. Only
   // nodes of older versions respond to it.
   caller: "rejected",

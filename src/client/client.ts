@@ -17,6 +17,8 @@ import { groupByCluster } from "./discovered-clusters.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
+import { StoreClient } from "./kv/store-client.ts";
+import type { KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./network.ts";
 import {
   type CallOptions,
@@ -92,6 +94,7 @@ export class RaftClient extends AdminClient {
   readonly #env: ClientEnvironment;
   readonly #pointReads: PointReads;
   readonly #replicas: ReplicaSet;
+  #kv: KvClient | null = null;
   /** The result of the first call of `close`, or null while the client is open. */
   #closing: Promise<void> | null = null;
 
@@ -190,6 +193,17 @@ export class RaftClient extends AdminClient {
    */
   session(): Session {
     return new Session(this.#sessions);
+  }
+
+  /**
+   * The cluster's key-value store. It needs no further port or setting, and a client key suffices.
+   *
+   * @example
+   * await client.kv.put("color", "blue");
+   * console.log((await client.kv.get("color"))?.value);
+   */
+  get kv(): KvClient {
+    return (this.#kv ??= new StoreClient(this.#sessions, () => this.status()));
   }
 
   /**

@@ -41,6 +41,8 @@ export interface RaftErrorDetails {
     /** The lease of that holder. */
     readonly lease: Lease;
   };
+  /** The cluster responds, but no node has served the key-value store before the timeout. */
+  STORE_UNAVAILABLE: undefined;
   /** The client or session was closed before the request had any effect. Use a new one. */
   CLOSED: undefined;
   /** The caller aborted an append before it had any effect. */
@@ -83,10 +85,10 @@ export interface RaftErrorDetails {
     /** True if an earlier attempt certainly appended the entries. False if that is not known. */
     readonly wasAppended: boolean;
   };
-  /** The fencing token of the request no longer holds its lock, consumer or job. `withLock` also
-   *  uses this code if it could not confirm in time that it still holds its lock. */
+  /** The fencing token of the request no longer holds its lock, consumer or job. `withLock` and
+   *  `kv.keepAlive` also use this code if they could not confirm a renewal in time. */
   LEASE_LOST: undefined;
-  /** No consumer or job has the specified name. */
+  /** No consumer or job has the specified name, or the store has no lease with the ID. */
   LEASE_NOT_FOUND: undefined;
   /** The name belongs to a different kind of lease, for example to a lock instead of a job. */
   LEASE_KIND_MISMATCH: undefined;
@@ -144,6 +146,22 @@ export interface RaftErrorDetails {
     /** The state machine that needs the oldest entries. */
     readonly stateMachine: RetainingStateMachine;
   };
+  /** A key, a value or a transaction exceeds a limit of the key-value store. */
+  TOO_LARGE: undefined;
+  /** A write would enlarge the key-value store beyond its quota. Reads and deletions still work. */
+  STORE_FULL: undefined;
+  /** The key-value store that a write, a list or a watch was using has been deleted. */
+  STORE_REPLACED: undefined;
+  /** The key-value store no longer has the history of the requested revision. */
+  COMPACTED: {
+    /** The oldest revision that can still be read or watched. */
+    readonly oldestRevision: number;
+  };
+  /** The key-value store has not reached the requested revision. */
+  FUTURE_REVISION: {
+    /** The newest revision that can be read. */
+    readonly currentRevision: number;
+  };
   /** The call needs a newer release of raft on every member of the cluster. */
   UPGRADE_REQUIRED: {
     /** The members that are known to run an older release. */
@@ -183,6 +201,7 @@ const RETRYABLE_CODES: ReadonlySet<RaftErrorCode> = new Set([
   "TRANSFER_FAILED",
   "JOIN_INCOMPLETE",
   "LOCK_BUSY",
+  "STORE_UNAVAILABLE",
 ]);
 
 /** The advice of an error whose request was not applied and may succeed later. */

@@ -1,6 +1,8 @@
 /** Chooses the node that receives the next attempt of a call. */
 
 import type { MonotonicMs } from "../base/types.ts";
+import { supportsFormat } from "../protocol/format.ts";
+import { STORE_REQUEST_SINCE } from "../protocol/requests.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import { isSuperseded } from "./binding.ts";
 import type { Call } from "./call.ts";
@@ -90,8 +92,13 @@ export class Router {
    * therefore gives discovery time to find a current cluster before it reads from a superseded one.
    */
   #eligibleNodes({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
-    if (request.type !== "read") return undefined;
     const { binding } = this.#tracker;
+    if (request.type === "store")
+      return (node) =>
+        !binding.isForeign(node) &&
+        !isSuperseded(node) &&
+        supportsFormat(node.remote.hello.version, STORE_REQUEST_SINCE);
+    if (request.type !== "read") return undefined;
     const isDiscovering = binding.clusterId === null && nowMs - startedMs < SUSPICION_MS.missing;
     return (node) => !binding.isForeign(node) && !(isDiscovering && isSuperseded(node));
   }

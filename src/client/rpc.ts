@@ -450,10 +450,14 @@ export class RpcClient {
 
   /** Returns the time by which a node must have responded to a long poll that it has received.
    *  Returns -Infinity if the call is not a long poll, or if the request may have been lost. */
-  #longPollEndMs({ request, lastAttemptId }: Call, to: NodeConnection): MonotonicMs {
+  #longPollEndMs({ request, lastAttemptId }: Call, nextHop: NodeConnection): MonotonicMs {
     const waitMs = longPollMs(request);
     const attempt = this.#attempts.get(lastAttemptId);
-    if (waitMs === 0 || attempt === undefined || !wasSentTo(attempt, to)) return -Infinity;
+    if (waitMs === 0 || attempt === undefined) return -Infinity;
+    // Each attempt of a store request has another next hop, so check the node that holds the poll.
+    const to =
+      request.type === "store" ? this.tracker.connection(attempt.to.remote.identity.id) : nextHop;
+    if (to === undefined || !wasSentTo(attempt, to)) return -Infinity;
     if (to.lastContactMs <= attempt.sentMs) return -Infinity;
     return attempt.sentMs + waitMs + SUSPICION_MS.suspect;
   }

@@ -30,12 +30,6 @@ import type {
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
 export const ETCD_VERSION = "3.5.13";
 
-/**
- * The largest request as uncompressed Protocol Buffers, in bytes. Its command is about as large,
- * and so fits into a log entry.
- */
-export const MAX_REQUEST_BYTES = 1_000_000;
-
 /** What a transport knows about a call, apart from its messages. */
 export interface EtcdCall {
   /** True if the client wants the call to fail, instead of waiting, while there is no leader. */

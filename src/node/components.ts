@@ -33,6 +33,7 @@ import { RequestRouter } from "./request-router.ts";
 import { LoopScheduler } from "./scheduler.ts";
 import { SelfDescription } from "./self-description.ts";
 import { Shutdown } from "./shutdown.ts";
+import { StoreRelay } from "./store-relay.ts";
 import type { NodeOptions } from "./types.ts";
 
 /** The resources that `startNode` acquires before it creates a node. */
@@ -209,6 +210,7 @@ function createServices(
     bootstrapper,
     description,
     shutdown,
+    storeRelay: new StoreRelay(options.services, scheduler),
     replica,
     emit,
   });

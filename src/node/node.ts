@@ -24,6 +24,7 @@ import { MemberWatch } from "./member-watch.ts";
 import { collectMetrics } from "./metrics.ts";
 import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
+import { hasStore } from "./store-relay.ts";
 import type { NodeMetrics, NodeStats, RunningNode, NodeOptions } from "./types.ts";
 
 /** One running node. It owns the replica and all other components. */
@@ -111,6 +112,11 @@ export class RaftNode implements RunningNode {
   /** Returns the current status of this node. */
   report(): NodeReport {
     return this.#components.description.report();
+  }
+
+  /** Reports whether this node knows that the cluster has a key-value store. */
+  hasStore(): boolean {
+    return this.#replica !== null && hasStore(this.#replica);
   }
 
   /** Returns the counters and latency histograms that this process has collected. */

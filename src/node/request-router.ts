@@ -28,6 +28,7 @@ import type { Replica } from "./replica/replica.ts";
 import { type Respond, rejection } from "./responses.ts";
 import type { SelfDescription } from "./self-description.ts";
 import type { Shutdown } from "./shutdown.ts";
+import type { StoreRelay } from "./store-relay.ts";
 
 /** The time for which a node waits for the leader's response to a forwarded request. */
 const FORWARD_TIMEOUT_MS = 5_000;
@@ -71,6 +72,7 @@ export interface RequestRouterDependencies {
   readonly bootstrapper: Pick<Bootstrapper, "resume">;
   readonly description: Pick<SelfDescription, "report">;
   readonly shutdown: Pick<Shutdown, "isShuttingDown" | "handleStopRequest">;
+  readonly storeRelay: StoreRelay;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
   readonly replica: () => Replica | null;
   readonly emit: Emit;
@@ -209,6 +211,8 @@ export class RequestRouter {
     }
     if (request.type === "sessions")
       return replica.reads.handleSessionsRequest(respond, nowMs, from);
+    if (request.type === "store")
+      return this.#deps.storeRelay.handleRequest(replica, request.body, respond, nowMs, from);
     const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
     if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     if (replica.core.role !== "leader") return forward();

@@ -75,6 +75,12 @@ export interface NodeOptions {
 export interface NodeServices {
   /** Returns the last known state of each service. Must not wait for the services. */
   reports(): readonly ServiceReport[];
+  /**
+   * Passes the body of a `store` request to the store service, and calls `respond` at most once:
+   * with the body of the response, or with null if the service cannot serve it. It may be a long
+   * poll.
+   */
+  callStore(body: Uint8Array, respond: (body: Uint8Array | null) => void): void;
 }
 
 /**
@@ -117,6 +123,13 @@ export interface RunningNode {
   kill(): void;
   /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
+  /**
+   * Reports whether the cluster has a key-value store, as far as this node knows it to be
+   * committed.
+   *
+   * @internal
+   */
+  hasStore(): boolean;
   /** Returns the counters and latency histograms that this process has collected. */
   stats(): NodeStats;
   /** Collects further values for monitoring. Takes up to 1 s if a voter does not respond. */

@@ -99,6 +99,12 @@ const readFields = {
 /** The first release that accepts `readAllKinds`, as a format version. */
 export const READ_ALL_KINDS_SINCE = 10_100;
 
+/** The first release that accepts `store`, as a format version. */
+export const STORE_REQUEST_SINCE = 10_200;
+
+/** The maximum size of the body of a `store` request or response. */
+export const MAX_STORE_BODY_BYTES = 4 << 20;
+
 /** The maximum number of indexes in one `readEntries` request. */
 export const MAX_POINT_READS_PER_REQUEST = 64;
 
@@ -186,6 +192,11 @@ export const requests = variants({
   trace: [21, { bootId: nullable(id16), fromSequence: uint }],
   /** Raises the version of the state machine `id`, unless that version is already as high. */
   upgradeStateMachine: [22, { id: stateMachineId, version: stateMachineVersion }],
+  /**
+   * Carries queries (kv/queries.ts) to the receiving node's store service. `waitMs` is the time for
+   * which the client expects the service to hold them.
+   */
+  store: [23, { waitMs: uint, body: bytes(MAX_STORE_BODY_BYTES) }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

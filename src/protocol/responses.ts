@@ -24,7 +24,12 @@ import {
   jsonValues,
 } from "../base/schema.ts";
 import { decodeLeases, encodeLeases } from "./leases.ts";
-import { positiveInteger, entryCount, MAX_POINT_READS_PER_REQUEST } from "./requests.ts";
+import {
+  positiveInteger,
+  entryCount,
+  MAX_POINT_READS_PER_REQUEST,
+  MAX_STORE_BODY_BYTES,
+} from "./requests.ts";
 import { address, configuration } from "./schemas.ts";
 import { MAX_STATE_MACHINES, stateMachineStatus } from "./state-machines.ts";
 import { messageText, nodeReport } from "./status-report.ts";
@@ -201,6 +206,8 @@ export const responses = variants({
   ],
   /** The node's current state and one page of its recent events. */
   trace: [12, { report: json(traceReport, MAX_REPORT_BYTES) }],
+  /** The replies of the store service, or null if a linearizable read has found no store. */
+  store: [13, { body: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

@@ -8,7 +8,7 @@ import type { NodeEnd, NodeEvent } from "../node/events.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { TraceListener } from "../node/recorder/recorder.ts";
 import { startNodeIn } from "../node/start.ts";
-import type { NodeOptions } from "../node/types.ts";
+import type { NodeOptions, NodeServices } from "../node/types.ts";
 import type { Disk, DiskSpace } from "../os/disk.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { SimDisk } from "./disk.ts";
@@ -72,6 +72,8 @@ export class SimMachine {
   wallClockOffsetMs = 1_700_000_000_000;
   /** The source of the election timeouts of the next process, or undefined for random timeouts. */
   electionRandom: Random | undefined;
+  /** The options in which the next process differs from the cluster's other nodes. */
+  readonly overrides: { services?: NodeServices; version?: string } = {};
   /** The running process, or null if the machine has none. */
   process: SimProcess | null = null;
   /** The node inside the running process. Null if no process runs or the node is still starting. */
@@ -118,6 +120,7 @@ export class SimMachine {
     this.process = process;
     const options: NodeOptions = {
       ...this.options.node,
+      ...this.overrides,
       ...(observer.onTraceEvent && { onTraceEvent: observer.onTraceEvent }),
       onEvent: (event) => {
         if (event.type === "stop requested") this.#stopping = process;

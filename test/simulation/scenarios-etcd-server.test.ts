@@ -1,7 +1,7 @@
 /** Tests the keys, watches, errors and life cycle of etcd servers, on a simulated cluster. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { MAX_REQUEST_BYTES } from "../../src/etcd/api.ts";
+import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import { COMPARE_TARGET } from "../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/etcd/server/server.ts";

@@ -1,13 +1,12 @@
 /** Defines `EtcdServer`, which implements etcd's methods on one replica of the store. */
 
 import { createHash } from "node:crypto";
-import type { RaftClient, ReplicateOptions } from "../../index.ts";
+import type { LogIndex, RaftClient, ReplicateOptions } from "../../index.ts";
 import type { Clock } from "../../os/clock.ts";
 import {
   ETCD_VERSION,
   type EtcdApi,
   type EtcdCall,
-  MAX_REQUEST_BYTES,
   type ResponseStream,
   type StreamHandler,
 } from "../api.ts";
@@ -53,6 +52,7 @@ import type { StoreUsage } from "../../protocol/status-report.ts";
 import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
 import {
   MAX_TXN_OPERATIONS,
+  MAX_REQUEST_BYTES,
   OVERHEAD_BYTES,
   SIZE_LIMITS,
   type SizeLimits,
@@ -70,8 +70,11 @@ import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { LeaseTimers } from "./lease-timers.ts";
+import { NativeQueries } from "./native-queries.ts";
+import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
 import { WatchHub } from "./watch-hub.ts";
+import { WatchPolls } from "./watch-polls.ts";
 import { WatchStream } from "./watch-stream.ts";
 
 /** The number of reads and writes in flight at which the server rejects further ones. */
@@ -124,6 +127,8 @@ export class EtcdServer implements EtcdApi {
   readonly #clusterId: bigint;
   readonly #member: EtcdMember;
   readonly #watches: WatchHub;
+  readonly #polls: WatchPolls;
+  readonly #native: NativeQueries;
   readonly #leaseTimers: LeaseTimers;
   readonly #leaderMonitor: LeaderMonitor;
   readonly #streams = new Set<OpenStream>();
@@ -131,7 +136,12 @@ export class EtcdServer implements EtcdApi {
   #pendingBytes = 0;
   #isStopped = false;
 
-  private constructor(replica: StoreReplica, store: Store, options: EtcdServerOptions) {
+  private constructor(
+    replica: StoreReplica,
+    store: Store,
+    results: RecentResults,
+    options: EtcdServerOptions,
+  ) {
     const { clock, name, clientUrl } = options;
     this.#replica = replica;
     this.#store = store;
@@ -141,6 +151,14 @@ export class EtcdServer implements EtcdApi {
     this.#member = { id: hashToId(`${name} ${clientUrl}`), name, ...urls, isLearner: false };
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
     this.#leaseTimers = new LeaseTimers(clock, replica, store);
+    this.#polls = new WatchPolls(store, clock);
+    this.#native = new NativeQueries({
+      replica,
+      store,
+      results,
+      polls: this.#polls,
+      leaseTimers: this.#leaseTimers,
+    });
     this.#leaderMonitor = new LeaderMonitor(replica, clock, () => {
       for (const stream of this.#streams)
         if (stream.requiresLeader) stream.end(etcdError("noLeader"));
@@ -156,10 +174,12 @@ export class EtcdServer implements EtcdApi {
    *   caller may call this method again after any of them.
    */
   static async start(options: EtcdServerOptions): Promise<EtcdServer> {
-    const { client, clock: _clock, clientUrl: _url, name: _name, ...rest } = options;
+    const { client, clock, clientUrl: _url, name: _name, ...rest } = options;
     const { limits = SIZE_LIMITS, ...replicateOptions } = rest;
     let server: EtcdServer | null = null;
-    const onApplied = (change: StoreChange): void => {
+    const results = new RecentResults(clock);
+    const onApplied = (change: StoreChange, index: LogIndex, result: StoreResult): void => {
+      results.add(index, result);
       if (server !== null) server.#handleChange(change);
     };
     const definition = createStoreDefinition({ onApplied, limits });
@@ -170,7 +190,7 @@ export class EtcdServer implements EtcdApi {
     try {
       await storeClusterId(replica, client, replicateOptions);
       // Create the server inside the read, so that it misses no command after those it has seen.
-      const create = (store: Store) => (server = new EtcdServer(replica, store, options));
+      const create = (store: Store) => (server = new EtcdServer(replica, store, results, options));
       return await replica.read(create, { stale: true });
     } catch (error) {
       await replica.close();
@@ -190,7 +210,16 @@ export class EtcdServer implements EtcdApi {
     const usage = this.#store.usage();
     // A store hardly ever reaches its quota, because it rejects the write that would exceed it.
     const isRefusingWrites = usage.dataBytes + MAX_GROWTH_BYTES > usage.quotaBytes;
-    return { ...usage, isRefusingWrites, watches: this.#watches.size };
+    return { ...usage, isRefusingWrites, watches: this.#watches.size + this.#polls.size };
+  }
+
+  /**
+   * Serves the body of a `store` request, which has queries of `client.kv`.
+   *
+   * @returns The body of the response, or null if the client must ask another server.
+   */
+  async handleNative(body: Uint8Array): Promise<Uint8Array | null> {
+    return this.#isStopped ? null : this.#native.handleBatch(body);
   }
 
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {
@@ -431,6 +460,7 @@ export class EtcdServer implements EtcdApi {
     if (renewedLease !== null) this.#leaseTimers.restart(renewedLease);
     if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
     this.#watches.publish(events);
+    this.#polls.publish(events);
   }
 
   #stop(): void {

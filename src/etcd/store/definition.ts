@@ -1,6 +1,6 @@
 /** Defines the state machine `etcd`, whose state is a `Store`. */
 
-import type { StateMachine } from "../../index.ts";
+import type { LogIndex, StateMachine } from "../../index.ts";
 import { decodeCommand, type StoreResult } from "../../protocol/kv/commands.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
@@ -27,7 +27,7 @@ export interface StoreDefinitionOptions {
    * Called at the end of each command, including those that a starting replica replays. It is not
    * called for the contents of a snapshot. It may read the store. If it throws, the replica stops.
    */
-  readonly onApplied?: (change: StoreChange) => void;
+  readonly onApplied?: (change: StoreChange, index: LogIndex, result: StoreResult) => void;
   /** Smaller limits for a test. All replicas must have the same limits. */
   readonly limits?: SizeLimits;
 }
@@ -44,7 +44,7 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
       if (!(command instanceof Uint8Array)) return SKIPPED;
       if (!(store instanceof Store)) throw new Error(FOREIGN_SNAPSHOT_TEXT);
       const { result, change } = store.apply(decodeCommand(command), context);
-      onApplied?.(change);
+      onApplied?.(change, context.index, result);
       return result;
     },
     snapshot: (store) => encodeSnapshot(store.contents()),

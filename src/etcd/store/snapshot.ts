@@ -46,12 +46,7 @@ export function encodeSnapshot(contents: StoreContents): unknown[] {
     if (writer.length >= BLOCK_BYTES) values.push(writer.take());
   }
   for (const kv of versions) {
-    writer.bytes(kv.key);
-    writer.integer(kv.createRevision);
-    writer.integer(kv.modRevision);
-    writer.integer(kv.version);
-    writer.bytes(kv.value);
-    writer.leaseId(kv.lease);
+    writer.keyValue(kv);
     if (writer.length >= BLOCK_BYTES) values.push(writer.take());
   }
   if (writer.length > 0) values.push(writer.take());
@@ -77,15 +72,7 @@ export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreCo
     const reader = new BinaryReader(block as Uint8Array);
     while (!reader.isAtEnd && leases.length < leaseCount)
       leases.push({ id: reader.leaseId(), ttl: reader.integer(), renewalIndex: reader.integer() });
-    while (!reader.isAtEnd)
-      versions.push({
-        key: reader.bytes(),
-        createRevision: reader.integer(),
-        modRevision: reader.integer(),
-        version: reader.integer(),
-        value: reader.bytes(),
-        lease: reader.leaseId(),
-      });
+    while (!reader.isAtEnd) versions.push(reader.keyValue());
   }
   const leaseAges = ages === undefined ? [] : decodeAges(ages);
   return { clusterId, revision, compactRevision, leases, leaseAges, checkpointIndex, versions };

@@ -1,7 +1,7 @@
 /** Splits the body of a request into messages, wherever the boundaries of its chunks are. */
 
 import { gunzipSync } from "node:zlib";
-import { MAX_REQUEST_BYTES } from "../api.ts";
+import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { fromJson, invalidJson, parseJson } from "./json-codec.ts";
 import { decodeProtobuf, encodeProtobuf } from "./protobuf-codec.ts";

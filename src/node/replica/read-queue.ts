@@ -184,17 +184,27 @@ export class ReadQueue {
     );
   }
 
+  /** Handles a linearizable read of the session table. */
+  handleSessionsRequest(respond: Respond, nowMs: MonotonicMs, reader: Reader): void {
+    const read = (): Response => ({
+      type: "sessions",
+      rows: this.#deps.log.state.sessions.encode(),
+    });
+    this.respondWhenCurrent(read, respond, nowMs, reader);
+  }
+
   /**
-   * Handles a read of the session table. Like a linearizable read of the log, the request waits
+   * Responds with the result of `read`. Like a linearizable read of the log, the request waits
    * until this node has every entry that was committed before the request arrived.
    */
-  handleSessionsRequest(respond: Respond, nowMs: MonotonicMs, reader: Reader): void {
+  respondWhenCurrent(
+    read: () => Response,
+    respond: Respond,
+    nowMs: MonotonicMs,
+    reader: Reader,
+  ): void {
     const onResponse: Respond = (response) =>
-      respond(
-        response.type === "records"
-          ? { type: "sessions", rows: this.#deps.log.state.sessions.encode() }
-          : response,
-      );
+      respond(response.type === "records" ? read() : response);
     const from = Number.MAX_SAFE_INTEGER;
     const consistency = "linearizable";
     this.handleRequest(

@@ -3,7 +3,7 @@
  * etcd/store/README.md describes the encoding.
  */
 
-import type { LeaseId } from "./messages.ts";
+import type { KeyValue, LeaseId } from "./messages.ts";
 import { NO_BYTES } from "./keys.ts";
 
 /** The length of the longest integer, which has a sign and 53 bits. */
@@ -46,6 +46,16 @@ export class BinaryWriter {
     this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#length);
     this.#length += bytes.length;
+  }
+
+  /** Writes a version of a key, or a tombstone. */
+  keyValue(kv: KeyValue): void {
+    this.bytes(kv.key);
+    this.integer(kv.createRevision);
+    this.integer(kv.modRevision);
+    this.integer(kv.version);
+    this.bytes(kv.value);
+    this.leaseId(kv.lease);
   }
 
   /** Returns a copy of the written bytes, and empties the writer. */
@@ -109,6 +119,18 @@ export class BinaryReader {
       throw new RangeError("a byte array is truncated");
     this.#offset += length;
     return this.#bytes.slice(this.#offset - length, this.#offset);
+  }
+
+  /** Reads a version of a key, or a tombstone. */
+  keyValue(): KeyValue {
+    return {
+      key: this.bytes(),
+      createRevision: this.integer(),
+      modRevision: this.integer(),
+      version: this.integer(),
+      value: this.bytes(),
+      lease: this.leaseId(),
+    };
   }
 
   #byte(): number {

@@ -145,7 +145,8 @@ const DELETE_RANGE = new MessageCodec<DeleteRangeRequest>({
   prevKv: false,
 });
 
-const RANGE = new MessageCodec<RangeRequest>({
+/** The range in which no field is set. */
+export const EMPTY_RANGE: RangeRequest = {
   key: NO_BYTES,
   rangeEnd: NO_BYTES,
   limit: 0,
@@ -159,9 +160,11 @@ const RANGE = new MessageCodec<RangeRequest>({
   maxModRevision: 0,
   minCreateRevision: 0,
   maxCreateRevision: 0,
-});
+};
+const RANGE = new MessageCodec(EMPTY_RANGE);
 
-const COMPARE = new MessageCodec<Compare>({
+/** The condition in which no field is set. */
+export const EMPTY_COMPARE: Compare = {
   key: NO_BYTES,
   rangeEnd: NO_BYTES,
   result: 0,
@@ -171,7 +174,8 @@ const COMPARE = new MessageCodec<Compare>({
   modRevision: 0,
   value: NO_BYTES,
   lease: 0n,
-});
+};
+const COMPARE = new MessageCodec(EMPTY_COMPARE);
 
 /** Encodes a command for `propose`. The result shares no memory with the command. */
 export function encodeCommand(command: StoreCommand): Uint8Array {

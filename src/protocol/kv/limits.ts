@@ -15,6 +15,12 @@ export const MAX_TXN_OPERATIONS = 128;
  */
 export const MAX_TXN_READ_BYTES = 150_000_000;
 
+/**
+ * The largest request, both as uncompressed Protocol Buffers and as a command, in bytes. It fits
+ * into a log entry. The sender of a command checks this limit, and the replicas do not.
+ */
+export const MAX_REQUEST_BYTES = 1_000_000;
+
 /** The shortest TTL of a lease, in seconds. A shorter one is raised to this value. */
 export const MIN_LEASE_TTL_SECONDS = 2;
 

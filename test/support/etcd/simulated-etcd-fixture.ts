@@ -15,6 +15,7 @@ import { EtcdServer } from "../../../src/etcd/server/server.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
 import { randomId } from "../../../src/os/entropy.ts";
+import type { SimMachine } from "../../../src/sim/machine.ts";
 import { entropyOf } from "../../../src/sim/random-streams.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
 import { recover } from "../../../src/storage/offline/restore.ts";
@@ -125,8 +126,8 @@ export class SimulatedEtcdFixture {
     await this.sim.wait(admin.trim(machine!.snapshot!.lastIncludedIndex + 1));
   }
 
-  /** Kills all nodes, and recovers a cluster from the disk of node `id`. */
-  recoverFrom(id: number): void {
+  /** Kills all nodes, and recovers a cluster from the disk of node `id`. Returns its machine. */
+  recoverFrom(id: number): SimMachine {
     const { scenario } = this.sim;
     const { cluster } = scenario;
     for (const machine of cluster.machines.values()) machine.kill();
@@ -136,6 +137,7 @@ export class SimulatedEtcdFixture {
     const identity = { incarnation, nowMs: successor.wallClockOffsetMs };
     recover(successor.disk, tryReadIdentity(successor.disk)!, identity, cluster.plan.limits);
     successor.start();
+    return successor;
   }
 }
 

@@ -199,6 +199,7 @@ export const stateMachineRequests: readonly Request[] = [
 export const versionRequests: readonly Request[] = [
   { type: "upgradeStateMachine", id: 9, version: 300 },
   { type: "deleteStateMachine", id: 9, name: "etcd", isReserved: true },
+  { type: "store", waitMs: 1_000, body: Uint8Array.of(0x91, 0x92, 5, 9) },
 ];
 
 /** A sample of the list of state machines. */
@@ -315,6 +316,8 @@ export const responses: readonly Response[] = [
     number: null,
   },
   stateMachineResponse,
+  { type: "store", body: null },
+  { type: "store", body: bytes },
 ];
 
 /** The beacon of a follower in a cluster that has a key. */

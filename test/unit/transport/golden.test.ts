@@ -11,7 +11,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
-import { encode } from "../../../src/base/schema.ts";
+import { decode, encode, list, type Schema } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import {
@@ -23,6 +23,7 @@ import {
 } from "../../../src/protocol/control-command.ts";
 import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
+import { queryBatch, reply, replyBatch } from "../../../src/protocol/kv/queries.ts";
 import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
 import {
   encodePayloads,
@@ -239,6 +240,10 @@ const headerWithVersions = {
 const batch = { isFirst: true, length: 700, number: 17, firstIndex: index, checksumBefore: 5 };
 const vote = { id: 3, incarnation: hex16(0x33), bootId: hex16(0xb3) };
 const hardState = { term: 2 ** 33, votedFor: vote };
+const keyRange = { storeId: 9, key: Uint8Array.of(97), rangeEnd: Uint8Array.of(98) };
+const kvs = [
+  { key: keyRange.key, createRevision: 3, modRevision: 4, version: 2, value: bytes, lease: 7n },
+];
 
 interface Sample {
   /** The label of the sample in `golden.txt`. Labels are frozen, so some use older terms. */
@@ -310,6 +315,10 @@ function responseSample(response: Response): Sample {
   return { name, value: response, written: encodeResponse(response), read: decodeResponse };
 }
 
+function schemaSample<T>(name: string, schema: Schema<T>, value: NoInfer<T>): Sample {
+  return { name, value, written: encode(schema, value), read: (input) => decode(schema, input) };
+}
+
 function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample {
   const written = encodeSegmentHeader(header);
   const value = { ...header, headerBytes: written.length };
@@ -333,7 +342,9 @@ const samples: readonly Sample[] = [
   ...requests
     .filter((request) => ![...stateMachineRequests, ...versionRequests].includes(request))
     .map(requestSample),
-  ...responses.filter((response) => response !== stateMachineResponse).map(responseSample),
+  ...responses
+    .filter((response) => response !== stateMachineResponse && response.type !== "store")
+    .map(responseSample),
   ...beacons.map((sample) => ({
     name: `beacon ${sample.state.type === "nonMember" ? "outside" : sample.state.type}`,
     value: { type: "beacon", beacon: sample },
@@ -406,6 +417,23 @@ const samples: readonly Sample[] = [
     snapshotNeededId: null,
   }),
   ...versionRequests.map(requestSample),
+  ...responses.filter(({ type }) => type === "store").map(responseSample),
+  schemaSample("store queries", queryBatch, [
+    { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
+    { type: "txn", storeId: 9, command: bytes },
+    { type: "lease", storeId: 9, id: -(2n ** 62n) },
+    { type: "result", storeId: 9, index, skip: 3 },
+    { type: "watch", ...keyRange, from: 4, skip: 3 },
+    { type: "snapshot", storeId: 9 },
+  ]),
+  schemaSample("store reply batch", replyBatch, { storeId: 9, replies: [bytes, null] }),
+  schemaSample("store replies", list(reply, 5), [
+    { type: "error", name: "compacted", revision: 5, oldestRevision: 4 },
+    { type: "range", revision: 5, count: 300, kvs },
+    { type: "result", revision: 5, succeeded: true, operations: [{ count: 2, kvCount: 1 }], kvs },
+    { type: "lease", id: 7n, ttl: 2, remainingMs: 300 },
+    { type: "events", kvs, from: 4, skip: 3 },
+  ]),
 ];
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {

@@ -1,0 +1,267 @@
+/**
+ * Checks the arguments of `client.kv`, and converts between them and the store's messages. No
+ * server sees a command before it is in the log, so the client makes the checks that need no state.
+ */
+
+import { assert } from "../../base/assert.ts";
+import {
+  EMPTY_COMPARE,
+  EMPTY_RANGE,
+  encodeCommand,
+  type StoreCommand,
+} from "../../protocol/kv/commands.ts";
+import { NO_BYTES } from "../../protocol/kv/keys.ts";
+import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
+import {
+  type Compare,
+  COMPARE_RESULT,
+  COMPARE_TARGET,
+  type KeyRange,
+  type KeyValue,
+  type LeaseId,
+  type PutRequest,
+  type RequestOp,
+  type TxnRequest,
+} from "../../protocol/kv/messages.ts";
+import {
+  ANY_STORE,
+  EMPTY_REVISION,
+  type StoreQuery,
+  type StoreReply,
+} from "../../protocol/kv/queries.ts";
+import { validateTxn } from "../../protocol/kv/validation.ts";
+import { RaftError } from "../errors.ts";
+import {
+  arrayOf,
+  checkArgument,
+  checkOptions,
+  integerBetween,
+  objectWith,
+  orValue,
+  required,
+  type Rule,
+  RULES,
+  stringWhere,
+} from "../validation.ts";
+import { requestTooLargeError, transactionTooLargeError } from "./errors.ts";
+import type {
+  KvCondition,
+  KvData,
+  KvEntry,
+  KvEvent,
+  KvOperation,
+  KvSelector,
+  KvTransaction,
+  KvTransactionResult,
+} from "./types.ts";
+
+const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
+/** The smallest key. As the end of a range, it stands for no upper bound. */
+const ZERO_BYTE = Uint8Array.of(0);
+
+const OPERATORS = {
+  "=": COMPARE_RESULT.equal,
+  "!=": COMPARE_RESULT.notEqual,
+  "<": COMPARE_RESULT.less,
+  ">": COMPARE_RESULT.greater,
+} as const;
+
+const DATA: Rule = {
+  expected: "a string or a Uint8Array",
+  accepts: (value) => typeof value === "string" || value instanceof Uint8Array,
+};
+const KEY: Rule = {
+  expected: "a string or a Uint8Array that is not empty",
+  accepts: (value) => DATA.accepts(value) && (value as KvData).length > 0,
+};
+const PREFIX = objectWith("{ prefix }", { prefix: DATA });
+const SELECTOR: Rule = {
+  expected: `${KEY.expected}, or ${PREFIX.expected}`,
+  accepts: (value) =>
+    KEY.accepts(value) || (PREFIX.accepts(value) && Object.keys(value as object).length === 1),
+};
+const LEASE_ID = stringWhere(
+  "the ID of a lease, which is a string of decimal digits",
+  (text) => /^-?[1-9]\d{0,18}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text),
+);
+/** The rule for the lease of a put. */
+export const LEASE_OPTION = orValue(LEASE_ID, null);
+const OBJECTS = arrayOf(objectWith("an object", {}));
+const NUMBER = required(integerBetween(0));
+const CONDITION_RULES = {
+  key: required(KEY),
+  operator: stringWhere('"=", "!=", "<" or ">"', (text) => Object.hasOwn(OPERATORS, text)),
+};
+
+/** The query that reads nothing but the ID and the current revision of the store. */
+export const REVISION_QUERY = toRangeQuery({ key: ZERO_BYTE, rangeEnd: NO_BYTES }, 0, 0);
+
+/** Returns the query for the first page of a range. */
+export function toRangeQuery(
+  { key, rangeEnd }: KeyRange,
+  revision: number,
+  limit: number,
+  keysOnly = false,
+): StoreQuery<"range"> {
+  return { type: "range", storeId: ANY_STORE, key, rangeEnd, revision, limit, keysOnly };
+}
+
+/** Encodes a command, and throws `TOO_LARGE` if it exceeds the limit of a request. */
+export function toCommand(command: StoreCommand): Uint8Array {
+  return withinLimit(encodeCommand(command));
+}
+
+function withinLimit(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > MAX_REQUEST_BYTES) throw requestTooLargeError(bytes.length);
+  return bytes;
+}
+
+/** Returns a copy, so that the caller may reuse its buffer while the call is pending. */
+function toBytes(name: string, data: KvData, rule: Rule): Uint8Array {
+  checkArgument(name, data, rule);
+  return withinLimit(Buffer.from(data));
+}
+
+/** Returns the range of one key. */
+export function toKeyRange(key: KvData): KeyRange {
+  return { key: toBytes("key", key, KEY), rangeEnd: NO_BYTES };
+}
+
+/** Returns the range of the keys that start with `prefix`. */
+export function toPrefixRange(prefix: KvData): KeyRange {
+  const key = toBytes("prefix", prefix, DATA);
+  const last = key.findLastIndex((byte) => byte < 0xff);
+  if (last < 0) return { key: key.length === 0 ? ZERO_BYTE : key, rangeEnd: ZERO_BYTE };
+  const rangeEnd = new Uint8Array(key.subarray(0, last + 1));
+  rangeEnd[last]!++;
+  return { key, rangeEnd };
+}
+
+/** Returns the range of a key or a prefix. */
+export function toRange(keys: KvSelector): KeyRange {
+  checkArgument("keys", keys, SELECTOR);
+  const isKey = typeof keys === "string" || keys instanceof Uint8Array;
+  return isKey ? toKeyRange(keys) : toPrefixRange(keys.prefix);
+}
+
+/** Parses the ID of a lease. */
+export function toLeaseId(id: string): LeaseId {
+  checkArgument("id", id, LEASE_ID);
+  return BigInt(id);
+}
+
+/** Returns the request of a put. `lease` must satisfy {@link LEASE_OPTION}. */
+export function toPut(
+  key: KvData,
+  value: KvData,
+  lease?: string | null,
+  prevKv = false,
+): PutRequest {
+  return {
+    key: toBytes("key", key, KEY),
+    value: toBytes("value", value, DATA),
+    lease: BigInt(lease ?? 0),
+    prevKv,
+    ignoreValue: false,
+    ignoreLease: false,
+  };
+}
+
+/** Returns the request of a transaction, which has passed `validateTxn`. */
+export function toTxn(transaction: KvTransaction): TxnRequest {
+  const rules = { conditions: OBJECTS, success: OBJECTS, failure: OBJECTS };
+  checkOptions(transaction, rules, "transaction");
+  const { conditions = [], success = [], failure = [] } = transaction;
+  const request = {
+    compare: conditions.map(toCompare),
+    success: success.map(toOperation),
+    failure: failure.map(toOperation),
+  };
+  const defect = validateTxn(request);
+  if (defect === null) return request;
+  if (defect === "tooManyOperations") throw transactionTooLargeError();
+  assert(defect === "duplicateKey", "the checks of the arguments have missed a defect");
+  const summary = "invalid argument: a branch of the transaction writes the same key twice";
+  const advice = "Nothing was changed. Do not put a key that the branch also puts or deletes.";
+  throw new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+function toCompare(condition: KvCondition): Compare {
+  const check = (rules: Readonly<Record<string, Rule>>): Compare => {
+    checkOptions(condition, { ...CONDITION_RULES, ...rules }, "condition");
+    const result = OPERATORS[condition.operator ?? "="];
+    return { ...EMPTY_COMPARE, ...toKeyRange(condition.key), result };
+  };
+  const { mod, create, version, value } = COMPARE_TARGET;
+  if ("revision" in condition)
+    return { ...check({ revision: NUMBER }), target: mod, modRevision: condition.revision };
+  if ("version" in condition)
+    return { ...check({ version: NUMBER }), target: version, version: condition.version };
+  if ("createRevision" in condition) {
+    const { createRevision } = condition;
+    return { ...check({ createRevision: NUMBER }), target: create, createRevision };
+  }
+  // The rules name every property, so that the message for a misspelled one lists them all.
+  const others = { revision: RULES.index, version: RULES.index, createRevision: RULES.index };
+  const compare = check({ value: required(DATA), ...others });
+  return { ...compare, target: value, value: toBytes("value", condition.value, DATA) };
+}
+
+function toOperation(operation: KvOperation): RequestOp {
+  const previous = RULES.boolean;
+  if ("put" in operation) {
+    checkOptions(operation, { put: KEY, value: DATA, lease: LEASE_OPTION, previous }, "operation");
+    return {
+      requestPut: toPut(operation.put, operation.value, operation.lease, operation.previous),
+    };
+  }
+  if ("delete" in operation) {
+    checkOptions(operation, { delete: SELECTOR, previous }, "operation");
+    const prevKv = operation.previous ?? false;
+    return { requestDeleteRange: { ...toRange(operation.delete), prevKv } };
+  }
+  checkOptions(operation, { get: required(SELECTOR), put: KEY, delete: SELECTOR }, "operation");
+  return { requestRange: { ...EMPTY_RANGE, ...toRange(operation.get) } };
+}
+
+/** Converts a version of a key. */
+export function toEntry(kv: KeyValue): KvEntry {
+  return {
+    key: UTF8.decode(kv.key),
+    value: UTF8.decode(kv.value),
+    keyBytes: kv.key,
+    valueBytes: kv.value,
+    revision: kv.modRevision,
+    createRevision: kv.createRevision,
+    version: kv.version,
+    lease: kv.lease === 0n ? null : String(kv.lease),
+  };
+}
+
+/** Converts a version or a tombstone. */
+export function toEvent(kv: KeyValue): KvEvent {
+  if (kv.version > 0) return { type: "put", ...toEntry(kv) };
+  return { type: "delete", key: UTF8.decode(kv.key), keyBytes: kv.key, revision: kv.modRevision };
+}
+
+/** Converts the complete result of a transaction. */
+export function toTransactionResult(reply: StoreReply<"result">): KvTransactionResult {
+  let end = 0;
+  const results = reply.operations.map(({ count, kvCount }) => {
+    end += kvCount;
+    return { count, entries: reply.kvs.slice(end - kvCount, end).map(toEntry) };
+  });
+  return { revision: reply.revision, succeeded: reply.succeeded, results };
+}
+
+/** Returns the result of a transaction without puts in a cluster that has no store. */
+export function resultWithoutStore({ compare, success, failure }: TxnRequest): KvTransactionResult {
+  const succeeded = compare.every(({ target, result, version, createRevision, modRevision }) => {
+    // Every number of a missing key is 0, and no constant is negative.
+    if (target === COMPARE_TARGET.value || result === COMPARE_RESULT.greater) return false;
+    const isEqual = version + createRevision + modRevision === 0;
+    return result === COMPARE_RESULT.equal ? isEqual : !isEqual;
+  });
+  const results = (succeeded ? success : failure).map(() => ({ count: 0, entries: [] }));
+  return { revision: EMPTY_REVISION, succeeded, results };
+}

@@ -1,0 +1,165 @@
+/** Builds the errors of `client.kv`. */
+
+import { formatList } from "../../base/lists.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import { asParagraph } from "../../diagnostics/format.ts";
+import { formatToVersion, supportsFormat } from "../../protocol/format.ts";
+import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../protocol/kv/limits.ts";
+import type { StoreReply } from "../../protocol/kv/queries.ts";
+import { STORE_REQUEST_SINCE } from "../../protocol/requests.ts";
+import { RaftError, type RaftErrorCode, RETRY_WILL_FAIL, SAFE_TO_RETRY } from "../errors.ts";
+import { isLate } from "../failure-detector.ts";
+import { outcomeUnknownError, timeoutError } from "../failures.ts";
+import type { RpcClient } from "../rpc.ts";
+
+/** The codes with which the store itself refuses a command, which then has had no effect. */
+const REFUSALS: ReadonlySet<RaftErrorCode> = new Set([
+  "COMPACTED",
+  "FUTURE_REVISION",
+  "LEASE_NOT_FOUND",
+  "STORE_FULL",
+  "STORE_REPLACED",
+  "TOO_LARGE",
+]);
+
+/** Returns the error that a store service has reported. */
+export function replyError({ name, revision, oldestRevision }: StoreReply<"error">): RaftError {
+  switch (name) {
+    case "compacted":
+      return new RaftError(
+        "COMPACTED",
+        `the history before revision ${oldestRevision} has been compacted`,
+        {
+          details: { oldestRevision },
+          advice: "Read the current keys, and continue from their revision.",
+        },
+      );
+    case "futureRevision":
+      return futureRevisionError(revision);
+    case "leaseNotFound":
+      return leaseNotFoundError();
+    case "storeReplaced":
+      return storeReplacedError();
+    case "tooManyOperations":
+      return transactionTooLargeError();
+    case "noSpace":
+      return new RaftError("STORE_FULL", "the key-value store is full", {
+        advice: "Nothing was changed. Delete keys, and then retry. Reads and deletions still work.",
+      });
+    case "diskFull":
+      return new RaftError(
+        "DISK_FULL",
+        "the nodes have no disk space for a snapshot of the store",
+        {
+          details: { diskFull: null },
+          advice: "No key was changed. Free disk space on the nodes, and then retry.",
+        },
+      );
+    default:
+      return new RaftError("REJECTED", `the store rejected the request (${name})`, {
+        advice: RETRY_WILL_FAIL,
+      });
+  }
+}
+
+/** Returns the error for a revision that the store has not reached. */
+export function futureRevisionError(currentRevision: number): RaftError {
+  const summary = `the requested revision does not exist yet: the store is at revision ${currentRevision}`;
+  const advice = `Use a revision up to ${currentRevision}.`;
+  return new RaftError("FUTURE_REVISION", summary, { details: { currentRevision }, advice });
+}
+
+/** Returns the error for a lease that the store does not have. */
+export function leaseNotFoundError(): RaftError {
+  const summary = "the lease does not exist: it has expired, was revoked or was never granted";
+  const advice = "Nothing was changed. Grant a new lease, and put its keys again.";
+  return new RaftError("LEASE_NOT_FOUND", summary, { advice });
+}
+
+/** Returns the error for a lease that `keepAlive` could not renew in time. */
+export function leaseLostError(id: string, cause: RaftError): RaftError {
+  const summary = `lease ${id} may have expired, because no renewal was confirmed within its TTL`;
+  const advice = "Stop relying on its keys. If a later renewal succeeds, the lease has survived.";
+  return new RaftError("LEASE_LOST", summary, { hint: asParagraph(cause.summary), advice, cause });
+}
+
+/** Returns the error for a call that belongs to a store that has been deleted. */
+export function storeReplacedError(): RaftError {
+  return new RaftError(
+    "STORE_REPLACED",
+    "the key-value store has been deleted since this client began to use it",
+    {
+      advice:
+        "Its keys, leases and revisions are gone, and this call has not changed any new store. Read the current keys, and then retry.",
+    },
+  );
+}
+
+/** Returns the error for a request of `bytes` bytes that exceeds the limit. */
+export function requestTooLargeError(bytes: number): RaftError {
+  const summary = `the request is too large: its keys and values take ${bytes} bytes, but the limit is ${MAX_REQUEST_BYTES} bytes`;
+  const advice =
+    "Nothing was changed. Split the data among several keys, and write them separately.";
+  return new RaftError("TOO_LARGE", summary, { advice });
+}
+
+/** Returns the error for a transaction that has too many items, or covers too many keys. */
+export function transactionTooLargeError(): RaftError {
+  const summary = `the transaction is too large: a list has more than ${MAX_TXN_OPERATIONS} items, or its prefixes cover too much data`;
+  const advice = "Nothing was changed. Split it into smaller transactions.";
+  return new RaftError("TOO_LARGE", summary, { advice });
+}
+
+/** Returns the error for a response that cannot be decoded. */
+export function invalidReplyError(reason: string): RaftError {
+  const summary = `the response of the store cannot be decoded (${reason})`;
+  return new RaftError("CORRUPT_RESPONSE", summary, { advice: SAFE_TO_RETRY });
+}
+
+/** Explains why a query has no reply, after a timeout, an abort or the closing of the client. */
+export function unavailableError(
+  rpc: RpcClient,
+  call: { readonly startedMs: MonotonicMs; readonly signal: AbortSignal | undefined },
+): RaftError {
+  const context = rpc.failureContext(call.startedMs);
+  const interruption = call.signal?.aborted ? "the call was aborted" : context.interruption;
+  const general = timeoutError(null, "leader", { ...context, interruption });
+  // These two codes mean that the cluster can serve reads, so the cause lies with the services.
+  if (general.code !== "NO_RESPONSE" && general.code !== "DISK_FULL") return general;
+  const nodes = rpc.tracker
+    .nodes((node) => !isLate(node, context.nowMs))
+    .map(({ remote: { hello } }) => ({ id: hello.id, version: hello.version }))
+    .sort((a, b) => a.id - b.id);
+  if (nodes.length === 0) return general;
+  if (nodes.every(({ version }) => !supportsFormat(version, STORE_REQUEST_SINCE))) {
+    const outdated = formatList(nodes.map(({ id, version }) => `node ${id} runs ${version}`));
+    const summary = `this client needs a node of raft ${formatToVersion(STORE_REQUEST_SINCE)} or later to reach the key-value store, but ${outdated}`;
+    const advice = "Nothing was changed. Upgrade the members one at a time, and then retry.";
+    return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes }, advice });
+  }
+  const summary = `no node has served the key-value store within ${formatLatency(context.waitedMs)}\nThe store may be loading, overloaded or down. 'raft status' shows its state.`;
+  const hint = "Only the nodes of 'raft up' serve the store. Those of startNode do not.";
+  return new RaftError("STORE_UNAVAILABLE", summary, { hint, advice: SAFE_TO_RETRY });
+}
+
+/** Returns the error for a failed append, without the advice about request IDs. */
+export function appendFailedError(cause: RaftError): RaftError {
+  const advice =
+    "The write is applied at most once, possibly later. Before you repeat it, read the key, or add a condition on its revision.";
+  if (cause.code === "OUTCOME_UNKNOWN")
+    return outcomeUnknownError(cause.summary, { advice }, cause.details);
+  if (cause.code !== "REQUEST_ID_EXPIRED") return cause;
+  const summary = "outcome unknown: the cluster no longer remembers whether it appended the write";
+  return outcomeUnknownError(summary, { advice });
+}
+
+/** Returns the error for a command that is committed at `index`, but has no successful result. */
+export function resultFailedError(index: LogIndex, cause: RaftError): RaftError {
+  if (REFUSALS.has(cause.code)) return cause;
+  const summary = `outcome unknown: the write was committed at index ${index}, but its result did not arrive\n${asParagraph(cause.summary)}`;
+  const advice =
+    "The write is applied once, unless the store refuses it. Read the key to find out.";
+  const isClusterReplaced = cause.code === "CLUSTER_REPLACED";
+  return outcomeUnknownError(summary, { advice }, { isClusterReplaced });
+}

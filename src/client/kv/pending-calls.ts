@@ -1,0 +1,100 @@
+/** Enforces the timeouts and abort signals of calls that wait for a request that they share. */
+
+import type { MonotonicMs } from "../../base/types.ts";
+import { CallTimer } from "../call-timer.ts";
+import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
+import type { RpcClient } from "../rpc.ts";
+import { unavailableError } from "./errors.ts";
+
+/** The number of waiting calls at which further ones are rejected. It is the limit of `send`. */
+const MAX_PENDING_CALLS = 100_000;
+/** The time that the nodes get to report their status before a call times out. */
+const DIAGNOSIS_LEAD_MS = 250;
+
+/** The limits of one call of `client.kv`, which cover all of its steps. */
+export interface CallLimits {
+  readonly startedMs: MonotonicMs;
+  readonly deadlineMs: MonotonicMs;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** A call that is waiting. */
+export interface PendingCall {
+  readonly limits: CallLimits;
+  readonly reject: (error: unknown) => void;
+}
+
+/** An ordered set of calls. It removes and rejects a call that times out or is aborted. */
+export class PendingCalls<Item extends PendingCall> {
+  readonly #rpc: RpcClient;
+  readonly #timer: CallTimer;
+  /** The calls, each with the function that rejects it. */
+  readonly #calls = new Map<Item, () => void>();
+
+  /** @param rpc - The client whose closing rejects all calls. */
+  constructor(rpc: RpcClient) {
+    this.#rpc = rpc;
+    this.#timer = new CallTimer(rpc.clock, (nowMs) => this.#expire(nowMs));
+    rpc.onClose(() => {
+      this.#expire(Infinity);
+      this.#timer.cancel();
+    });
+  }
+
+  /** Iterates over the calls, oldest first, including those that are added meanwhile. */
+  [Symbol.iterator](): IterableIterator<Item> {
+    return this.#calls.keys();
+  }
+
+  /**
+   * Adds a call.
+   *
+   * @throws {RaftError} `QUEUE_FULL`, `ABORTED` or `CLOSED`.
+   */
+  add(call: Item): void {
+    const { signal } = call.limits;
+    this.#rpc.throwIfClosed();
+    if (signal?.aborted === true) throw unavailableError(this.#rpc, call.limits);
+    if (this.#calls.size >= MAX_PENDING_CALLS) {
+      const summary = `this client already has ${MAX_PENDING_CALLS} pending calls to the store`;
+      throw new RaftError("QUEUE_FULL", summary, { advice: SAFE_TO_RETRY });
+    }
+    const fail = (): void => {
+      this.delete(call);
+      call.reject(unavailableError(this.#rpc, call.limits));
+    };
+    this.#calls.set(call, fail);
+    signal?.addEventListener("abort", fail);
+    this.#timer.fireBy(diagnosisMsOf(call.limits));
+  }
+
+  /** Reports whether a call is still waiting. */
+  has(call: Item): boolean {
+    return this.#calls.has(call);
+  }
+
+  /** Removes a call without rejecting it. Returns false if it has already been removed. */
+  delete(call: Item): boolean {
+    const fail = this.#calls.get(call);
+    if (fail !== undefined) call.limits.signal?.removeEventListener("abort", fail);
+    return this.#calls.delete(call);
+  }
+
+  #expire(nowMs: MonotonicMs): void {
+    let needsDiagnosis = false;
+    for (const [{ limits }, fail] of this.#calls) {
+      if (limits.deadlineMs <= nowMs) fail();
+      else if (nowMs < diagnosisMsOf(limits)) this.#timer.fireBy(diagnosisMsOf(limits));
+      else {
+        needsDiagnosis = true;
+        this.#timer.fireBy(limits.deadlineMs);
+      }
+    }
+    if (needsDiagnosis) this.#rpc.requestStatusReports();
+  }
+}
+
+/** Returns the time at which to ask for the status reports that will explain a call's timeout. */
+function diagnosisMsOf({ startedMs, deadlineMs }: CallLimits): MonotonicMs {
+  return deadlineMs - Math.min(DIAGNOSIS_LEAD_MS, (deadlineMs - startedMs) / 2);
+}

@@ -1,0 +1,127 @@
+/** Sends queries to the store service of any node. Queries that begin together share a request. */
+
+import { decode, encode } from "../../base/schema.ts";
+import type { LogIndex } from "../../base/types.ts";
+import {
+  ANY_STORE,
+  BATCH_BYTES,
+  MAX_BATCH_QUERIES,
+  type StoreQuery,
+  queryBatch,
+  type StoreReply,
+  reply as replySchema,
+  replyBatch,
+} from "../../protocol/kv/queries.ts";
+import { isRaftError } from "../errors.ts";
+import type { RpcClient } from "../rpc.ts";
+import { invalidReplyError, replyError, storeReplacedError } from "./errors.ts";
+import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
+
+/** A reply, and the ID of the store that it is from. */
+export interface Served<Type = string> {
+  readonly reply: StoreReply<Type>;
+  readonly storeId: LogIndex;
+}
+
+interface PendingQuery extends PendingCall {
+  readonly query: StoreQuery;
+  readonly replyType: StoreReply["type"];
+  readonly resolve: (served: Served | null) => void;
+  /** Tells the request that carries the query that its caller no longer waits. */
+  abandon: (() => void) | null;
+}
+
+/** The pending queries of one kind. A batch is as slow as its slowest query. */
+export class QueryBatcher {
+  readonly #rpc: RpcClient;
+  readonly #pending: PendingCalls<PendingQuery>;
+  #nextBatch: PendingQuery[] = [];
+  #nextBatchBytes = 0;
+
+  constructor(rpc: RpcClient) {
+    this.#rpc = rpc;
+    this.#pending = new PendingCalls(rpc);
+  }
+
+  /**
+   * Returns the reply to a query. Returns null if it accepts any store and the cluster has none.
+   *
+   * @param waitMs - The time for which a service may hold the query. Such a query is sent alone.
+   * @throws {RaftError} The error that the reply names, or the reason why there is no reply.
+   */
+  send<Type extends StoreReply["type"]>(
+    query: StoreQuery,
+    replyType: Type,
+    limits: CallLimits,
+    waitMs = 0,
+  ): Promise<Served<Type> | null> {
+    return new Promise<Served | null>((resolve, rejectPromise) => {
+      const reject = (error: unknown): void => {
+        call.abandon?.();
+        rejectPromise(error);
+      };
+      const call: PendingQuery = { query, replyType, limits, resolve, reject, abandon: null };
+      this.#pending.add(call);
+      if (waitMs > 0) return void this.#request([call], waitMs);
+      if (query.type === "range") this.#nextBatchBytes += query.key.length + query.rangeEnd.length;
+      if (query.type === "txn") this.#nextBatchBytes += query.command.length;
+      // A read must not join a request that has been sent, which may already have been evaluated.
+      const count = this.#nextBatch.push(call);
+      if (count === MAX_BATCH_QUERIES || this.#nextBatchBytes >= BATCH_BYTES) this.#flush();
+      else if (count === 1) this.#rpc.clock.defer(() => this.#flush());
+    }) as Promise<Served<Type> | null>;
+  }
+
+  #flush(): void {
+    this.#nextBatchBytes = 0;
+    void this.#request(this.#nextBatch.splice(0), 0);
+  }
+
+  /** Sends the calls that are still pending, and then again those that the response leaves out. */
+  async #request(calls: readonly PendingQuery[], waitMs: number): Promise<void> {
+    const batch = calls.filter((call) => this.#pending.has(call));
+    if (batch.length === 0) return;
+    const abandoned = new AbortController();
+    let remaining = batch.length;
+    const abandon = (): void => {
+      if (--remaining === 0) abandoned.abort();
+    };
+    for (const call of batch) call.abandon = abandon;
+    const deadlineMs = Math.max(...batch.map(({ limits }) => limits.deadlineMs));
+    const queries = batch.map(({ query }) => query);
+    const request = { type: "store", waitMs, body: encode(queryBatch, queries) } as const;
+    try {
+      const { signal } = abandoned;
+      const { body } = await this.#rpc.request(request, "any", deadlineMs, { signal });
+      if (body === null) this.#handleMissingStore(batch);
+      else this.#handleReplies(batch, body);
+      void this.#request(batch, waitMs);
+    } catch (error) {
+      // Leave a timeout to the calls' own timer, whose error explains it in terms of the store.
+      if (isRaftError(error) && error.isRetryable) return;
+      for (const call of batch) if (this.#pending.delete(call)) call.reject(error);
+    }
+  }
+
+  #handleMissingStore(batch: readonly PendingQuery[]): void {
+    for (const call of batch) {
+      if (!this.#pending.delete(call)) continue;
+      if (call.query.storeId === ANY_STORE) call.resolve(null);
+      else call.reject(storeReplacedError());
+    }
+  }
+
+  #handleReplies(batch: readonly PendingQuery[], body: Uint8Array): void {
+    const response = decode(replyBatch, body);
+    if (typeof response === "string") throw invalidReplyError(response);
+    for (const [position, call] of batch.entries()) {
+      const encoded = response.replies[position] ?? null;
+      if (encoded === null || !this.#pending.delete(call)) continue;
+      const reply = decode(replySchema, encoded);
+      if (typeof reply === "string") call.reject(invalidReplyError(reply));
+      else if (reply.type === "error") call.reject(replyError(reply));
+      else if (reply.type !== call.replyType) call.reject(invalidReplyError("unexpected type"));
+      else call.resolve({ reply, storeId: response.storeId });
+    }
+  }
+}

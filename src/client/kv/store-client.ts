@@ -1,0 +1,322 @@
+/** Implements `client.kv`. types.ts documents the methods. */
+
+import { sleep } from "../../os/clock.ts";
+import { MAX_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
+import {
+  ANY_STORE,
+  EMPTY_REVISION,
+  type StoreQuery,
+  type StoreReply,
+  WATCH_POLL_MS,
+} from "../../protocol/kv/queries.ts";
+import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
+import { isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
+import type { RpcClient } from "../rpc.ts";
+import type { SessionGroup } from "../session-group.ts";
+import type { TableAccess } from "../state-machine/table.ts";
+import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "../validation.ts";
+import {
+  LEASE_OPTION,
+  resultWithoutStore,
+  REVISION_QUERY,
+  toCommand,
+  toEntry,
+  toEvent,
+  toKeyRange,
+  toLeaseId,
+  toPrefixRange,
+  toPut,
+  toRange,
+  toRangeQuery,
+  toTransactionResult,
+  toTxn,
+} from "./conversions.ts";
+import { futureRevisionError, leaseLostError, leaseNotFoundError } from "./errors.ts";
+import type { CallLimits } from "./pending-calls.ts";
+import { QueryBatcher, type Served } from "./query-batcher.ts";
+import type {
+  KvCallOptions,
+  KvClient,
+  KvData,
+  KvDeleteResult,
+  KvEntry,
+  KvEvent,
+  KvGetOptions,
+  KvLease,
+  KvList,
+  KvListOptions,
+  KvPutOptions,
+  KvSelector,
+  KvTransaction,
+  KvTransactionResult,
+  KvWatchOptions,
+  KvWriteResult,
+} from "./types.ts";
+import { isComplete, StoreWriter } from "./writer.ts";
+
+/** The pause before a watch or a renewal tries again, and between a watch's checks for a store. */
+const RETRY_DELAY_MS = 200;
+/** The shortest timeout of a poll, in which it can move from a frozen service to a working one. */
+const MIN_POLL_TIMEOUT_MS = 3 * WATCH_POLL_MS;
+const RENEWALS_PER_TTL = 3;
+const DEFRAGMENT_TIMEOUT_MS = 60_000;
+/** The time that one service gets for a snapshot before the client also asks the next. */
+const SNAPSHOT_WAIT_MS = 10_000;
+
+const CREATING = { createsStore: true };
+const NOT_CREATING = { createsStore: false };
+
+const REVISION = integerBetween(1);
+const TTL_MS = integerBetween(1, MAX_LEASE_TTL_SECONDS * 1_000);
+const CALL_RULES: Rules<KvCallOptions> = { timeoutMs: RULES.duration, signal: RULES.signal };
+const GET_RULES: Rules<KvGetOptions> = { ...CALL_RULES, revision: REVISION };
+const PUT_RULES: Rules<KvPutOptions> = { ...CALL_RULES, lease: LEASE_OPTION };
+const LIST_RULES: Rules<KvListOptions> = {
+  ...GET_RULES,
+  limit: integerBetween(0),
+  keysOnly: RULES.boolean,
+};
+const WATCH_RULES: Rules<KvWatchOptions> = {
+  ...CALL_RULES,
+  from: REVISION,
+  onStart: RULES.function,
+  onUnavailable: RULES.function,
+};
+
+/** Turns each call into a command for `StoreWriter`, or into queries for `QueryBatcher`. */
+export class StoreClient implements KvClient {
+  readonly #rpc: RpcClient;
+  readonly #timeoutMs: number;
+  readonly #reads: QueryBatcher;
+  readonly #writer: StoreWriter;
+
+  constructor(group: SessionGroup, status: TableAccess["status"]) {
+    this.#rpc = group.rpc;
+    this.#timeoutMs = group.timeoutMs;
+    this.#reads = new QueryBatcher(group.rpc);
+    this.#writer = new StoreWriter(group, status, this.#reads);
+  }
+
+  async get(key: KvData, options: KvGetOptions = {}): Promise<KvEntry | null> {
+    const limits = this.#begin(options, GET_RULES);
+    const query = toRangeQuery(toKeyRange(key), options.revision ?? 0, 1);
+    const [kv] = (await this.#readPage(query, limits)).reply.kvs;
+    return kv === undefined ? null : toEntry(kv);
+  }
+
+  async list(prefix: KvData = "", options: KvListOptions = {}): Promise<KvList> {
+    const limits = this.#begin(options, LIST_RULES);
+    const { limit = Number.MAX_SAFE_INTEGER, keysOnly } = options;
+    const query = toRangeQuery(toPrefixRange(prefix), options.revision ?? 0, limit, keysOnly);
+    const { reply, storeId } = await this.#readPage(query, limits);
+    const { revision, count } = reply;
+    const entries = reply.kvs.map(toEntry);
+    while (entries.length < Math.min(count, limit)) {
+      const key = Buffer.concat([entries.at(-1)!.keyBytes, Uint8Array.of(0)]);
+      const next = { ...query, storeId, revision, key, limit: limit - entries.length };
+      const page = await this.#readPage(next, this.#begin(options, LIST_RULES));
+      entries.push(...page.reply.kvs.map(toEntry));
+    }
+    return { revision, entries, count };
+  }
+
+  async put(key: KvData, value: KvData, options: KvPutOptions = {}): Promise<KvWriteResult> {
+    const limits = this.#begin(options, PUT_RULES);
+    const request = toPut(key, value, options.lease);
+    const command = toCommand({ type: "put", request });
+    const createsStore = request.lease === 0n;
+    const reply = await this.#writer.write(command, "result", limits, { createsStore });
+    if (reply === null) throw leaseNotFoundError();
+    return { revision: reply.revision };
+  }
+
+  async delete(keys: KvSelector, options: KvCallOptions = {}): Promise<KvDeleteResult> {
+    const command = toCommand({
+      type: "deleteRange",
+      request: { ...toRange(keys), prevKv: false },
+    });
+    const reply = await this.#writer.write(command, "result", this.#begin(options), NOT_CREATING);
+    return {
+      revision: reply?.revision ?? EMPTY_REVISION,
+      deleted: reply?.operations[0]?.count ?? 0,
+    };
+  }
+
+  async transaction(
+    transaction: KvTransaction,
+    options: KvCallOptions = {},
+  ): Promise<KvTransactionResult> {
+    const limits = this.#begin(options);
+    const request = toTxn(transaction);
+    const command = toCommand({ type: "txn", request });
+    if (isReadOnlyTxn(request)) {
+      const query = { type: "txn", storeId: ANY_STORE, command } as const;
+      const served = await this.#reads.send(query, "result", limits);
+      if (served === null) return resultWithoutStore(request);
+      // Only the result of a command can be fetched in pages, so a larger read goes through the
+      // log.
+      if (isComplete(served.reply)) return toTransactionResult(served.reply);
+    }
+    const createsStore = [...request.success, ...request.failure].some((op) => op.requestPut);
+    const reply = await this.#writer.write(command, "result", limits, { createsStore });
+    return reply === null ? resultWithoutStore(request) : toTransactionResult(reply);
+  }
+
+  async *watch(keys: KvSelector, options: KvWatchOptions = {}): AsyncGenerator<KvEvent, void> {
+    const limits = this.#begin(options, WATCH_RULES);
+    const range = toRange(keys);
+    const { signal } = options;
+    try {
+      // The read is linearizable, so that a lagging service reports no change from before the
+      // start.
+      const { storeId, reply: current } = await this.#readPage(REVISION_QUERY, limits);
+      let position = { storeId, from: options.from ?? current.revision + 1, skip: 0 };
+      options.onStart?.(position.from);
+      for (;;) {
+        const served = await this.#poll({ type: "watch", ...range, ...position }, options);
+        if (served === null) {
+          await this.#pause(RETRY_DELAY_MS, signal);
+          continue;
+        }
+        const { kvs, from, skip } = served.reply;
+        position = { storeId: served.storeId, from, skip };
+        for (const kv of kvs) if (signal?.aborted !== true) yield toEvent(kv);
+      }
+    } catch (error) {
+      if (signal?.aborted !== true) throw error;
+    }
+  }
+
+  async grantLease(ttlMs: number, options: KvCallOptions = {}): Promise<KvLease> {
+    checkArgument("ttlMs", ttlMs, TTL_MS);
+    const command = toCommand({ type: "grant", id: 0n, ttl: Math.ceil(ttlMs / 1_000) });
+    return toLease(await this.#writer.write(command, "lease", this.#begin(options), CREATING));
+  }
+
+  async renewLease(id: string, options: KvCallOptions = {}): Promise<KvLease> {
+    const command = toCommand({ type: "renew", id: toLeaseId(id) });
+    return toLease(await this.#writer.write(command, "lease", this.#begin(options), NOT_CREATING));
+  }
+
+  async keepAlive(id: string, options: Pick<KvCallOptions, "signal"> = {}): Promise<void> {
+    checkOptions(options, { signal: RULES.signal });
+    const { signal } = options;
+    const { clock } = this.#rpc;
+    /** The time until which the lease certainly lasts, or Infinity before the first renewal. */
+    let validUntilMs = Infinity;
+    for (;;) {
+      // The TTL counts from the sending, because the cluster may start its timer at any later time.
+      const sentMs = clock.monotonicMs();
+      try {
+        // If this process was frozen beyond the TTL, a renewal still shows whether the lease
+        // lasted.
+        const remainingMs = Math.max(RETRY_DELAY_MS, validUntilMs - sentMs);
+        const timeoutMs = Math.min(this.#timeoutMs, remainingMs);
+        const { ttlMs } = await this.renewLease(id, { timeoutMs, signal });
+        validUntilMs = sentMs + ttlMs;
+        await this.#pause(sentMs + ttlMs / RENEWALS_PER_TTL - clock.monotonicMs(), signal);
+      } catch (error) {
+        if (signal?.aborted === true || this.#rpc.isClosed) return;
+        if (validUntilMs === Infinity || !isOutage(error)) throw error;
+        if (clock.monotonicMs() + 2 * RETRY_DELAY_MS >= validUntilMs)
+          throw leaseLostError(id, error);
+        await this.#pause(RETRY_DELAY_MS, signal);
+      }
+    }
+  }
+
+  async revokeLease(id: string, options: KvCallOptions = {}): Promise<KvWriteResult> {
+    const command = toCommand({ type: "revoke", id: toLeaseId(id) });
+    const reply = await this.#writer.write(command, "result", this.#begin(options), NOT_CREATING);
+    if (reply === null) throw leaseNotFoundError();
+    return { revision: reply.revision };
+  }
+
+  async getLease(id: string, options: KvCallOptions = {}): ReturnType<KvClient["getLease"]> {
+    const query = { type: "lease", storeId: ANY_STORE, id: toLeaseId(id) } as const;
+    const served = await this.#reads.send(query, "lease", this.#begin(options));
+    if (served === null || served.reply.ttl === 0) return null;
+    return { ...toLease(served.reply), remainingMs: served.reply.remainingMs };
+  }
+
+  async compact(revision: number, options: KvCallOptions = {}): Promise<void> {
+    checkArgument("revision", revision, REVISION);
+    const command = toCommand({ type: "compact", revision });
+    const reply = await this.#writer.write(command, "result", this.#begin(options), NOT_CREATING);
+    if (reply === null && revision > EMPTY_REVISION) throw futureRevisionError(EMPTY_REVISION);
+  }
+
+  async defragment(options: KvCallOptions = {}): Promise<boolean> {
+    const limits = this.#begin(options, CALL_RULES, DEFRAGMENT_TIMEOUT_MS);
+    // The read quickly finds a service that works, and the next query goes to the same one.
+    const { storeId } = await this.#readPage(REVISION_QUERY, limits);
+    if (storeId === ANY_STORE) return false;
+    await this.#reads.send({ type: "snapshot", storeId }, "result", limits, SNAPSHOT_WAIT_MS);
+    return true;
+  }
+
+  /** Checks the options of a call, and starts its timeout. */
+  #begin(options: KvCallOptions, rules = CALL_RULES, defaultMs = this.#timeoutMs): CallLimits {
+    checkOptions(options, rules);
+    const { timeoutMs = defaultMs, signal } = options;
+    const startedMs = this.#rpc.clock.monotonicMs();
+    return { startedMs, deadlineMs: startedMs + timeoutMs, signal };
+  }
+
+  /** Reads one page. A missing store reads as an empty one with the ID `ANY_STORE`. */
+  async #readPage(query: StoreQuery<"range">, limits: CallLimits): Promise<Served<"range">> {
+    const served = await this.#reads.send(query, "range", limits);
+    if (served !== null) return served;
+    if (query.revision > EMPTY_REVISION) throw futureRevisionError(EMPTY_REVISION);
+    return {
+      storeId: ANY_STORE,
+      reply: { type: "range", revision: EMPTY_REVISION, count: 0, kvs: [] },
+    };
+  }
+
+  /** Repeats one poll of a watch until a node serves it. Returns null if there is no store yet. */
+  async #poll(
+    query: StoreQuery<"watch">,
+    options: KvWatchOptions,
+  ): Promise<Served<"events"> | null> {
+    const { signal, onUnavailable } = options;
+    const timeoutMs = Math.max(MIN_POLL_TIMEOUT_MS, options.timeoutMs ?? this.#timeoutMs);
+    for (let hasFailed = false; ; hasFailed = true) {
+      const outcome = await this.#reads
+        .send(query, "events", this.#begin({ timeoutMs, signal }), WATCH_POLL_MS)
+        .catch((error: unknown) => (isOutage(error) ? error : Promise.reject(error)));
+      if (!isRaftError(outcome)) {
+        if (hasFailed) onUnavailable?.(null, query.from);
+        return outcome;
+      }
+      onUnavailable?.(outcome, query.from);
+      await this.#pause(RETRY_DELAY_MS, signal);
+    }
+  }
+
+  /** Waits for `delayMs`, or until `signal` is aborted or the client is closed. */
+  async #pause(delayMs: number, signal: AbortSignal | undefined): Promise<void> {
+    if (this.#rpc.isClosed || signal?.aborted === true) return;
+    const ended = new AbortController();
+    const end = (): void => ended.abort();
+    const removeCloseHandler = this.#rpc.onClose(end);
+    signal?.addEventListener("abort", end);
+    await sleep(this.#rpc.clock, Math.max(0, delayMs), ended.signal);
+    signal?.removeEventListener("abort", end);
+    removeCloseHandler();
+  }
+}
+
+function toLease(reply: StoreReply<"lease"> | null): KvLease {
+  if (reply === null || reply.ttl === 0) throw leaseNotFoundError();
+  return { id: String(reply.id), ttlMs: reply.ttl * 1_000 };
+}
+
+/** Reports whether the cause of an error may end by itself. The only upgraded node may be down. */
+function isOutage(error: unknown): error is RaftError {
+  if (!isRaftError(error) || isClusterReplaced(error)) return false;
+  return (
+    error.isRetryable ||
+    ["OUTCOME_UNKNOWN", "AMBIGUOUS_CLUSTER", "UPGRADE_REQUIRED"].includes(error.code)
+  );
+}

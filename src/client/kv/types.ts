@@ -1,0 +1,324 @@
+/** Defines the public API of the key-value store, which programs reach as `client.kv`. */
+
+import type { RaftError } from "../errors.ts";
+
+/** A key or a value. A string is encoded as UTF-8. A key must not be empty. */
+export type KvData = string | Uint8Array;
+
+/** Selects one key, or all keys that start with a prefix. The empty prefix selects every key. */
+export type KvSelector = KvData | { readonly prefix: KvData };
+
+/** One version of a key. */
+export interface KvEntry {
+  /** The key, decoded as UTF-8. For binary data, use `keyBytes`. */
+  readonly key: string;
+  /** The value, decoded as UTF-8. For binary data, use `valueBytes`. */
+  readonly value: string;
+  readonly keyBytes: Uint8Array;
+  readonly valueBytes: Uint8Array;
+  /** The revision that wrote this version. etcd calls it the mod revision. */
+  readonly revision: number;
+  /** The revision that created the key, after its most recent deletion. */
+  readonly createRevision: number;
+  /** The number of puts since the key was created, counting the one that created it. */
+  readonly version: number;
+  /** The ID of the lease with which the key expires, or null if the key is permanent. */
+  readonly lease: string | null;
+}
+
+/** The options that every call of the store accepts. */
+export interface KvCallOptions {
+  /** The timeout, in milliseconds. Default: the client's `timeoutMs`, or 5,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the call with `ABORTED`, or with `OUTCOME_UNKNOWN` if a write has already been sent. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The options of `KvClient.get`. */
+export interface KvGetOptions extends KvCallOptions {
+  /** The revision at which to read, which is at least 1. Default: the current revision. */
+  readonly revision?: number | undefined;
+}
+
+/** The options of `KvClient.list`. The timeout applies to each page. */
+export interface KvListOptions extends KvGetOptions {
+  /** The maximum number of entries. With 0, the call only counts the keys. Default: no limit. */
+  readonly limit?: number | undefined;
+  /** If true, the entries have empty values. */
+  readonly keysOnly?: boolean | undefined;
+}
+
+/** The keys with a prefix, as they were at one revision. */
+export interface KvList {
+  /** The revision of the list. To follow later changes, watch from `revision + 1`. */
+  readonly revision: number;
+  /** The entries, in the byte order of their keys. */
+  readonly entries: readonly KvEntry[];
+  /** The number of keys with the prefix, whatever the limit. */
+  readonly count: number;
+}
+
+/** The options of `KvClient.put`. */
+export interface KvPutOptions extends KvCallOptions {
+  /** The ID of the lease with which the key expires. Without one, the key becomes permanent. */
+  readonly lease?: string | null | undefined;
+}
+
+/** The result of a write. */
+export interface KvWriteResult {
+  /** The revision of the store after the write. A write that changes no key does not raise it. */
+  readonly revision: number;
+}
+
+/** The result of `KvClient.delete`. */
+export interface KvDeleteResult extends KvWriteResult {
+  /** The number of keys that were deleted. */
+  readonly deleted: number;
+}
+
+/**
+ * Compares one property of a key with a constant. The numbers of a missing key are 0, so
+ * `{ key, version: 0 }` holds if the key does not exist. No condition on its value holds.
+ */
+export type KvCondition = {
+  readonly key: KvData;
+  /** The comparison, with the key's property on the left. Default: "=". */
+  readonly operator?: "=" | "!=" | "<" | ">";
+} & (
+  | { readonly value: KvData }
+  | { readonly revision: number }
+  | { readonly createRevision: number }
+  | { readonly version: number }
+);
+
+/** One operation of a transaction. With `previous`, its result has the entries that it replaced. */
+export type KvOperation =
+  | { readonly get: KvSelector }
+  | {
+      readonly put: KvData;
+      readonly value: KvData;
+      readonly lease?: string | null | undefined;
+      readonly previous?: boolean;
+    }
+  | { readonly delete: KvSelector; readonly previous?: boolean };
+
+/** A transaction. Each list has up to 128 items, and a branch may write each key only once. */
+export interface KvTransaction {
+  readonly conditions?: readonly KvCondition[];
+  /** The operations that run, in order, if all conditions hold. */
+  readonly success?: readonly KvOperation[];
+  /** The operations that run otherwise. */
+  readonly failure?: readonly KvOperation[];
+}
+
+/** The result of `KvClient.transaction`. */
+export interface KvTransactionResult extends KvWriteResult {
+  /** Whether all conditions held. */
+  readonly succeeded: boolean;
+  /** One result for each operation that ran. */
+  readonly results: readonly {
+    /** The entries that a get has read, or that a write with `previous` has replaced. */
+    readonly entries: readonly KvEntry[];
+    /** The number of keys that the operation has read, written or deleted. */
+    readonly count: number;
+  }[];
+}
+
+/** A lease of the store. It is unrelated to the leases of locks, consumers and jobs. */
+export interface KvLease {
+  /** The ID, which is a 64-bit integer in decimal. */
+  readonly id: string;
+  /** The time for which the lease lasts after its grant or renewal, in milliseconds. */
+  readonly ttlMs: number;
+}
+
+/** A change to one key. The changes of one transaction have the same revision. */
+export type KvEvent =
+  | ({ readonly type: "put" } & KvEntry)
+  | ({ readonly type: "delete" } & Pick<KvEntry, "key" | "keyBytes" | "revision">);
+
+/** The options of `KvClient.watch`. */
+export interface KvWatchOptions {
+  /** The first revision to report. Default: the next change after the watch has started. */
+  readonly from?: number | undefined;
+  /** The time after which the start fails or an outage is reported, as in `KvCallOptions`. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the watch without an error. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called once the watch has started, with the first revision that it can report. */
+  readonly onStart?: (from: number) => void;
+  /**
+   * Called with the reason after each timeout during an outage, and with null when the watch has
+   * resumed. `from` is the revision at which it continues. An error that it throws ends the watch.
+   */
+  readonly onUnavailable?: (reason: RaftError | null, from: number) => void;
+}
+
+/**
+ * The cluster's key-value store. It has the same keys as `raft kv` and the etcd API. The first put
+ * or lease creates the store, and until then it reads as empty at revision 1.
+ *
+ * Every call is linearizable, and concurrent calls share requests. Concurrent writes are applied in
+ * call order, provided that none of them fails. The client retries after packet loss or a failover,
+ * and a write is still applied only once.
+ *
+ * A write that fails with `OUTCOME_UNKNOWN` is applied at most once, possibly later. After any
+ * other error it has had no effect. In addition to the errors of `RaftClient`, any call can fail
+ * with `STORE_UNAVAILABLE`, `STORE_REPLACED`, `TOO_LARGE` or `UPGRADE_REQUIRED`.
+ *
+ * @example
+ * await client.kv.put("color", "blue");
+ * console.log((await client.kv.get("color"))?.value);
+ */
+export interface KvClient {
+  /**
+   * Reads one key, and returns null if it does not exist.
+   *
+   * @throws {RaftError} `COMPACTED` or `FUTURE_REVISION` if `revision` is not available.
+   *
+   * @example
+   * const entry = await client.kv.get("color");
+   */
+  get(key: KvData, options?: KvGetOptions): Promise<KvEntry | null>;
+
+  /**
+   * Reads the keys that start with `prefix`, by default all keys. A long list is fetched in pages,
+   * all at the same revision.
+   *
+   * @throws {RaftError} `FUTURE_REVISION`, or `COMPACTED` if the revision is compacted before the
+   *   last page has been read.
+   *
+   * @example
+   * for (const { key, value } of (await client.kv.list("app/")).entries) console.log(key, value);
+   */
+  list(prefix?: KvData, options?: KvListOptions): Promise<KvList>;
+
+  /**
+   * Writes one key. The key and the value together must be smaller than 1 MB.
+   *
+   * @throws {RaftError} `TOO_LARGE`, `STORE_FULL` or `LEASE_NOT_FOUND`.
+   *
+   * @example
+   * const { revision } = await client.kv.put("color", "blue");
+   */
+  put(key: KvData, value: KvData, options?: KvPutOptions): Promise<KvWriteResult>;
+
+  /**
+   * Deletes one key, or all keys with a prefix, atomically. A missing key is not an error.
+   *
+   * @example
+   * const { deleted } = await client.kv.delete({ prefix: "app/" });
+   */
+  delete(keys: KvSelector, options?: KvCallOptions): Promise<KvDeleteResult>;
+
+  /**
+   * Checks conditions and runs one of two lists of operations, atomically.
+   *
+   * @throws {RaftError} As `put` does. `INVALID_ARGUMENT` if a branch writes a key twice.
+   *
+   * @example
+   * const { succeeded } = await client.kv.transaction({
+   *   conditions: [{ key: "color", value: "blue" }],
+   *   success: [{ put: "color", value: "red" }],
+   *   failure: [{ get: "color" }],
+   * });
+   */
+  transaction(transaction: KvTransaction, options?: KvCallOptions): Promise<KvTransactionResult>;
+
+  /**
+   * Yields each change to a key, or to the keys with a prefix, once and in order. The watch starts
+   * when the iteration does. It then waits through outages, and resumes on any node.
+   *
+   * @throws {RaftError} As `get` does if the watch cannot start. Later only if it cannot continue
+   *   without missing a change: `COMPACTED`, `STORE_REPLACED`, `CLUSTER_REPLACED` or `CLOSED`.
+   *
+   * @example
+   * const { revision } = await client.kv.list("app/");
+   * for await (const event of client.kv.watch({ prefix: "app/" }, { from: revision + 1 }))
+   *   console.log(event.type, event.key);
+   */
+  watch(keys: KvSelector, options?: KvWatchOptions): AsyncGenerator<KvEvent, void>;
+
+  /**
+   * Creates a lease. When it expires, the cluster deletes its keys, even if this program has
+   * exited.
+   *
+   * @param ttlMs - The time to live. It is rounded up to whole seconds, and to at least 2 s.
+   * @throws {RaftError} `STORE_FULL`.
+   *
+   * @example
+   * const lease = await client.kv.grantLease(10_000);
+   * await client.kv.put("workers/ana", "ready", { lease: lease.id });
+   */
+  grantLease(ttlMs: number, options?: KvCallOptions): Promise<KvLease>;
+
+  /**
+   * Gives a lease its full TTL again.
+   *
+   * @throws {RaftError} `LEASE_NOT_FOUND` if the lease has expired or was revoked.
+   *
+   * @example
+   * const { id } = await client.kv.grantLease(10_000);
+   * await client.kv.renewLease(id);
+   */
+  renewLease(id: string, options?: KvCallOptions): Promise<KvLease>;
+
+  /**
+   * Renews a lease now and then three times per TTL. Resolves when `signal` is aborted or the
+   * client is closed, and leaves the lease to expire.
+   *
+   * @throws {RaftError} As `renewLease` does for the first renewal. Later `LEASE_NOT_FOUND`, or
+   *   `LEASE_LOST` as soon as no renewal has been confirmed for a whole TTL.
+   *
+   * @example
+   * const { id } = await client.kv.grantLease(10_000);
+   * client.kv.keepAlive(id).catch((error) => console.error("lost the lease", error));
+   */
+  keepAlive(id: string, options?: Pick<KvCallOptions, "signal">): Promise<void>;
+
+  /**
+   * Ends a lease now, and deletes its keys.
+   *
+   * @throws {RaftError} `LEASE_NOT_FOUND`.
+   *
+   * @example
+   * const { id } = await client.kv.grantLease(10_000);
+   * await client.kv.revokeLease(id);
+   */
+  revokeLease(id: string, options?: KvCallOptions): Promise<KvWriteResult>;
+
+  /**
+   * Returns a lease with the time until it expires, or null if it does not exist.
+   *
+   * @example
+   * const entry = await client.kv.get("workers/ana");
+   * if (entry?.lease) console.log((await client.kv.getLease(entry.lease))?.remainingMs);
+   */
+  getLease(
+    id: string,
+    options?: KvCallOptions,
+  ): Promise<(KvLease & { readonly remainingMs: number }) | null>;
+
+  /**
+   * Discards the history before a revision. The store also does this by itself as its history
+   * grows.
+   *
+   * @throws {RaftError} `COMPACTED` or `FUTURE_REVISION`.
+   *
+   * @example
+   * await client.kv.compact((await client.kv.put("color", "red")).revision);
+   */
+  compact(revision: number, options?: KvCallOptions): Promise<void>;
+
+  /**
+   * Writes a snapshot of the store now, so that the log before it can be trimmed. The store also
+   * does this by itself. The default timeout is one minute, and a retry is always safe.
+   *
+   * @returns False if the cluster has no store.
+   * @throws {RaftError} `DISK_FULL`.
+   *
+   * @example
+   * await client.kv.defragment();
+   */
+  defragment(options?: KvCallOptions): Promise<boolean>;
+}

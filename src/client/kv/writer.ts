@@ -1,0 +1,142 @@
+/**
+ * Applies commands to the store exactly once (thesis §6.3).
+ *
+ * The client appends each command in a session of its own, as `send` does, so the leader recognizes
+ * a retry. It then asks any store service for the result at the command's index.
+ */
+
+import type { LogIndex } from "../../base/types.ts";
+import type { StoreReply } from "../../protocol/kv/queries.ts";
+import { encodePrefixed, FIRST_VERSION, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { isRaftError } from "../errors.ts";
+import type { SessionGroup } from "../session-group.ts";
+import { Session } from "../session.ts";
+import { encodeValue } from "../state-machine/plain-data.ts";
+import { randomSenderId } from "../state-machine/sender-id.ts";
+import { findOrCreate, type TableAccess } from "../state-machine/table.ts";
+import { REVISION_QUERY } from "./conversions.ts";
+import { appendFailedError, resultFailedError, unavailableError } from "./errors.ts";
+import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
+import { QueryBatcher } from "./query-batcher.ts";
+
+/** A write that waits until the client knows the ID of the store. */
+interface WaitingWrite extends PendingCall {
+  readonly createsStore: boolean;
+  /** Appends the command, or ends the call if `storeId` is null because there is no store. */
+  readonly proceed: (storeId: LogIndex | null) => void;
+}
+
+/** The writes of one client. */
+export class StoreWriter {
+  readonly #group: SessionGroup;
+  readonly #status: TableAccess["status"];
+  readonly #reads: QueryBatcher;
+  readonly #results: QueryBatcher;
+  readonly #session: Session;
+  readonly #senderId: number;
+  readonly #waiting: PendingCalls<WaitingWrite>;
+  #nextCounter = 0;
+  #store: LogIndex | "unknown" | "searching" = "unknown";
+
+  constructor(group: SessionGroup, status: TableAccess["status"], reads: QueryBatcher) {
+    this.#group = group;
+    this.#status = status;
+    this.#reads = reads;
+    this.#results = new QueryBatcher(group.rpc);
+    this.#session = new Session(group, "command");
+    this.#senderId = randomSenderId(group.entropy);
+    this.#waiting = new PendingCalls(group.rpc);
+  }
+
+  /**
+   * Appends a valid command, in call order, and returns its complete result.
+   *
+   * @returns Null if the cluster has no store and `createsStore` is false.
+   */
+  write<Type extends "result" | "lease">(
+    command: Uint8Array,
+    replyType: Type,
+    limits: CallLimits,
+    { createsStore }: { readonly createsStore: boolean },
+  ): Promise<StoreReply<Type> | null> {
+    return new Promise<StoreReply | null>((resolve, reject) => {
+      const proceed = (storeId: LogIndex | null): void =>
+        resolve(storeId === null ? null : this.#apply(storeId, command, replyType, limits));
+      if (typeof this.#store === "number") return proceed(this.#store);
+      this.#waiting.add({ limits, createsStore, proceed, reject });
+      if (this.#store === "unknown") void this.#serveWaiting();
+    }) as Promise<StoreReply<Type> | null>;
+  }
+
+  /** Looks for the store within the limits of the oldest waiting write, and then of the next. */
+  async #serveWaiting(): Promise<void> {
+    this.#store = "searching";
+    let storeId: LogIndex | null = null;
+    for (const write of this.#waiting) {
+      this.#waiting.delete(write);
+      try {
+        storeId ??= await this.#findStore(write);
+        write.proceed(storeId);
+      } catch (error) {
+        const isAborted = write.limits.signal?.aborted === true;
+        write.reject(isAborted ? unavailableError(this.#group.rpc, write.limits) : error);
+      }
+    }
+    this.#store = storeId ?? "unknown";
+  }
+
+  /**
+   * Takes the ID from a service, and not from the table of state machines. After a restore, a
+   * service replies only once it has moved the revision forward, and an earlier write would reuse a
+   * revision.
+   */
+  async #findStore({ limits, createsStore }: WaitingWrite): Promise<LogIndex | null> {
+    for (;;) {
+      const served = await this.#reads.send(REVISION_QUERY, "range", limits);
+      if (served !== null || !createsStore) return served?.storeId ?? null;
+      const access = { rpc: this.#group.rpc, status: this.#status, ...this.#remaining(limits) };
+      await findOrCreate(access, RESERVED_NAME);
+    }
+  }
+
+  async #apply(
+    storeId: LogIndex,
+    command: Uint8Array,
+    replyType: "result" | "lease",
+    limits: CallLimits,
+  ): Promise<StoreReply> {
+    const counter = this.#nextCounter++;
+    const prefix = { id: storeId, senderId: this.#senderId, version: FIRST_VERSION, counter };
+    const payload = encodePrefixed(prefix, encodeValue("command", command));
+    let index: LogIndex | null = null;
+    try {
+      ({ index } = await this.#session.send(payload, this.#remaining(limits)));
+      const query = { type: "result", storeId, index, skip: 0 } as const;
+      const { reply } = (await this.#results.send(query, replyType, limits))!;
+      if (reply.type === "lease" || isComplete(reply)) return reply;
+      const whole = { ...reply, kvs: [...reply.kvs] };
+      while (!isComplete(whole)) {
+        const page = await this.#results.send(
+          { ...query, skip: whole.kvs.length },
+          "result",
+          limits,
+        );
+        whole.kvs.push(...page!.reply.kvs);
+      }
+      return whole;
+    } catch (error) {
+      if (!isRaftError(error)) throw error;
+      if (error.code === "STORE_REPLACED" && this.#store === storeId) this.#store = "unknown";
+      throw index === null ? appendFailedError(error) : resultFailedError(index, error);
+    }
+  }
+
+  #remaining({ deadlineMs, signal }: CallLimits) {
+    return { timeoutMs: Math.max(0, deadlineMs - this.#group.rpc.clock.monotonicMs()), signal };
+  }
+}
+
+/** Reports whether a result has the keys of all its operations, and not only the first page. */
+export function isComplete({ operations, kvs }: StoreReply<"result">): boolean {
+  return kvs.length >= operations.reduce((sum, { kvCount }) => sum + kvCount, 0);
+}

@@ -1,0 +1,181 @@
+/** Replies to the queries of `client.kv`, from the same store that serves etcd's API. */
+
+import { decode, encode } from "../../base/schema.ts";
+import { isRaftError } from "../../index.ts";
+import { decodeCommand, EMPTY_RANGE, isStoreCommand } from "../../protocol/kv/commands.ts";
+import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
+import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
+import type { KeyValue } from "../../protocol/kv/messages.ts";
+import {
+  ANY_STORE,
+  BATCH_BYTES,
+  type StoreQuery,
+  queryBatch,
+  type StoreReply,
+  reply as replySchema,
+  replyBatch,
+} from "../../protocol/kv/queries.ts";
+import { isReadOnlyTxn, validateRange, validateTxn } from "../../protocol/kv/validation.ts";
+import { sizeOf } from "../store/key-space.ts";
+import type { Store } from "../store/store.ts";
+import { SUSPICION_MS } from "./leader-monitor.ts";
+import type { LeaseTimers } from "./lease-timers.ts";
+import { operationsOf, type RecentResult, type RecentResults } from "./recent-results.ts";
+import { catchUp, type StoreReplica } from "./replica.ts";
+import type { WatchPolls } from "./watch-polls.ts";
+
+/** The time for which a batch waits for the replica. Its client tries other nodes meanwhile. */
+const CATCH_UP_TIMEOUT_MS = 2_000;
+/** The most keys that can fit into a page. */
+const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
+
+/** The dependencies of `NativeQueries`. */
+export interface NativeQueriesDependencies {
+  readonly replica: StoreReplica;
+  readonly store: Store;
+  readonly results: Pick<RecentResults, "get" | "waitFor">;
+  readonly polls: Pick<WatchPolls, "poll">;
+  readonly leaseTimers: Pick<LeaseTimers, "remainingMs">;
+}
+
+/** Serves batches of queries. Throughout this class, null tells the client to ask another
+ *  server. */
+export class NativeQueries {
+  readonly #deps: NativeQueriesDependencies;
+
+  constructor(deps: NativeQueriesDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Returns the body of the response to the untrusted body of a request. */
+  async handleBatch(body: Uint8Array): Promise<Uint8Array | null> {
+    const queries = decode(queryBatch, body);
+    if (typeof queries === "string") return null;
+    try {
+      const evaluate = await this.#prepare(queries.filter((query) => this.#isForThisStore(query)));
+      const storeId = this.#deps.replica.id;
+      let bytes = 0;
+      const replies = queries.map((query) => {
+        // If the client knows a newer store, this server has yet to notice the deletion of its own.
+        if (bytes >= BATCH_BYTES || query.storeId > storeId) return null;
+        const reply = this.#isForThisStore(query) ? evaluate(query) : this.#error("storeReplaced");
+        if (reply === null) return null;
+        const encoded = encode(replySchema, reply);
+        bytes += encoded.length;
+        return encoded;
+      });
+      return bytes === 0 ? null : encode(replyBatch, { storeId, replies });
+    } catch (error) {
+      if (!isRaftError(error)) throw error;
+      return null;
+    }
+  }
+
+  #isForThisStore({ storeId }: StoreQuery): boolean {
+    return storeId === ANY_STORE || storeId === this.#deps.replica.id;
+  }
+
+  /** Does all the waiting for a batch, and returns the function that replies to its queries. */
+  async #prepare(
+    queries: readonly StoreQuery[],
+  ): Promise<(query: StoreQuery) => StoreReply | null> {
+    const { replica, results } = this.#deps;
+    const only = queries.length === 1 ? queries[0] : undefined;
+    if (only?.type === "watch" || only?.type === "snapshot") {
+      const reply = await (only.type === "watch" ? this.#watch(only) : this.#snapshot());
+      return () => reply;
+    }
+    const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
+    if (queries.some(({ type }) => type !== "result")) await catchUp(replica, CATCH_UP_TIMEOUT_MS);
+    else if (lastIndex > replica.appliedIndex)
+      await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
+    return (query) => this.#evaluate(query);
+  }
+
+  #evaluate(query: StoreQuery): StoreReply | null {
+    const { store, results, leaseTimers } = this.#deps;
+    switch (query.type) {
+      case "range":
+        return this.#range(query);
+      case "txn":
+        return this.#readTxn(query.command);
+      case "lease": {
+        const { id } = query;
+        const remainingMs = Math.floor(leaseTimers.remainingMs(id));
+        return { type: "lease", id, ttl: store.lease(id)?.ttl ?? 0, remainingMs };
+      }
+      case "result": {
+        const result = results.get(query.index);
+        return result === undefined ? null : this.#toReply(result, query.skip);
+      }
+      case "watch":
+      case "snapshot":
+        return this.#error("invalidQuery");
+    }
+  }
+
+  #range({ key, rangeEnd, revision, keysOnly, limit: wanted }: StoreQuery<"range">): StoreReply {
+    const limit = Math.min(wanted, MAX_PAGE_KEYS);
+    const countOnly = limit === 0;
+    const request = { ...EMPTY_RANGE, key, rangeEnd, revision, keysOnly, limit, countOnly };
+    const response = validateRange(request) ?? this.#deps.store.range(request);
+    if (typeof response === "string") return this.#error(response);
+    const { header, count, kvs } = response;
+    return { type: "range", revision: revision || header.revision, count, kvs: pageOf(kvs, 0) };
+  }
+
+  #readTxn(encoded: Uint8Array): StoreReply {
+    const command = isStoreCommand(encoded) ? decodeCommand(encoded) : null;
+    if (command?.type !== "txn" || !isReadOnlyTxn(command.request))
+      return this.#error("invalidQuery");
+    const { request } = command;
+    return this.#toReply(validateTxn(request) ?? this.#deps.store.readTxn(request), 0);
+  }
+
+  async #watch(query: StoreQuery<"watch">): Promise<StoreReply | null> {
+    const { replica, polls } = this.#deps;
+    // A server that is cut off must not report that nothing has changed.
+    if (replica.msSinceContact >= SUSPICION_MS) return null;
+    const page = await polls.poll(query);
+    return page === "compacted" ? this.#error(page) : page;
+  }
+
+  async #snapshot(): Promise<StoreReply> {
+    try {
+      await this.#deps.replica.snapshot();
+      return this.#toReply(this.#deps.store.revision, 0);
+    } catch (error) {
+      if (!isRaftError(error, "DISK_FULL")) throw error;
+      return this.#error("diskFull");
+    }
+  }
+
+  #toReply(result: RecentResult, skip: number): StoreReply {
+    if (typeof result === "string") return this.#error(result);
+    if (typeof result === "number")
+      return { type: "result", revision: result, succeeded: true, operations: [], kvs: [] };
+    if ("ttl" in result)
+      return { type: "lease", id: result.id, ttl: result.ttl, remainingMs: result.ttl * 1_000 };
+    const operations = operationsOf(result);
+    const allKvs = operations.flatMap(({ kvs }) => kvs);
+    return {
+      type: "result",
+      revision: result.header.revision,
+      succeeded: !("succeeded" in result) || result.succeeded,
+      operations: operations.map(({ count, kvs }) => ({ count, kvCount: kvs.length })),
+      kvs: pageOf(allKvs, skip),
+    };
+  }
+
+  #error(name: EtcdErrorName | "storeReplaced" | "diskFull" | "invalidQuery"): StoreReply {
+    const { revision, compactRevision } = this.#deps.store;
+    return { type: "error", name, revision, oldestRevision: Math.max(0, compactRevision) };
+  }
+}
+
+/** Returns the versions from position `start` on that fill one page. */
+function pageOf(kvs: readonly KeyValue[], start: number): readonly KeyValue[] {
+  let end = start;
+  for (let bytes = 0; end < kvs.length && bytes < BATCH_BYTES; end++) bytes += sizeOf(kvs[end]!);
+  return kvs.slice(start, end);
+}

@@ -1,0 +1,117 @@
+/**
+ * Serves the watches of `client.kv`. Such a watch is a series of long polls, each of which names a
+ * position in the history. The server retains nothing between them, so any server can continue.
+ */
+
+import type { Clock } from "../../os/clock.ts";
+import {
+  type KeyInterval,
+  rangeContains,
+  toInterval,
+  toKeyString,
+} from "../../protocol/kv/keys.ts";
+import type { KeyValue, Revision, WatchEvent } from "../../protocol/kv/messages.ts";
+import {
+  ANY_STORE,
+  BATCH_BYTES,
+  EMPTY_REVISION,
+  type StoreQuery,
+  type StoreReply,
+  WATCH_POLL_MS,
+} from "../../protocol/kv/queries.ts";
+import { sizeOf } from "../store/key-space.ts";
+import { IntervalIndex } from "./interval-index.ts";
+import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "./watch-hub.ts";
+
+/** A poll that has reached the end of the history. */
+interface WaitingPoll extends KeyInterval {
+  readonly from: Revision;
+  /** Ends the wait. The poll has no events before `revision`. */
+  readonly finish: (revision: Revision) => void;
+}
+
+/** The polls of one server. */
+export class WatchPolls {
+  readonly #history: WatchHistory;
+  readonly #clock: Clock;
+  readonly #index = new IntervalIndex<WaitingPoll>();
+  #size = 0;
+
+  constructor(history: WatchHistory, clock: Clock) {
+    this.#history = history;
+    this.#clock = clock;
+  }
+
+  /** The number of polls that are waiting. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Returns a page of events. If there are none yet, waits for up to {@link WATCH_POLL_MS}. */
+  poll(query: StoreQuery<"watch">): Promise<StoreReply<"events"> | "compacted"> {
+    const history = this.#history;
+    const page = this.#read(query, this.#startOf(query));
+    if (page === "compacted" || page.kvs.length > 0 || page.from <= history.revision)
+      return Promise.resolve(page);
+    return new Promise((resolve) => {
+      const finish = (revision: Revision): void => {
+        cancelTimer();
+        this.#index.delete(poll);
+        this.#size--;
+        // Continuing at `revision` keeps a compaction of other keys' events from ending the watch.
+        resolve(this.#read(query, Math.max(revision, page.from)));
+      };
+      const poll = { ...toInterval(query), from: page.from, finish };
+      const cancelTimer = this.#clock.after(WATCH_POLL_MS, () => finish(history.revision + 1));
+      this.#index.add(poll);
+      this.#size++;
+    });
+  }
+
+  /** Ends the polls that the events of the newest revision concern. */
+  publish(events: readonly WatchEvent[]): void {
+    if (this.#size === 0) return;
+    const { revision } = this.#history;
+    const concerned = new Set<WaitingPoll>();
+    for (const { kv } of events)
+      this.#index.forEachContaining(toKeyString(kv.key), (poll) => concerned.add(poll));
+    for (const poll of concerned) if (poll.from <= revision) poll.finish(revision);
+  }
+
+  /**
+   * Returns the first revision to read. A store that is created in a restored cluster begins with a
+   * compaction at a revision without events. A watch that is older than the store has missed
+   * nothing.
+   */
+  #startOf({ storeId, from }: StoreQuery<"watch">): Revision {
+    if (storeId !== ANY_STORE || from > EMPTY_REVISION + 1) return from;
+    const { compactRevision } = this.#history;
+    const [oldest] = this.#history.eventsFrom(compactRevision);
+    return oldest?.kv.modRevision === compactRevision ? from : Math.max(from, compactRevision);
+  }
+
+  /** Reads a page from revision `start` on. It may end inside a revision, which can be huge. */
+  #read(query: StoreQuery<"watch">, start: Revision): StoreReply<"events"> | "compacted" {
+    const history = this.#history;
+    if (start < history.compactRevision) return "compacted";
+    const kvs: KeyValue[] = [];
+    let bytes = 0;
+    let examined = 0;
+    let from = 0;
+    let skip = 0;
+    for (const { kv } of history.eventsFrom(start)) {
+      skip = kv.modRevision === from ? skip + 1 : 0;
+      from = kv.modRevision;
+      if (from === query.from && skip < query.skip) continue;
+      if (bytes >= BATCH_BYTES || examined++ >= CATCH_UP_STEP_EVENTS)
+        return { type: "events", kvs, from, skip };
+      if (!rangeContains(query, kv.key)) continue;
+      kvs.push(kv);
+      bytes += sizeOf(kv);
+    }
+    // This server may lag behind the one that served the previous poll.
+    if (query.from > history.revision)
+      return { type: "events", kvs, from: query.from, skip: query.skip };
+    return { type: "events", kvs, from: history.revision + 1, skip: 0 };
+  }
+}

@@ -1,0 +1,216 @@
+/** Tests the methods, limits and errors of `client.kv` on a healthy simulated cluster. */
+
+import { describe, expect, it } from "vitest";
+import { decode, encode } from "../../src/base/schema.ts";
+import { toCommand, toTxn } from "../../src/client/kv/conversions.ts";
+import type { KvCondition } from "../../src/client/kv/types.ts";
+import { queryBatch, reply, replyBatch } from "../../src/protocol/kv/queries.ts";
+import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+
+const numbered = (count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `k${String(at).padStart(5, "0")}`);
+
+describe("client.kv", () => {
+  it("shares its keys and revisions with etcd's clients", async () => {
+    const { sim, kv, etcd, services } = await SimulatedKvFixture.start();
+    expect(await sim.wait(kv.put("a/1", "grün"))).toEqual({ revision: 2 });
+    await etcd.put(services.get(1)!, "a/1", "blue");
+    await sim.wait(Promise.all([kv.put("a/2", ""), kv.put("a0", "other")]));
+    const entry = { value: "blue", revision: 3, createRevision: 2, version: 2, lease: null };
+    expect(await sim.wait(kv.get("a/1"))).toMatchObject(entry);
+    expect(await sim.wait(kv.get("a/1", { revision: 2 }))).toMatchObject({ value: "grün" });
+    expect(await sim.wait(kv.get("a/"))).toBeNull();
+    const first = await sim.wait(kv.list("a/", { limit: 1, keysOnly: true }));
+    expect(first).toMatchObject({ revision: 5, count: 2, entries: [{ key: "a/1", value: "" }] });
+    expect(await sim.wait(kv.list("", { limit: 0 }))).toEqual({
+      revision: 5,
+      count: 3,
+      entries: [],
+    });
+    expect(await sim.wait(kv.delete({ prefix: "a/" }))).toEqual({ revision: 6, deleted: 2 });
+    expect(await etcd.list(services.get(2)!)).toEqual(["a0=other"]);
+    expect(await sim.wait(kv.defragment())).toBe(true);
+    expect((await sim.wait(sim.admin.stateMachines()))[0]!.snapshot).not.toBeNull();
+  });
+
+  it("stores any bytes, and lists prefixes that end in 0xff", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const keys = [[0], [1, 255], [1, 255, 255], [2], [255, 0]].map((key) => Uint8Array.from(key));
+    await sim.wait(Promise.all(keys.map((key) => kv.put(key, key))));
+    const list = async (...prefix: number[]) =>
+      (await sim.wait(kv.list(Uint8Array.from(prefix)))).entries.map((it) => it.valueBytes);
+    expect(await list()).toEqual(keys);
+    expect(await list(1, 255)).toEqual(keys.slice(1, 3));
+    expect(await list(255)).toEqual(keys.slice(4));
+  });
+
+  it("applies concurrent writes in call order, and batches concurrent calls", async () => {
+    const { sim, kv, relayedBy } = await SimulatedKvFixture.start();
+    const keys = numbered(500);
+    const puts = await sim.wait(Promise.all(keys.map((key) => kv.put(key, key))));
+    expect(puts).toEqual(keys.map((_, at) => ({ revision: at + 2 })));
+    const entries = await sim.wait(Promise.all(keys.map((key) => kv.get(key))));
+    expect(entries.map((entry) => entry?.value)).toEqual(keys);
+    expect(relayedBy.length).toBeLessThan(10);
+  });
+
+  it("runs the branch of a transaction that its conditions select", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    await sim.wait(Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
+    const swap = {
+      conditions: [
+        { key: "a", value: "1" },
+        { key: "b", operator: ">", createRevision: 2 },
+      ],
+      success: [{ put: "a", value: "3", previous: true }, { delete: "b" }, { get: { prefix: "" } }],
+      failure: [{ get: "b" }],
+    } as const;
+    expect(await sim.wait(kv.transaction(swap))).toMatchObject({
+      succeeded: true,
+      revision: 4,
+      results: [
+        { entries: [{ value: "1" }] },
+        { count: 1, entries: [] },
+        { entries: [{ value: "3" }] },
+      ],
+    });
+    const failed = { succeeded: false, revision: 4, results: [{ count: 0, entries: [] }] };
+    expect(await sim.wait(kv.transaction(swap))).toEqual(failed);
+  });
+
+  it("pages a list at one revision, and a watch inside one revision", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv, relayedBy } = fixture;
+    const keys = numbered(6_000);
+    await sim.wait(Promise.all(keys.map((key) => kv.put(key, ""))));
+    relayedBy.length = 0;
+    const list = kv.list();
+    await sim.until("the second page is requested", () => relayedBy.length === 2);
+    fixture.program.simClient.process.pause();
+    const { revision } = await sim.wait(sim.admin.kv.delete({ prefix: "" }));
+    fixture.program.simClient.process.resume();
+    expect((await sim.wait(list)).entries.map(({ key }) => key)).toEqual(keys);
+    const watch = await fixture.watch({ prefix: "k" }, { from: revision });
+    expect(await watch.receive(keys.length)).toEqual(keys.map((key) => `${revision} ${key}`));
+  });
+
+  it("returns results that are larger than a page", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const keys = numbered(3);
+    const valueOf = (key: string) => key.padEnd(150_000, ".");
+    await sim.wait(Promise.all(keys.map((key) => kv.put(key, valueOf(key)))));
+    const entries = await sim.wait(Promise.all(keys.map((key) => kv.get(key))));
+    const { results } = await sim.wait(kv.transaction({ success: [{ get: { prefix: "" } }] }));
+    for (const read of [entries, results[0]!.entries])
+      expect(read.map((entry) => entry?.value)).toEqual(keys.map(valueOf));
+  });
+
+  it("expires a lease after its client has closed, but not while it is kept alive", async () => {
+    const { sim, kv, program } = await SimulatedKvFixture.start();
+    const other = sim.admin.kv;
+    const { id, ttlMs } = await sim.wait(kv.grantLease(2_500));
+    expect(ttlMs).toBe(3_000);
+    await sim.wait(kv.put("a", "1", { lease: id }));
+    const keptAlive = kv.keepAlive(id);
+    await sim.runFor(8_000);
+    expect(await sim.wait(other.get("a"))).toMatchObject({ lease: id });
+    expect((await sim.wait(other.getLease(id)))!.remainingMs).toBeGreaterThan(1_500);
+    await sim.wait(Promise.all([program.client.close(), keptAlive]));
+    await sim.runFor(4_000);
+    expect(await sim.wait(Promise.all([other.get("a"), other.getLease(id)]))).toEqual([null, null]);
+  });
+
+  it("rejects bad input with a named error and a remedy, and changes nothing", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start({ maxDataBytes: 1_000 });
+    await sim.wait(Promise.all([kv.put("a", "1"), kv.put("a", "2"), kv.compact(3)]));
+    const gets = numbered(129).map((get) => ({ get }));
+    const calls = {
+      TOO_LARGE: [() => kv.put("a", new Uint8Array(1e6)), () => kv.transaction({ success: gets })],
+      STORE_FULL: [() => kv.put("a", new Uint8Array(1_000))],
+      COMPACTED: [() => kv.get("a", { revision: 2 }), () => kv.watch("a", { from: 2 }).next()],
+      FUTURE_REVISION: [() => kv.list("", { revision: 4 }), () => kv.compact(4)],
+      LEASE_NOT_FOUND: [
+        () => kv.put("a", "3", { lease: "7" }),
+        () => kv.keepAlive("7"),
+        () => kv.revokeLease("7"),
+      ],
+      ABORTED: [
+        () => kv.put("a", "3", { signal: AbortSignal.abort() }),
+        () => kv.get("a", { signal: AbortSignal.abort() }),
+      ],
+    };
+    for (const [code, each] of Object.entries(calls))
+      for (const call of each)
+        expect(await sim.failure(call()), String(call)).toMatchObject({
+          code,
+          advice: expect.any(String),
+        });
+    for (const call of [
+      () => kv.put("", "3"),
+      () => kv.put("a", 3 as never),
+      () => kv.put("a", "3", { lease: String(2n ** 63n) }),
+      () => kv.put("a", "3", { ttl: 5 } as never),
+      () => kv.delete({ prefix: undefined } as never),
+      () => kv.transaction({ success: [{ put: "a", value: "3" }, { delete: "a" }] }),
+      () => kv.transaction({ conditions: [{ key: "a", revision: undefined } as never] }),
+      () => kv.transaction({ conditions: [{ key: "a", revision: 3, value: "1" }] }),
+      () => kv.transaction({ success: [{ get: "a", delete: "a" }] }),
+      () => kv.grantLease(NaN),
+    ])
+      expect((await sim.failure(call())).code, String(call)).toBe("INVALID_ARGUMENT");
+    expect(await sim.wait(kv.list())).toMatchObject({ revision: 3, entries: [{ value: "2" }] });
+  });
+});
+
+describe("client.kv in a cluster without a store", () => {
+  it("gives the results of an empty store, and appends nothing", async () => {
+    const fixture = await SimulatedKvFixture.withoutStore();
+    const { sim, kv, etcd } = fixture;
+    const targets = [{ value: "" }, { version: 0 }, { revision: 1 }, { createRevision: 0 }];
+    const conditions = (["=", "!=", "<", ">"] as const).flatMap((operator) =>
+      targets.map((target): KvCondition => ({ key: "a", operator, ...target })),
+    );
+    const callAll = () =>
+      Promise.allSettled([
+        ...[kv.get("a"), kv.get("a", { revision: 2 }), kv.list(), kv.delete("a"), kv.compact(2)],
+        ...[kv.getLease("7"), kv.renewLease("7"), kv.put("a", "1", { lease: "7" })],
+        ...conditions.map((it) => kv.transaction({ conditions: [it], success: [{ delete: "a" }] })),
+      ]);
+    const { lastIndex } = etcd;
+    await fixture.watch("a");
+    const outcomes = await sim.wait(callAll());
+    expect(await sim.wait(kv.defragment())).toBe(false);
+    expect([etcd.lastIndex, fixture.relayedBy]).toEqual([lastIndex, []]);
+    await fixture.startServices();
+    expect(await sim.wait(callAll())).toEqual(outcomes);
+  });
+
+  it("creates the store with the first put, which an earlier watch reports", async () => {
+    const fixture = await SimulatedKvFixture.withoutStore();
+    const { sim, kv } = fixture;
+    const watch = await fixture.watch("a");
+    const puts = Promise.all([kv.put("a", "1"), kv.put("a", "2")]);
+    const impatient = await sim.failure(kv.put("a", "never", { timeoutMs: 1_000 }));
+    expect(impatient).toMatchObject({ code: "STORE_UNAVAILABLE", isRetryable: true });
+    expect(sim.scenario.machine(1).node!.hasStore()).toBe(true);
+    await fixture.startServices([1]);
+    await sim.wait(puts);
+    await sim.wait(kv.delete("a"));
+    expect(await watch.receive(3)).toEqual(["2 a=1", "3 a=2", "4 a"]);
+  });
+});
+
+describe("EtcdServer.handleNative", () => {
+  it("refuses bytes that are no queries, and a query that would write", async () => {
+    const { sim, services } = await SimulatedKvFixture.start();
+    const { api } = services.get(1)!;
+    expect(await api.handleNative(Uint8Array.of(0x91, 0x91, 99))).toBeNull();
+    const write = toCommand({ type: "txn", request: toTxn({ success: [{ delete: "a" }] }) });
+    for (const command of [write, write.subarray(0, 3)]) {
+      const body = encode(queryBatch, [{ type: "txn", storeId: 0, command }]);
+      const batch = decode(replyBatch, (await sim.wait(api.handleNative(body)))!);
+      if (typeof batch === "string") throw new Error(batch);
+      expect(decode(reply, batch.replies[0]!)).toMatchObject({ name: "invalidQuery" });
+    }
+  });
+});

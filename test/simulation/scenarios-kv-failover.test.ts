@@ -1,0 +1,180 @@
+/** Tests `client.kv` while nodes and store services fail, lag or are replaced. */
+
+import { describe, expect, it } from "vitest";
+import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+
+describe("a write of client.kv", () => {
+  it("is applied once and gets its result if the leader dies before it can respond", async () => {
+    const { sim, kv, program, services, etcd } = await SimulatedKvFixture.start();
+    await sim.wait(kv.put("other", ""));
+    const leader = sim.scenario.leader()!;
+    const { lastIndex } = etcd;
+    sim.scenario.cluster.network.cut(leader.host, program.simClient.host);
+    const creation = kv.transaction({
+      conditions: [{ key: "a", version: 0 }],
+      success: [{ put: "a", value: "1" }],
+      failure: [{ put: "a", value: "applied twice" }],
+    });
+    const { core } = sim.scenario.replica(leader.id);
+    await sim.until("the command is committed", () => core.commitIndex > lastIndex);
+    leader.kill();
+    services.get(leader.id)!.simClient.kill();
+    expect(await sim.wait(creation)).toMatchObject({ succeeded: true, revision: 3 });
+    expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "1", version: 1 });
+  });
+
+  it("has an unknown outcome without any service, unless one starts in time", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv, services } = fixture;
+    await sim.wait(kv.put("a", "1"));
+    for (const { simClient } of services.values()) simClient.kill();
+    const patient = kv.put("a", "2", { timeoutMs: 20_000 });
+    expect((await sim.failure(kv.put("a", "3"))).code).toBe("OUTCOME_UNKNOWN");
+    await fixture.startServices([2]);
+    expect(await sim.wait(patient)).toEqual({ revision: 3 });
+    expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "3", version: 3 });
+  });
+
+  it.each(["with", "without"])(
+    "reuses no revision after the recovery of a log %s a store",
+    async (kind) => {
+      const fixture = await SimulatedKvFixture.withoutStore();
+      const { sim, etcd } = fixture;
+      if (kind === "with") await fixture.startServices([1]);
+      await sim.runFor(200);
+      fixture.services.get(1)?.simClient.kill();
+      const successor = etcd.recoverFrom(1);
+      await sim.runFor(1_000);
+      fixture.attach(successor);
+      const { kv } = (await sim.connect()).client;
+      const watch = kind === "with" ? null : await fixture.watch("a", {}, kv);
+      const put = kv.put("a", "1");
+      await sim.runFor(2_000);
+      await fixture.startServices([1]);
+      const { revision } = await sim.wait(put);
+      expect(revision).toBeGreaterThan(1e9);
+      if (watch !== null) expect(await watch.receive(1)).toEqual([`${revision} a=1`]);
+    },
+  );
+});
+
+describe("a read of client.kv", () => {
+  it("does not report a missing store from a node that lags", async () => {
+    const fixture = await SimulatedKvFixture.withoutStore();
+    const { sim, kv, program, etcd } = fixture;
+    const { cluster } = sim.scenario;
+    const lagging = sim.scenario.follower();
+    const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
+    cluster.partition([lagging, program.simClient], others);
+    await fixture.startServices([lagging.id]);
+    await etcd.put(fixture.services.get(lagging.id)!, "a", "1");
+    await expect(sim.wait(kv.get("a"))).rejects.toMatchObject({ code: "NO_LEADER" });
+    // The client still reaches only this follower, which is enough.
+    cluster.partition([lagging], others, "heal");
+    expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "1" });
+    expect(await sim.wait(kv.put("a", "2"))).toEqual({ revision: 3 });
+  });
+
+  it("asks only nodes of release 1.2.0, and names the older ones if there is no other", async () => {
+    const { sim, relayedBy } = await SimulatedKvFixture.start();
+    const restartAs = async (version: string, ...ids: number[]) => {
+      for (const machine of ids.map((id) => sim.scenario.machine(id))) {
+        machine.overrides.version = version;
+        machine.kill();
+        machine.start();
+      }
+      return (await sim.connect()).client.kv;
+    };
+    expect(await sim.failure((await restartAs("1.1.0", 1, 2, 3)).get("a"))).toMatchObject({
+      code: "UPGRADE_REQUIRED",
+      details: { nodes: [1, 2, 3].map((id) => ({ id, version: "1.1.0" })) },
+    });
+    expect(await sim.wait((await restartAs("1.2.0", 2)).get("a"))).toBeNull();
+    expect(new Set(relayedBy)).toEqual(new Set([2]));
+  });
+});
+
+describe("a watch of client.kv", () => {
+  it.each(["killed with its node", "frozen", "cut off"])(
+    "continues elsewhere if its service is %s",
+    async (fault) => {
+      const fixture = await SimulatedKvFixture.start();
+      const { sim, kv } = fixture;
+      const watch = await fixture.watch("a");
+      await sim.wait(kv.put("a", "1"));
+      await sim.runFor(1_500);
+      const service = fixture.services.get(fixture.servingId)!;
+      if (fault === "frozen") service.simClient.process.pause();
+      else if (fault === "cut off") sim.isolate(service);
+      else
+        for (const each of [service.simClient, sim.scenario.machine(fixture.servingId)])
+          each.kill();
+      const other = (await sim.connect()).client.kv;
+      await sim.wait(Promise.all([other.put("a", "2"), other.put("b", ""), other.delete("a")]));
+      await sim.runFor(4_000);
+      expect(watch).toMatchObject({ events: ["2 a=1", "3 a=2", "5 a"], notices: [] });
+    },
+  );
+
+  it("reports the loss of the quorum, resumes, and ends when it is aborted", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv } = fixture;
+    const controller = new AbortController();
+    const watch = await fixture.watch("a", { signal: controller.signal });
+    for (const id of [1, 2]) sim.scenario.machine(id).kill();
+    await sim.until("the watch reports the outage", () => watch.notices.length > 0);
+    sim.scenario.machine(1).start();
+    await sim.wait(kv.put("a", "1"));
+    expect(await watch.receive(1)).toEqual(["2 a=1"]);
+    expect(watch.notices).toEqual(["NO_LEADER", "resumed"]);
+    controller.abort();
+    await sim.wait(watch.ended);
+  });
+
+  it("polls once a second while it is idle, and survives the compaction of other keys", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv, relayedBy } = fixture;
+    const watch = await fixture.watch("a");
+    relayedBy.length = 0;
+    await sim.runFor(4_500);
+    expect(relayedBy).toHaveLength(5);
+    await sim.wait(
+      Promise.all([kv.put("b", ""), kv.put("b", ""), kv.compact(3), kv.put("a", "1")]),
+    );
+    expect(await watch.receive(1)).toEqual(["4 a=1"]);
+  });
+
+  it.each(["deleted", "created again"])(
+    "fails, as does one write, if the store is %s",
+    async (change) => {
+      const fixture = await SimulatedKvFixture.start();
+      const { sim, kv, program } = fixture;
+      await sim.wait(kv.put("a", "old"));
+      const watch = await fixture.watch("a");
+      program.simClient.process.pause();
+      await sim.wait(sim.admin.deleteStateMachine("etcd", { allowReserved: true }));
+      if (change === "created again") await fixture.startServices();
+      program.simClient.process.resume();
+      expect((await sim.failure(watch.ended)).code).toBe("STORE_REPLACED");
+      expect((await sim.failure(kv.put("a", "lost"))).code).toBe("STORE_REPLACED");
+      await fixture.startServices();
+      expect(await sim.wait(kv.put("a", "new"))).toEqual({ revision: 2 });
+    },
+  );
+});
+
+describe("KvClient.keepAlive", () => {
+  it("survives an election, and reports a partition before the keys expire", async () => {
+    const { sim, kv, program } = await SimulatedKvFixture.start();
+    const { id } = await sim.wait(kv.grantLease(3_000));
+    let hasEnded = false;
+    const keptAlive = kv.keepAlive(id).finally(() => (hasEnded = true));
+    await sim.scenario.replaceLeader();
+    await sim.runFor(8_000);
+    expect(hasEnded).toBe(false);
+    await sim.wait(sim.admin.kv.put("a", "1", { lease: id }));
+    sim.isolate(program);
+    expect((await sim.failure(keptAlive)).code).toBe("LEASE_LOST");
+    expect(await sim.wait(sim.admin.kv.get("a"))).not.toBeNull();
+  });
+});
