@@ -21,7 +21,7 @@ import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts"
 import { formatSudoAdvice, type CommandContext, type RaftCommand } from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
-import { formatCommandHelp, formatMainHelp } from "./help/usage.ts";
+import { formatCommandHelp, formatMainHelp, formatShortHelp } from "./help/usage.ts";
 import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
 import { formatExecutable } from "./host/paths.ts";
@@ -105,8 +105,8 @@ async function dispatch(argv: readonly string[]): Promise<number> {
     if (first === WATCHDOG_ARGUMENT || first === OLD_WATCHDOG_ARGUMENT)
       return await runAsWatchdog();
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
-    if (first === undefined || first === "--help" || first === "-h")
-      return print(await formatOverview());
+    if (first === undefined) return print(formatShortHelp(context.executable, version));
+    if (first === "--help" || first === "-h") return print(await formatOverview());
     if (first === "help") return print(await formatHelpTopic(rest[0]));
     const command = await loadCommand(first);
     if (command === null) throw unknownCommandError(first, rest);

@@ -87,14 +87,14 @@ describe("the command line", () => {
     },
   );
 
-  it("prints the same help for raft, raft --help and raft help", async () => {
+  it("prints at most 25 lines for raft, and all commands for raft --help and raft help", async () => {
     const fixture = createFixture();
-    const help = await fixture.mustRun([]);
+    const short = await fixture.mustRun([]);
+    expect(short.trimEnd().split("\n").length).toBeLessThanOrEqual(25);
+    expect(short).toMatch(/up --local 3[^]*kv put[^]*--help/);
+    const help = await fixture.mustRun(["--help"]);
     expect(help).toContain("Basic commands:");
-    expect([await fixture.mustRun(["--help"]), await fixture.mustRun(["help"])]).toEqual([
-      help,
-      help,
-    ]);
+    expect(await fixture.mustRun(["help"])).toBe(help);
     expect(await fixture.mustRun(["help", "send"])).toBe(await fixture.mustRun(["send", "--help"]));
   });
 });

@@ -15,7 +15,17 @@ const NO_BREAK_SPACE = "\u00a0";
 
 type Pair = readonly [string, string];
 
-/** Returns the text of `raft --help`, which `raft` without arguments also prints. */
+/** Returns the text of `raft` without arguments, which fits a terminal of 25 lines. */
+export function formatShortHelp(executable: string, version: string): string {
+  return [
+    ...formatIntroduction(executable, version),
+    "",
+    `Run '${executable} --help' for all commands and guides.`,
+    `Run '${executable} help getting-started' for a tutorial.`,
+  ].join("\n");
+}
+
+/** Returns the text of `raft --help`. */
 export function formatMainHelp(
   executable: string,
   version: string,
@@ -35,19 +45,7 @@ export function formatMainHelp(
   });
   const topics = guides.map(({ name, description }): Pair => [name, description]);
   return [
-    `raft ${version} - a replicated log and key-value store for small clusters`,
-    "",
-    `Usage: ${executable} <command> [options]`,
-    ...formatSection(
-      "Getting started",
-      formatTwoColumns([
-        [`${executable} up --local 3`, "Start a three-node cluster on this machine"],
-        [`${executable} up --id 1`, "Or start node 1 of 3, one node per machine"],
-        [`${executable} send "hello"`, "Append an entry"],
-        [`${executable} log`, "Print the log"],
-        [`${executable} kv put color blue`, "Store a key, with --local or --etcd"],
-      ]),
-    ),
+    ...formatIntroduction(executable, version),
     ...groups.flat(),
     ...formatSection(`Guides (${executable} help <guide>)`, formatTwoColumns(topics, width)),
     ...formatSection(
@@ -55,6 +53,7 @@ export function formatMainHelp(
       formatTwoColumns(
         [
           ...describeVariables(Object.keys(FLAG_VARIABLES)),
+          ["RAFT_<OPTION>", "Sets any option of `up`, such as RAFT_HTTP for --http"],
           ["NO_COLOR", "Disables colored output"],
         ],
         width,
@@ -100,6 +99,28 @@ export function formatCommandHelp(executable: string, command: RaftCommand): str
     ),
     ...formatSection("Exit codes", formatExitCodes([...COMMON_EXIT_CODES, ...command.exitCodes])),
   ].join("\n");
+}
+
+function formatIntroduction(executable: string, version: string): readonly string[] {
+  const examples: readonly Pair[] = [
+    ["up --local 3", "Start a three-node cluster on this machine"],
+    ["up --id 1", "Or start node 1 of 3, one node per machine"],
+    ["status", "Check the cluster"],
+    ['send "hello"', "Append an entry to the log"],
+    ["log", "Print the log"],
+    ["kv put color blue", "Store a value"],
+    ["kv get color", "Read it"],
+    ["ui", "Watch the cluster in your browser"],
+  ];
+  return [
+    `raft ${version} - a replicated log and key-value store for small clusters`,
+    "",
+    `Usage: ${executable} <command> [options]`,
+    ...formatSection(
+      "Getting started",
+      formatTwoColumns(examples.map(([line, meaning]) => [`${executable} ${line}`, meaning])),
+    ),
+  ];
 }
 
 function formatSection(title: string, lines: readonly string[]): readonly string[] {
