@@ -49,7 +49,7 @@ export const keyCommand: RaftCommand = {
   name: "key",
   summary: "Create, show or rotate the cluster key",
   notes: [
-    "Without a key, a cluster has no authentication: anyone on the network can read the log, append to it and stop nodes. With a key, all traffic is encrypted and authenticated.",
+    "Without a key, a cluster has no authentication: anyone on the network can read, write and falsify its data. With a key, all traffic is encrypted and authenticated.",
     "The key is stored in a file named raft.key. Copy the same file to every machine, into the directory of the raft executable. The file also contains the cluster name, so you do not need --cluster.",
     "`key new` creates a cluster key and writes it to raft.key next to the executable. If the cluster is installed as a systemd service, it writes /etc/raft/CLUSTER/raft.key instead. To choose another path, use --key-file.",
     "Create the key before you start the nodes, because a command that uses a key cannot reach nodes that were started without one. To add a key to a cluster that is already running, use `key rotate`.",
@@ -342,7 +342,7 @@ async function showKey(
     );
     terminal.printMessage(
       advice(
-        "Without a key, a cluster has no authentication: anyone on this network can read, write, falsify and stop it. To create a key:",
+        "Without a key, a cluster has no authentication: anyone on this network can read, write and falsify its data. To create one:",
         `${executable} key new`,
       ),
     );

@@ -262,7 +262,7 @@ function readOriginalName(directory: string): string | null {
 
 function formatMissingKey(cluster: string, suggestions: CommandSuggestions): string {
   return [
-    `no cluster key was found, so anyone on the network will be able to read, write and stop cluster "${cluster}"`,
+    `no cluster key was found, so anyone on the network will be able to read, write and falsify the data of cluster "${cluster}"`,
     "A backup does not contain the key. If the original cluster had one, copy its raft.key next to the raft executable before you start the node. You do not need to restore again.",
     advice(
       "If that key is lost, create a new one, and copy it to all nodes and clients:",

@@ -408,13 +408,11 @@ function formatAuthentication(
 ): string {
   if (auth === "key") return "Nodes and clients authenticate with a key.";
   const scope = isLoopback(address.host) ? "machine" : "network";
-  const risk = `No authentication: anyone on this ${scope} can read, write or falsify the log and stop the cluster.`;
+  const risk = `No cluster key: anyone on this ${scope} can read, write or falsify the data.`;
   const command = `${suggestions.executable} key new${clusterFlag(cluster)}`;
-  if (suggestions.localSize !== null) return advice(`${risk} To create a cluster key:`, command);
-  return advice(
-    `${risk} If your other nodes already have a key, copy their raft.key next to the raft executable and restart this node. Only if no node has a key yet, create one:`,
-    command,
-  );
+  return suggestions.localSize === null
+    ? `${risk}\nRestart with the raft.key of your other nodes. If they have none: ${command}`
+    : `${risk}\nTo create one, stop the nodes and run: ${command}`;
 }
 
 function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogMessage {
