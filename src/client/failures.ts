@@ -176,7 +176,7 @@ function formatIncompatibleNode(
 ): string | null {
   for (const diagnostic of diagnostics) {
     if (diagnostic.type === "key mismatch" && hasNoKey)
-      return `A node was found at ${diagnostic.host}, but it requires a key, and this client has none. Name the key file with the option keyFile or the variable RAFT_KEY_FILE.`;
+      return `A node was found at ${diagnostic.host}, but it requires a cluster key, and this client has none. Name the key file with the option keyFile or the variable RAFT_KEY_FILE.`;
     if (diagnostic.type === "key mismatch")
       return `A node was found at ${diagnostic.host}, but its authentication does not match this client's key.`;
     if (diagnostic.type === "version mismatch")

@@ -38,9 +38,9 @@ export function formatOtherCluster(
   const description = `at ${host} (${formatRemoteName(userHost)}) uses "${cluster}"`;
   switch (missingKey) {
     case "local":
-      return `The node ${description} and requires a key. If "${cluster}" is your cluster, the likely cause is that node ${self} was started without the key file, which also sets the cluster name. Copy raft.key from ${host} to the directory of the raft executable on ${machine}, then restart node ${self}.`;
+      return `The node ${description} and requires a cluster key. If "${cluster}" is your cluster, the likely cause is that node ${self} was started without the key file, which also sets the cluster name. Copy raft.key from ${host} to the directory of the raft executable on ${machine}, then restart node ${self}.`;
     case "remote":
-      return `Node ${id} ${description} and has no key. If that is your node ${id}, the likely cause is that it was started without the key file, which also sets the cluster name. Copy ${suggestions.keyFile} from ${machine} to the directory of the raft executable on ${host}, then restart node ${id}.`;
+      return `Node ${id} ${description} and has no cluster key. If that is your node ${id}, the likely cause is that it was started without the key file, which also sets the cluster name. Copy ${suggestions.keyFile} from ${machine} to the directory of the raft executable on ${host}, then restart node ${id}.`;
     case null:
       return advice(
         `The node ${description}. If "${cluster}" is the correct name, restart node ${self} with:`,

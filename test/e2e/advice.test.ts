@@ -69,11 +69,11 @@ describe("the advice that client commands print", () => {
   it("explains that the client's key differs from the cluster key or is missing", async () => {
     const fixture = createFixture();
     await fixture.bootstrap(1, ...(await createKeyFile(fixture, "one")));
-    const mismatch = /uses a different key for cluster .*\n.*use the same raft\.key file on /;
+    const mismatch = /uses a different cluster key for .*\n.*use the same raft\.key file on /;
     await expectAdvice(fixture, mismatch, ...(await createKeyFile(fixture, "two")));
     await expectAdvice(
       fixture,
-      /requires a key .* no key was found on this machine.*\n +Copy raft\.key from /,
+      /requires a cluster key .* none was found on this machine.*\n +Copy raft\.key from /,
     );
   });
 
@@ -86,7 +86,9 @@ describe("the advice that client commands print", () => {
     await fixture.node(2).stop();
     const keylessNode = fixture.up(2, ...dataDirFlag, "--key-file", "off");
     await keylessNode.waitForLine(/Stop all nodes of one of them\.$/);
-    expect(await fixture.mustRun(["clusters"])).toMatch(/a key of its own.*\n +\S+ key new/);
+    expect(await fixture.mustRun(["clusters"])).toMatch(
+      /a cluster key of its own.*\n +\S+ key new/,
+    );
     await fixture.mustRun(["stop", "2"]);
     await fixture.up(2, ...dataDirFlag, ...key).ready();
     for (const flags of [[], key]) await fixture.mustRun(["send", "x", ...flags]);

@@ -133,16 +133,16 @@ describe("a command that uses a key file", () => {
     await fixture.mustRun(["send", "before", ...keyFlag]);
     renameSync(path, `${path}.old`);
     await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, ...keyFlag]);
-    await fixture.mustRun(["send", "nodes keep their key", "--key-file", `${path}.old`]);
-    await expectFailure(fixture, ["send", "x", ...keyFlag], 3, /uses a different key for cluster/);
+    await fixture.mustRun(["send", "nodes keep their cluster key", "--key-file", `${path}.old`]);
+    await expectFailure(fixture, ["send", "x", ...keyFlag], 3, /uses a different cluster key for/);
     await fixture.node(3).stop();
     const changed = fixture.restart(3);
-    await changed.waitForLine(/uses a different key for cluster/);
+    await changed.waitForLine(/uses a different cluster key for/);
     await changed.stop();
     renameSync(`${path}.old`, path);
     await fixture.restart(3).ready();
     const log = await fixture.mustRun(["log", "--raw", "--node", "3", ...keyFlag]);
-    expect(log).toBe("before\nnodes keep their key\n");
+    expect(log).toBe("before\nnodes keep their cluster key\n");
   });
 });
 

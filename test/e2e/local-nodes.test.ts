@@ -189,7 +189,7 @@ describe("raft up -d (start in the background)", () => {
     await fixture.mustRun(["leader", "--wait", "--timeout", "10s"]);
     const log = () => readFileSync(`${fixture.dataDirOf(1)}.log`, "utf8");
     const before = log();
-    expect(before).toContain('    "/my lab/raft" key new');
+    expect(before).toContain(' "/my lab/raft" key new');
     expect(before).toMatch(/To stop this node:\n.* stop 1\b/);
     await expectFailure(
       fixture,

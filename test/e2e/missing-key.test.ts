@@ -36,8 +36,14 @@ describe("a node that was started without the cluster's key file", () => {
     const keyed = await createMachineWithKey();
     const keyless = createMachine(keyed);
     const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
-    await waitForText(first, /Node 3 at .* "raft" and has no key.* Copy .* restart node 3\./);
-    await waitForText(third, /"prod" and requires a key.* Copy raft\.key .* restart node 3\./);
+    await waitForText(
+      first,
+      /Node 3 at .* "raft" and has no cluster key.* Copy .* restart node 3\./,
+    );
+    await waitForText(
+      third,
+      /"prod" and requires a cluster key.* Copy raft\.key .* restart node 3\./,
+    );
     expect([...first.lines, ...third.lines].join("\n")).not.toMatch(/ up --id \d --cluster/);
 
     copyFileSync(keyPath(keyed), keyPath(keyless));
@@ -53,7 +59,7 @@ describe("a node that was started without the cluster's key file", () => {
 });
 
 describe("raft restore on a machine without the cluster's key file", () => {
-  /** Backs up a cluster that has a key and one entry, and stops it. */
+  /** Backs up a cluster that has a cluster key and one entry, and stops it. */
   async function backUpAndStopCluster(): Promise<{
     lost: ProcessFixture;
     backup: string;
@@ -86,7 +92,7 @@ describe("raft restore on a machine without the cluster's key file", () => {
     expect(await fresh.mustRun(["log", "--raw"])).toBe("precious\n");
 
     const withKey = await lost.run([...restore, "--cluster", "trial"]);
-    expect(withKey.stdout).toContain(`authenticate with the key in ${keyPath(lost)}.`);
+    expect(withKey.stdout).toContain(`authenticate with the cluster key in ${keyPath(lost)}.`);
     expect(withKey.stderr).toBe("");
   });
 

@@ -250,7 +250,7 @@ describe("raft ui", () => {
     expect((await ui.untilHealth("healthy")).nodes[0]?.down).toBeNull();
 
     const { health } = await outsider.untilHealth("unreachable");
-    expect(linesOf(health).join("\n")).toMatch(/different key/);
+    expect(linesOf(health).join("\n")).toMatch(/different cluster key/);
   });
 
   it.runIf(noPreviousReleaseReason === null)("shows a node of release 1.0.0", async () => {

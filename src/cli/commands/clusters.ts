@@ -24,8 +24,8 @@ export const clustersCommand: RaftCommand = {
   name: "clusters",
   summary: "List the clusters discovered on this network",
   notes: [
-    "The list includes other people's clusters, and clusters for which you have no key.",
-    "If several clusters have the same name and key, clients cannot tell which one to use. This command then shows the voters and the last log index of each, so that you can choose one to keep, and prints the commands that remove the others.",
+    "The list includes other people's clusters, and clusters for which you have no cluster key.",
+    "If several clusters have the same name and cluster key, clients cannot tell which one to use. This command then shows the voters and the last log index of each, so that you can choose one to keep, and prints the commands that remove the others.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -33,7 +33,7 @@ export const clustersCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     cluster: customFlag(
       "cluster",
-      "Name of your own cluster, which selects the key to use. Other clusters are still listed",
+      "Name of your own cluster, which selects the cluster key to use. Other clusters are still listed",
       `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, "${DEFAULT_CLUSTER}"`,
     ),
   },
@@ -41,8 +41,8 @@ export const clustersCommand: RaftCommand = {
     shape:
       "{clusters: [{cluster, clusterId, auth, keyDiffers, version, leader: {id, userHost}, waitingFor, nodes: [{id, userHost, address}], voters, lastIndex}]}",
     fields: [
-      ["auth", '"key" if the cluster uses a key, otherwise "none"'],
-      ["keyDiffers", "True if the cluster has the same name as yours but a different key"],
+      ["auth", '"key" if the cluster uses a cluster key, otherwise "none"'],
+      ["keyDiffers", "True if the cluster has the same name as yours but a different cluster key"],
       [
         "version",
         'Protocol version of the cluster, compared with yours: "same", "older" or "newer"',
@@ -50,7 +50,7 @@ export const clustersCommand: RaftCommand = {
       ["waitingFor", "Initial members that must still start before the cluster can bootstrap"],
       [
         "voters, lastIndex",
-        "Set only if several clusters have the same name and you have their key; otherwise null",
+        "Set only if several clusters have the same name and you have their cluster key; otherwise null",
       ],
     ],
   },
@@ -147,7 +147,7 @@ async function findConflicts(
 function formatAccess({ version, keyDiffers, auth }: DiscoveredCluster): string {
   if (version !== "same") return `incompatible (${version})`;
   if (auth === "open") return "no authentication";
-  return keyDiffers ? "different key" : "key required";
+  return keyDiffers ? "different cluster key" : "key required";
 }
 
 const COLUMNS: readonly Column<DiscoveredCluster>[] = [

@@ -49,14 +49,14 @@ export const keyCommand: RaftCommand = {
   name: "key",
   summary: "Create, show or rotate the cluster key",
   notes: [
-    "Without a key, a cluster has no authentication: anyone on the network can read, write and falsify its data. With a key, all traffic is encrypted and authenticated.",
+    "Without a cluster key, a cluster has no authentication: anyone on the network can read, write and falsify its data. With a cluster key, all traffic is encrypted and authenticated.",
     "The key is stored in a file named raft.key. Copy the same file to every machine, into the directory of the raft executable. The file also contains the cluster name, so you do not need --cluster.",
     "`key new` creates a cluster key and writes it to raft.key next to the executable. If the cluster is installed as a systemd service, it writes /etc/raft/CLUSTER/raft.key instead. To choose another path, use --key-file.",
-    "Create the key before you start the nodes, because a command that uses a key cannot reach nodes that were started without one. To add a key to a cluster that is already running, use `key rotate`.",
-    "`key rotate` changes the key of a running cluster without downtime, or gives a running cluster its first key. It adds a new key to the key file, keeps the previous key there, and prints the remaining steps. The file is rewritten in place, so its owner, mode and links are preserved.",
+    "Create the cluster key before you start the nodes, because a command that uses a cluster key cannot reach nodes that were started without one. To add a cluster key to a cluster that is already running, use `key rotate`.",
+    "`key rotate` changes the cluster key of a running cluster without downtime, or gives a running cluster its first key. It adds a new key to the key file, keeps the previous key there, and prints the remaining steps. The file is rewritten in place, so its owner, mode and links are preserved.",
     "`key client` creates a client key in the file client.key, next to the cluster key. A client key allows appending and reading, but not running a node, stopping a node or changing the cluster. Copy client.key to each client machine and rename it to raft.key.",
     "During a key rotation, run `key client` again to update an existing client.key for the new cluster key.",
-    "`key show` prints the path, cluster name and fingerprint of the key in use. It never prints the secret.",
+    "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
     "Some file systems, such as FAT on a USB stick, have no file permissions. Anyone who can open a directory there can read a key file in it.",
     "raft refuses to use a raft.key that belongs to another user and is in a directory that other users can write to, because someone could have planted it there. If you trust such a file, pass its path with --key-file.",
   ],
@@ -69,7 +69,7 @@ export const keyCommand: RaftCommand = {
   args: {
     yes: customFlag(
       "yes",
-      "Do not ask for confirmation before creating a key while nodes on this machine are running without a key",
+      "Do not ask for confirmation before creating a key while nodes on this machine are running without a cluster key",
     ),
     ...TARGET_FLAGS,
     "key-file": customFlag(
@@ -124,11 +124,11 @@ export const keyCommand: RaftCommand = {
         ),
       );
       const warning = advice(
-        `${nodes} ${running.length === 1 ? "is" : "are"} running on this machine without a key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a key while they keep running:`,
+        `${nodes} ${running.length === 1 ? "is" : "are"} running on this machine without a cluster key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a cluster key while they keep running:`,
         `${executable} key rotate${specifiedCluster === null ? "" : ` --cluster ${specifiedCluster}`}`,
       );
       terminal.printMessage(labeled("warning", warning));
-      if (!(await confirmAction("Create the key anyway?", "No key was created.", context)))
+      if (!(await confirmAction("Create the cluster key anyway?", "No key was created.", context)))
         return 4;
     }
     const path = chooseNewKeyPath(specifiedPath, cluster, machine);
@@ -137,9 +137,9 @@ export const keyCommand: RaftCommand = {
     await terminal.writeOutput(`${path}\n`);
     terminal.printMessage(
       [
-        `Created a key for cluster "${cluster}" (${formatFingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
+        `Created a cluster key for "${cluster}" (${formatFingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
         `Copy ${path} to every machine that runs a node or a client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
-        "If any nodes are already running without a key, stop them with Ctrl-C and start them again, so that they load the new key. Until then, commands that use the key cannot reach those nodes.",
+        "If any nodes are already running without a cluster key, stop them with Ctrl-C and start them again, so that they load the new key. Until then, commands that use the key cannot reach those nodes.",
       ].join("\n"),
     );
     return 0;
@@ -180,7 +180,7 @@ async function rotateKey(
   const path = found?.path ?? chooseNewKeyPath(specifiedPath, cluster, machine);
   if (previousKey.node === null)
     throw new CommandError(
-      `cannot rotate the key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
+      `cannot rotate the cluster key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
       8,
     );
   if (previousKey.previous !== null)
@@ -241,12 +241,12 @@ function formatRotationSteps(
       `Copy ${path} to every client machine. If a client should only append and read, give it a client key instead. To create one:`,
       command("key client"),
     ),
-    `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
+    `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
   ];
   return [
     `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (${formatFingerprint(key)}).`,
     isFirstKey
-      ? "The cluster continues to accept clients without a key until you complete these steps:"
+      ? "The cluster continues to accept clients without a cluster key until you complete these steps:"
       : "The previous key remains valid until you complete these steps:",
     "",
     ...steps.map((step, index) => `${index + 1}. ${step.replaceAll("\n", "\n   ")}`),
@@ -342,7 +342,7 @@ async function showKey(
     );
     terminal.printMessage(
       advice(
-        "Without a key, a cluster has no authentication: anyone on this network can read, write and falsify its data. To create one:",
+        "Without a cluster key, a cluster has no authentication: anyone on this network can read, write and falsify its data. To create one:",
         `${executable} key new`,
       ),
     );

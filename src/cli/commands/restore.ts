@@ -168,7 +168,7 @@ async function restoreCluster(
   const access =
     keyPath === null
       ? "It has no authentication."
-      : `Nodes and clients authenticate with the key in ${keyPath}.`;
+      : `Nodes and clients authenticate with the cluster key in ${keyPath}.`;
   const stored = inspectStateMachines(directory);
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
@@ -263,7 +263,7 @@ function readOriginalName(directory: string): string | null {
 function formatMissingKey(cluster: string, suggestions: CommandSuggestions): string {
   return [
     `no cluster key was found, so anyone on the network will be able to read, write and falsify the data of cluster "${cluster}"`,
-    "A backup does not contain the key. If the original cluster had one, copy its raft.key next to the raft executable before you start the node. You do not need to restore again.",
+    "A backup does not contain the cluster key. If the original cluster had one, copy its raft.key next to the raft executable before you start the node. You do not need to restore again.",
     advice(
       "If that key is lost, create a new one, and copy it to all nodes and clients:",
       suggestions.command("key new"),

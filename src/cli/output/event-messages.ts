@@ -406,7 +406,7 @@ function formatAuthentication(
   { auth, address, cluster }: EventOf<"started">,
   suggestions: CommandSuggestions,
 ): string {
-  if (auth === "key") return "Nodes and clients authenticate with a key.";
+  if (auth === "key") return "Nodes and clients authenticate with a cluster key.";
   const scope = isLoopback(address.host) ? "machine" : "network";
   const risk = `No cluster key: anyone on this ${scope} can read, write or falsify the data.`;
   const command = `${suggestions.executable} key new${clusterFlag(cluster)}`;

@@ -102,7 +102,7 @@ export function formatNameConflict(
     // clusters use.
     const keyFile = `--key-file ${name}-separate.key`;
     lines.push(
-      `To run unrelated clusters on one network, give one of them a key of its own: create a key file, copy it to all machines of that cluster, and use ${keyFile} for its nodes and clients. To create the file:`,
+      `To run unrelated clusters on one network, give one of them a cluster key of its own: create a key file, copy it to all machines of that cluster, and use ${keyFile} for its nodes and clients. To create the file:`,
       `    ${suggestions.executable} key new${clusterFlag(name)} ${keyFile}`,
     );
   }

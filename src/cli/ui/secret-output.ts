@@ -15,5 +15,5 @@ export function protectOutput(stream: keyof typeof DESCRIPTORS): string | null {
   if (result === "unchanged") return null;
   return result === "changed"
     ? "the output file is now readable only by its owner, because it will contain the secret address of the page"
-    : "other users can read the output file, which will contain the secret address of the page\nThey can use the page with your key. To prevent that, stop this command and redirect it to a file of your own.";
+    : "other users can read the output file, which will contain the secret address of the page\nThey can use the page with your permissions. To prevent that, stop this command and redirect it to a file of your own.";
 }

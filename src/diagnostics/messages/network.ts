@@ -138,7 +138,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     switch (cause) {
       case "different keys":
         return lines(
-          `${node} uses a different key for cluster "${cluster}"`,
+          `${node} uses a different cluster key for "${cluster}"`,
           `If that node belongs to your cluster, use the same raft.key file on ${host} and ${machine}.`,
         );
       case "client key rejected":
@@ -151,7 +151,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         );
       case "no local key":
         return lines(
-          `${node} requires a key for cluster "${cluster}", but no key was found on ${machine}`,
+          `${node} requires a cluster key for "${cluster}", but none was found on ${machine}`,
           `Copy raft.key from ${host} to the directory of the raft executable on ${machine}${self === 0 ? "" : `, then restart node ${self}`}.`,
           self === 0 &&
             advice(
@@ -161,9 +161,9 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         );
       case "no remote key":
         return lines(
-          `${node} runs cluster "${cluster}" with no authentication, but ${machine} uses a key`,
-          `To use the key, copy ${suggestions.keyFile} to the directory of the raft executable on ${host}, and restart the node there.`,
-          `To run without authentication instead, remove ${suggestions.keyFile} from ${machine}.`,
+          `${node} runs cluster "${cluster}" with no authentication, but ${machine} uses a cluster key`,
+          `To use the cluster key, copy ${suggestions.keyFile} to the directory of the raft executable on ${host}, and restart the node there.`,
+          `To run without authentication instead, remove ${suggestions.keyFile} from ${machine}${self === 0 ? "" : `, and restart node ${self} with --key-file off`}.`,
         );
     }
   },

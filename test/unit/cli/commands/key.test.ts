@@ -16,7 +16,7 @@ import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 const LOCK_HOLDER = { user: "ana", host: "lab-07", pid: 1, address: "", machineBootId: null };
 
 /**
- * Runs `raft key new` on a host where node 1 of cluster g4 is running without a key.
+ * Runs `raft key new` on a host where node 1 of cluster g4 is running without a cluster key.
  *
  * @param answer - The user's answer to the confirmation prompt, or null if there is no terminal.
  */
@@ -39,9 +39,9 @@ describe("raft key new", () => {
     const { error, messages, key } = await runKeyNew(null);
     expect([key, error]).toEqual([null, expect.stringContaining("./raft key new --yes")]);
     expect(messages).toBe(
-      'warning: node 1 of cluster "g4" is running on this machine without a key\n' +
+      'warning: node 1 of cluster "g4" is running on this machine without a cluster key\n' +
         "  Once the key exists, raft commands will use it and can no longer reach nodes that run without it. " +
-        "Stop those nodes first, or add a key while they keep running:\n      ./raft key rotate",
+        "Stop those nodes first, or add a cluster key while they keep running:\n      ./raft key rotate",
     );
     expect(await runKeyNew("no")).toMatchObject({ code: 4, key: null });
   });
@@ -49,7 +49,7 @@ describe("raft key new", () => {
   it("creates a key for the locally running cluster if the user confirms or passes --yes", async () => {
     for (const result of [await runKeyNew("yes"), await runKeyNew(null, { yes: true })]) {
       expect(result).toMatchObject({ code: 0, key: { cluster: "g4" } });
-      expect(result.messages).toContain("running without a key, stop them with Ctrl-C");
+      expect(result.messages).toContain("running without a cluster key, stop them with Ctrl-C");
     }
   });
 

@@ -57,7 +57,7 @@ describe("raft up --local output", () => {
     const text = [
       'starting cluster "local" on this machine (raft 1.0.0)',
       "Data directory: /home/ana/lab (new)",
-      "Nodes and clients authenticate with a key.",
+      "Nodes and clients authenticate with a cluster key.",
       "ready: the cluster accepts requests (press Ctrl-C to stop it)",
       "Try it in another terminal:",
       '    ./raft send "hello"',
