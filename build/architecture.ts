@@ -25,22 +25,23 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   transport: FOUNDATION,
   discovery: ["transport", ...FOUNDATION],
   bench: FOUNDATION,
+  service: FOUNDATION,
   // The examples import the package by its name, as a user's program does.
   examples: [],
   // The etcd server also imports src/index.ts, so that it uses only what any program can use.
-  etcd: ["protocol", "os", "base"],
+  etcd: ["service", "protocol", "os", "base"],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
   lookup: ["storage", "transport", ...FOUNDATION],
   client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
-  http: ["node", "client", "diagnostics", "transport", ...FOUNDATION],
-  ui: ["client", ...FOUNDATION],
+  http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
+  ui: ["service", "client", ...FOUNDATION],
   sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
-    ...["etcd", "ui", "storage", "state", ...NETWORK, ...FOUNDATION],
+    ...["etcd", "ui", "service", "storage", "state", ...NETWORK, ...FOUNDATION],
   ],
 };
 
@@ -178,7 +179,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "Node 20 lacks this function.",
     within: [""],
-    except: ["cli/", "http/", "bench/", "supervisor/", "os/posix/", "etcd/transport/"],
+    except: ["cli/", "http/", "bench/", "service/", "supervisor/", "os/posix/", "etcd/transport/"],
     properties: ["Map.groupBy", "Object.groupBy", ".withResolvers", "Array.fromAsync"],
   },
 ];

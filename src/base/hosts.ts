@@ -110,32 +110,3 @@ export function splitUserHost(userHost: string): { readonly user: string; readon
   const at = userHost.lastIndexOf("@");
   return { user: userHost.slice(0, Math.max(0, at)), host: userHost.slice(at + 1) };
 }
-
-/**
- * Reports whether the Host header of a request names this machine.
- *
- * The check prevents DNS rebinding, in which a malicious web page makes its own domain resolve to
- * this machine so that the browser lets the page read the response. The attack cannot use an IP
- * address or this machine's own names, because the attacker's name server does not resolve those.
- *
- * @param host - The Host header, or null if the client omitted it, which is accepted.
- * @param hostname - The host name of this machine.
- */
-export function namesThisMachine(host: string | null, hostname: string): boolean {
-  const name = (host ?? "localhost").replace(/:\d*$/, "").toLowerCase();
-  const fullName = hostname.toLowerCase();
-  const shortName = fullName.split(".")[0] ?? fullName;
-  return (
-    isIpv4(name) ||
-    name.startsWith("[") ||
-    ["localhost", fullName, shortName, `${shortName}.local`].includes(name)
-  );
-}
-
-/**
- * Reports whether the Origin header of a request shows that a web page on another site sent it.
- * Browsers add the header to every cross-origin POST. An absent header is null.
- */
-export function isCrossOrigin(origin: string | null, host: string | null): boolean {
-  return origin !== null && origin !== `http://${host}`;
-}

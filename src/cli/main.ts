@@ -14,6 +14,7 @@ import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
 import { checkParentBuild, restoreProcessName } from "../os/same-build.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
+import { ListenError } from "../service/listen.ts";
 import { OLD_WATCHDOG_ARGUMENT, WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
@@ -213,6 +214,7 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
 function toCommandError(error: unknown, argv: readonly string[]): CommandError {
   if (interruption.signal.aborted) return new CommandError("", EXIT.interrupted);
   if (error instanceof LookupError) return explainLookupError(error);
+  if (error instanceof ListenError) return new CommandError(error.message, EXIT.rejected);
   if (error instanceof DiskFailure) {
     const prefix = error.owner === null ? "cannot access " : "";
     const message = `${prefix}${error.message}${formatSudoAdvice(error, context)}`;

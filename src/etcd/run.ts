@@ -14,8 +14,6 @@ import { EtcdServer } from "./server/server.ts";
 import { STATE_MACHINE_NAME } from "./store/definition.ts";
 import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
 
-export { ListenError } from "./transport/listener.ts";
-
 /** The time after which a starting server reports that the cluster does not respond. */
 const PROBE_TIMEOUT_MS = 2_000;
 /** The delay before the next start. It doubles after each failure that a retry may not resolve. */

@@ -3,15 +3,15 @@
  * the bearer token if there is one, and otherwise are limited to programs on this machine.
  */
 
-import { isCrossOrigin, isLoopback, namesThisMachine } from "../base/hosts.ts";
 import { isSameSecret } from "../os/secrets.ts";
+import { bearerToken, checkLocalRequest } from "../service/access.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
 const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
 
 const TOKEN_ADVICE =
-  "start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http')";
+  "To connect from another machine, start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http').";
 
 /** The settings that determine which requests the gateway accepts. */
 export interface AccessPolicy {
@@ -33,32 +33,12 @@ export function checkAccess(
 ): Problem | null {
   if (PUBLIC_PATHS.includes(path)) return null;
   // A malicious web page cannot know the token, so the Host and Origin headers need no check.
-  if (token !== null) return checkToken(headers.get("authorization"), token);
-  const host = headers.get("host");
-  const origin = headers.get("origin");
-  if (!isLoopback(remoteHost) || isForwardedForRemoteClient(headers)) {
-    return new Problem(
-      403,
-      `Access is denied, because this HTTP gateway has no token and therefore accepts only clients on its own machine. To connect from another machine, ${TOKEN_ADVICE}.`,
-    );
-  }
-  if (!namesThisMachine(host, hostname)) {
-    return new Problem(
-      403,
-      `Access is denied, because the Host header does not name the gateway's machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL, or ${TOKEN_ADVICE}.`,
-    );
-  }
-  if (isCrossOrigin(origin, host)) {
-    return new Problem(
-      403,
-      "Access is denied, because the Origin header shows that the request comes from a web page on another site. Cross-origin requests are not allowed.",
-    );
-  }
-  return null;
+  if (token !== null) return checkToken(bearerToken(headers), token);
+  const denial = checkLocalRequest(headers, hostname, remoteHost);
+  return denial === null ? null : new Problem(403, `${denial} ${TOKEN_ADVICE}`);
 }
 
-function checkToken(authorization: string | null, token: string): Problem | null {
-  const presented = /^bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
+function checkToken(presented: string | undefined, token: string): Problem | null {
   if (presented !== undefined && isSameSecret(presented, token)) return null;
   const [detail, error] =
     presented === undefined
@@ -71,17 +51,4 @@ function checkToken(authorization: string | null, token: string): Problem | null
           ', error="invalid_token"',
         ];
   return new Problem(401, detail, {}, { "www-authenticate": `Bearer realm="raft"${error}` });
-}
-
-/**
- * Reports whether the headers of a reverse proxy name a client on another machine. These headers
- * can be forged, so they are used only to reject requests.
- */
-function isForwardedForRemoteClient(headers: Headers): boolean {
-  const forwarded = headers.get("forwarded")?.match(/(?<=\bfor=)[^;,]+/gi) ?? [];
-  const proxied = ["x-forwarded-for", "x-real-ip"].flatMap(
-    (name) => headers.get(name)?.split(",") ?? [],
-  );
-  const loopback = /^\s*"?\[?((::ffff:)?127\.|::1(\]|"|\s*$))/i;
-  return [...forwarded, ...proxied].some((client) => !loopback.test(client));
 }

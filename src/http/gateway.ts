@@ -8,6 +8,7 @@ import { type Address, isLoopback } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
 import { sleep } from "../os/clock.ts";
 import { orNull } from "../os/disk.ts";
+import { listen } from "../service/listen.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
@@ -56,34 +57,37 @@ export interface Gateway {
 /**
  * Starts an HTTP gateway that listens on the given host and port.
  *
- * @throws The operating system's error if the gateway cannot listen on that address.
+ * @throws {ListenError} If the gateway cannot listen on that address.
  */
 export function openGateway({ host, port }: Address, options: GatewayOptions): Gateway {
   const { client, clock } = options;
   const budget = new TransferBudget();
   const stopping = new AbortController();
   const handle = createHandler(options, budget, stopping.signal);
-  const server = Bun.serve({
-    hostname: host,
-    port,
-    development: false,
-    // With port reuse, two gateways of different clusters could share a port, and each would
-    // receive half of the requests.
-    reusePort: false,
-    idleTimeout: IDLE_TIMEOUT_S,
-    // Bun would reject a large body without an explanation, so body.ts enforces the limit.
-    maxRequestBodySize: Number.MAX_SAFE_INTEGER,
-    fetch(request, server) {
-      // Skip the address lookup on a loopback socket, because only local clients can connect to it.
-      const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
-      return handle(request, remoteHost, {
-        isActive: () => server.requestIP(request) !== null,
-        setIdleTimeout: (seconds) => server.timeout(request, seconds),
-      });
-    },
-    // Without this handler, Bun prints a stack trace.
-    error: (error) => toProblem(error).response(),
-  });
+  const server = listen("the HTTP gateway", { host, port }, () =>
+    Bun.serve({
+      hostname: host,
+      port,
+      development: false,
+      // With port reuse, two gateways of different clusters could share a port, and each would
+      // receive half of the requests.
+      reusePort: false,
+      idleTimeout: IDLE_TIMEOUT_S,
+      // Bun would reject a large body without an explanation, so body.ts enforces the limit.
+      maxRequestBodySize: Number.MAX_SAFE_INTEGER,
+      fetch(request, server) {
+        // Skip the address lookup on a loopback socket, because only local clients can connect to
+        // it.
+        const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
+        return handle(request, remoteHost, {
+          isActive: () => server.requestIP(request) !== null,
+          setIdleTimeout: (seconds) => server.timeout(request, seconds),
+        });
+      },
+      // Without this handler, Bun prints a stack trace.
+      error: (error) => toProblem(error).response(),
+    }),
+  );
   const outOfMemory = Promise.withResolvers<void>();
   const checkMemory = (): void => {
     budget.reclaim();

@@ -5,10 +5,11 @@
 
 import { hostname } from "node:os";
 import { Hono } from "hono";
-import { isCrossOrigin, namesThisMachine } from "../base/hosts.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isSameSecret } from "../os/secrets.ts";
+import { bearerToken, checkLocalRequest } from "../service/access.ts";
+import { listen } from "../service/listen.ts";
 import type { Recording } from "../trace/events.ts";
 import { parseAction } from "./actions.ts";
 import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
@@ -63,7 +64,7 @@ export interface PageServer {
  * Starts a server with a new random token.
  *
  * @param port - The TCP port, or 0 for any free port.
- * @throws The operating system's error if the server cannot listen on that port.
+ * @throws {ListenError} If the server cannot listen on that port.
  */
 export function openPageServer(port: number, content: PageContent, clock: Clock): PageServer {
   const token = randomId(systemEntropy);
@@ -74,22 +75,24 @@ export function openPageServer(port: number, content: PageContent, clock: Clock)
     if (isValid) markVisited();
     return isValid;
   });
-  const server = Bun.serve({
-    hostname: LOOPBACK_HOST,
-    port,
-    development: false,
-    // With port reuse, another process could listen on the same port and receive the token.
-    reusePort: false,
-    maxRequestBodySize: MAX_BODY_BYTES,
-    async fetch(request, server) {
-      const response = checkSender(request) ?? (await router.fetch(request, { server }));
-      for (const [name, value] of Object.entries(SECURITY_HEADERS))
-        response.headers.set(name, value);
-      return response;
-    },
-    // Without this handler, Bun prints a stack trace.
-    error: () => new Response("Internal error.", { status: 500 }),
-  });
+  const server = listen("the server of the page", { host: LOOPBACK_HOST, port }, () =>
+    Bun.serve({
+      hostname: LOOPBACK_HOST,
+      port,
+      development: false,
+      // With port reuse, another process could listen on the same port and receive the token.
+      reusePort: false,
+      maxRequestBodySize: MAX_BODY_BYTES,
+      async fetch(request, server) {
+        const response = checkSender(request) ?? (await router.fetch(request, { server }));
+        for (const [name, value] of Object.entries(SECURITY_HEADERS))
+          response.headers.set(name, value);
+        return response;
+      },
+      // Without this handler, Bun prints a stack trace.
+      error: () => new Response("Internal error.", { status: 500 }),
+    }),
+  );
   // A browser does not send the fragment. A simulation's page contains its data, so the request for
   // the page itself must carry the token.
   const separator = "live" in content ? "#" : "?";
@@ -106,20 +109,13 @@ export function openPageServer(port: number, content: PageContent, clock: Clock)
   };
 }
 
-/** Returns the response that rejects a request from another site, or null to accept the request. */
+/** Returns the response that rejects a request from elsewhere, or null to accept the request. */
 function checkSender({ headers }: Request): Response | null {
-  const forbid = (text: string): Response => new Response(text, { status: 403 });
-  const host = headers.get("host");
-  // The port is not checked, because SSH may forward the page to a different port.
-  if (host === null || !namesThisMachine(host, hostname()))
-    return forbid("The Host header does not name this machine. Use 127.0.0.1 in the address.");
-  // A link or the redirect file may open the page, but no other page may embed or fetch it.
-  const isForeign =
-    ["cross-site", "same-site"].includes(headers.get("sec-fetch-site") ?? "") &&
-    headers.get("sec-fetch-dest") !== "document";
-  return isForeign || isCrossOrigin(headers.get("origin"), host)
-    ? forbid("Requests from other web pages are not allowed.")
-    : null;
+  // Only browsers use this server, and they always send a Host header.
+  const denial = headers.has("host")
+    ? checkLocalRequest(headers, hostname())
+    : "The Host header is missing.";
+  return denial === null ? null : new Response(denial, { status: 403 });
 }
 
 interface RouterEnvironment {
@@ -141,7 +137,7 @@ function createRouter(
   const page = renderPage(null);
   router.get("/", (c) => c.html(page));
   router.use("/api/*", async (c, next) => {
-    if (!isToken(/^bearer +(\S+)$/i.exec(c.req.header("authorization") ?? "")?.[1]))
+    if (!isToken(bearerToken(c.req.raw.headers)))
       return c.text(TOKEN_REQUIRED, 401, { "www-authenticate": 'Bearer realm="raft ui"' });
     // A response can take as long as the user's --timeout, which may exceed Bun's idle timeout.
     c.env.server.timeout(c.req.raw, 0);

@@ -71,6 +71,7 @@ describe("raft ui", () => {
       [{ cookie: `token=${ui.token}` }, 401],
       [{ ...authorization, origin: "http://evil.example" }, 403],
       [{ ...authorization, origin: "http://127.0.0.1:1" }, 403],
+      [{ ...authorization, "x-forwarded-for": "203.0.113.9" }, 403],
       [{ ...authorization, origin: "null" }, 403],
       [{ ...authorization, "sec-fetch-site": "same-site" }, 403],
       [{ ...authorization, host: "evil.example", origin: "http://evil.example" }, 403],

@@ -67,7 +67,7 @@ export const etcdCommand: RaftCommand = {
     const parentClosed = new AbortController();
     void parent?.closed.then(() => parentClosed.abort());
     // Import lazily, because the help and the shell completion load every command.
-    const { ListenError, runEtcd } = await import("../../etcd/run.ts");
+    const { runEtcd } = await import("../../etcd/run.ts");
     const reporter = new EventReporter(target, parent, log, context);
     const outcome = await runEtcd({
       port,
@@ -84,7 +84,6 @@ export const etcdCommand: RaftCommand = {
       onEvent: (event) => reporter.handleEvent(event),
     })
       .catch((error: unknown) => {
-        if (error instanceof ListenError) throw listenError(port, error.code);
         throw explainClientError(error, context, target, null, false);
       })
       .finally(() => reporter.forgetPort());
@@ -98,16 +97,6 @@ export const etcdCommand: RaftCommand = {
     return EXIT.rejected;
   },
 };
-
-function listenError(port: number, code: string): CommandError {
-  const reasons: Readonly<Record<string, string>> = {
-    EADDRINUSE:
-      "the port is already in use (EADDRINUSE)\nStop the program that uses the port, such as etcd itself or another raft, or choose another port.",
-    EACCES: `permission denied (EACCES)\nPorts below 1024 usually require root. Choose a higher port, such as ${DEFAULT_ETCD_PORT}.`,
-  };
-  const message = `cannot start the etcd server on 127.0.0.1:${port}: ${reasons[code] ?? code}`;
-  return new CommandError(message, EXIT.rejected);
-}
 
 /** Reports the events of the server to the log, to the parent process and to `raft kv`. */
 class EventReporter {

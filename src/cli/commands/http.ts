@@ -5,12 +5,7 @@ import { once } from "node:events";
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { DEFAULT_SEND_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import {
-  type Gateway,
-  type GatewayOptions,
-  MAX_MEMORY_BYTES,
-  openGateway,
-} from "../../http/gateway.ts";
+import { MAX_MEMORY_BYTES, openGateway } from "../../http/gateway.ts";
 import { localHosts } from "../../os/host.ts";
 import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
@@ -66,7 +61,7 @@ export const httpCommand: RaftCommand = {
       // Under `raft up --http`, the output cannot block, because the parent process always reads
       // it.
       if (parent === null) dropLinesIfBlocked(logOptions, context);
-      const gateway = startGateway(address, { client, node, token, version, clock });
+      const gateway = openGateway(address, { client, node, token, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
       for (const message of formatAddresses(subject, address, token !== null, localHosts(false)))
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
@@ -101,31 +96,6 @@ export const httpCommand: RaftCommand = {
     });
   },
 };
-
-/** The cause of each common failure to listen, and what to do about it. */
-const LISTEN_ERRORS: Readonly<Record<string, string>> = {
-  EADDRINUSE:
-    "the port is already in use (EADDRINUSE)\nStop the program that uses the port, or choose another port.",
-  EADDRNOTAVAIL:
-    "this machine does not have that IP address (EADDRNOTAVAIL)\nUse one of this machine's addresses, or 0.0.0.0 for all of them.",
-  EACCES:
-    "permission denied (EACCES)\nPorts below 1024 usually require root. Choose a higher port, such as 8080.",
-};
-
-/**
- * Starts the HTTP gateway on `address`.
- *
- * @throws {CommandError} If the gateway cannot listen on that address (exit code 8).
- */
-function startGateway(address: Address, options: GatewayOptions): Gateway {
-  try {
-    return openGateway(address, options);
-  } catch (error) {
-    const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    const failure = `cannot start the HTTP gateway on ${formatAddress(address)}`;
-    throw new CommandError(`${failure}: ${LISTEN_ERRORS[code] ?? code}`, 8);
-  }
-}
 
 /**
  * Returns the startup lines, which name only URLs that the gateway will serve.

@@ -79,9 +79,10 @@ export const uiCommand: RaftCommand = {
 /** Loads the page and its server, which `raft --help` does not need, and starts to listen. */
 async function startServer(port: number | null, args: ArgumentReader, context: CommandContext) {
   const { LiveCluster } = await import("../ui/live-cluster.ts");
-  const { listen, presentPage } = await import("../ui/serve-page.ts");
+  const { openPageServer } = await import("../../ui/server.ts");
+  const { presentPage } = await import("../ui/serve-page.ts");
   const live = new LiveCluster(args, context);
-  return { live, server: listen(port, { live }, context), presentPage };
+  return { live, server: openPageServer(port ?? 0, { live }, context.clock), presentPage };
 }
 
 /** Serves the page for `raft up --ui`, which logs the address, until the parent process stops. */

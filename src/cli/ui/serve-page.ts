@@ -4,18 +4,11 @@ import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { Recording } from "../../trace/events.ts";
-import { openPageServer, type PageContent, type PageServer } from "../../ui/server.ts";
+import { openPageServer, type PageServer } from "../../ui/server.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import type { ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, openBrowser } from "./browser.ts";
 import { protectOutput } from "./secret-output.ts";
-
-/** The cause of each common failure to listen, and what to do about it. */
-const LISTEN_ERRORS: Readonly<Record<string, string>> = {
-  EADDRINUSE: "the port is already in use (EADDRINUSE)\nOmit --port to use a free port.",
-  EACCES:
-    "permission denied (EACCES)\nPorts below 1024 usually require root. Omit --port to use a free port.",
-};
 
 /** The user's choices about how to serve the page. */
 export interface PageOptions {
@@ -34,38 +27,17 @@ export interface PageOptions {
  * Serves the replay of a simulation, prints its address and opens the browser. Resolves after
  * Ctrl-C, so the calling command must set `handlesShutdown`.
  *
- * @throws {CommandError} If the server cannot listen on the port (exit code 8).
+ * @throws {ListenError} If the server cannot listen on the port.
  */
 export async function serveRecording(
   recording: Recording,
   options: PageOptions,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const server = listen(options.port, { recording }, context);
+  const server = openPageServer(options.port ?? 0, { recording }, context.clock);
   const interrupted = context.signal.aborted ? Promise.resolve() : once(context.signal, "abort");
   await presentPage(server, "the replay", options, context, interrupted);
   return 0;
-}
-
-/**
- * Starts the server of the page.
- *
- * @param port - See {@link PageOptions.port}.
- * @throws {CommandError} If the server cannot listen on the port (exit code 8).
- */
-export function listen(
-  port: number | null,
-  content: PageContent,
-  context: CommandContext,
-): PageServer {
-  try {
-    return openPageServer(port ?? 0, content, context.clock);
-  } catch (error) {
-    if (!(error instanceof Error && "code" in error)) throw error;
-    const code = String(error.code);
-    const reason = LISTEN_ERRORS[code] ?? code;
-    throw new CommandError(`cannot serve the page on port ${port ?? 0}: ${reason}`, 8);
-  }
 }
 
 /**

@@ -13,6 +13,8 @@ import {
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from "node:http2";
+import { hostname } from "node:os";
+import { checkLocalRequest, toRequestHeaders } from "../../service/access.ts";
 import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, GrpcReader } from "./framing.ts";
@@ -48,29 +50,31 @@ export function createGrpcServer(registry: CallRegistry): Http2Server {
     streamResetBurst: UNLIMITED,
     streamResetRate: UNLIMITED,
   };
+  const machineName = hostname();
   const server = createServer(options);
   server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // A failed stream also emits `close`, which ends its call.
     stream.on("error", ignore);
-    if (!stream.destroyed) handleStream(registry, stream, headers);
+    if (!stream.destroyed) handleStream(registry, machineName, stream, headers);
   });
   return server;
 }
 
 function handleStream(
   registry: CallRegistry,
+  machineName: string,
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
 ): void {
   const path = headers[":path"] ?? "";
   const encoding = headers["grpc-encoding"] ?? "identity";
   const method = path.startsWith("/") ? findMethod(path) : null;
+  const denial = checkLocalRequest(toRequestHeaders(headers), machineName);
   if (headers[":method"] !== "POST" || !CONTENT_TYPE.test(headers["content-type"] ?? "")) {
     const message = "HTTP/2 on this port carries only gRPC. Use HTTP/1.1 for JSON.";
     reject(stream, new EtcdError(GRPC_STATUS.invalidArgument, message), { ":status": 415 });
-  } else if (headers.origin !== undefined) {
-    const message = "requests from web pages are not allowed";
-    reject(stream, new EtcdError(GRPC_STATUS.permissionDenied, message));
+  } else if (denial !== null) {
+    reject(stream, new EtcdError(GRPC_STATUS.permissionDenied, denial));
   } else if (encoding !== "identity" && encoding !== "gzip") {
     const message = `grpc: Decompressor is not installed for grpc-encoding "${encoding}"`;
     const error = new EtcdError(GRPC_STATUS.unimplemented, message);

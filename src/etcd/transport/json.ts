@@ -9,7 +9,7 @@ import {
 } from "node:http";
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
-import { isCrossOrigin, namesThisMachine } from "../../base/hosts.ts";
+import { checkLocalRequest, toRequestHeaders } from "../../service/access.ts";
 import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";
@@ -80,8 +80,9 @@ function handleRequest(
   const [path = "", query = ""] = url.split("?", 2);
   if (MONITORING_PATH.test(path))
     return void serveMonitoring(registry, request.method, path, query, response);
-  const denial = checkAccess(headers.host ?? null, headers.origin ?? null, machineName);
-  if (denial !== null) return sendError(response, denial);
+  const denial = checkLocalRequest(toRequestHeaders(headers), machineName);
+  if (denial !== null)
+    return sendError(response, new EtcdError(GRPC_STATUS.permissionDenied, denial));
   if (path === "/raft" && request.method === "GET")
     return sendJson(response, 200, Buffer.from(JSON.stringify(identify())));
   const method = findMethod(API_PATH.exec(path)?.[1] ?? "");
@@ -100,25 +101,6 @@ function handleRequest(
     const channel = new JsonChannel(request, response, method.kind === "streaming");
     registry.start(method, channel, options);
   }
-}
-
-/** Returns an error if a web page on another site may have sent the request. */
-function checkAccess(
-  host: string | null,
-  origin: string | null,
-  machineName: string,
-): EtcdError | null {
-  if (!namesThisMachine(host, machineName)) {
-    return new EtcdError(
-      GRPC_STATUS.permissionDenied,
-      "Access is denied, because the Host header does not name this machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL.",
-    );
-  }
-  if (!isCrossOrigin(origin, host)) return null;
-  return new EtcdError(
-    GRPC_STATUS.permissionDenied,
-    "Access is denied, because the Origin header shows that the request comes from a web page on another site. Cross-origin requests are not allowed.",
-  );
 }
 
 class JsonChannel implements Channel {

@@ -7,6 +7,7 @@ import type { Server as HttpServer } from "node:http";
 import type { Http2Server, ServerHttp2Session } from "node:http2";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { type Clock, sleep, systemClock } from "../../os/clock.ts";
+import { ListenError } from "../../service/listen.ts";
 import type { EtcdApi } from "../api.ts";
 import { CallRegistry, type Limits, REQUEST_TIMEOUT_MS } from "./call.ts";
 import { createGrpcServer } from "./grpc.ts";
@@ -49,18 +50,6 @@ export interface EtcdListener {
   closeConnections(): void;
   /** Stops listening, ends the streams, and gives pending calls up to 1 s to finish. */
   close(): Promise<void>;
-}
-
-/** The failure to listen on a port. */
-export class ListenError extends Error {
-  override readonly name = "ListenError";
-  /** The operating system's code, such as `EADDRINUSE` or `EACCES`. */
-  readonly code: string;
-
-  constructor(port: number, code: string) {
-    super(`cannot listen on port ${port} (${code})`);
-    this.code = code;
-  }
 }
 
 /**
@@ -192,7 +181,13 @@ function listen(host: string, port: number, accept: (socket: Socket) => void): P
     // Nagle's algorithm would delay a response until the previous one has been acknowledged.
     const server = createServer({ noDelay: true }, accept);
     server.on("error", (error: NodeJS.ErrnoException) =>
-      reject(new ListenError(port, error.code ?? error.message)),
+      reject(
+        new ListenError(
+          "the etcd server",
+          { host: host === "::1" ? "[::1]" : host, port },
+          error.code ?? error.message,
+        ),
+      ),
     );
     server.listen({ host, port, backlog: DEFAULT_LIMITS.maxConnections }, () => resolve(server));
   });

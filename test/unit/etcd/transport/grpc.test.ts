@@ -142,6 +142,13 @@ describe("a unary gRPC call", () => {
     expect((await check("0a0161")).status).toBe(GRPC_STATUS.notFound);
   });
 
+  it("rejects a call that a proxy forwards for another machine", async () => {
+    const fixture = await TransportFixture.start();
+    const headers = { "x-forwarded-for": "203.0.113.9" };
+    expect((await fixture.callGrpc("KV/Put", PUT, headers)).status).toBe(7);
+    expect(fixture.api.calls).toEqual([]);
+  });
+
   it("rejects another content type, and a request from a web page", async () => {
     const fixture = await TransportFixture.start();
     const text = await fixture.callGrpc("KV/Put", PUT, { "content-type": "text/plain" });

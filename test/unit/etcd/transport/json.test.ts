@@ -82,6 +82,16 @@ describe("a unary JSON call", () => {
     expect(fixture.api.calls).toEqual([]);
   });
 
+  it.each([
+    ["x-forwarded-for", "203.0.113.9", 403],
+    ["x-real-ip", "203.0.113.9", 403],
+    ["forwarded", "for=203.0.113.9", 403],
+    ["x-forwarded-for", "127.0.0.1", 200],
+  ])("accepts a proxied request only from this machine (%s: %s)", async (name, value, status) => {
+    const fixture = await TransportFixture.start();
+    expect((await fixture.post("/v3/lease/grant", "{}", { [name]: value })).status).toBe(status);
+  });
+
   it("rejects every request that a web page on another site can send", async () => {
     const fixture = await TransportFixture.start();
     const attacks: Record<string, string>[] = [
