@@ -20,18 +20,14 @@ const MAX_WAITING_CALLS = 1_024;
 export class ApiGate {
   /** The methods for the transports. */
   readonly api: EtcdApi;
-  /** A promise that resolves when the first call has to wait for a server. */
-  readonly demanded: Promise<void>;
   readonly #clock: Clock;
   readonly #waiting = new Set<(server: EtcdApi) => void>();
   #server: EtcdApi | null = null;
   /** The reason why no server can start before an operator acts, or null if there is none. */
   #lastingRefusal: EtcdError | null = null;
-  #demand = (): void => {};
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.demanded = new Promise((resolve) => (this.#demand = resolve));
     const forward = this.#forward.bind(this);
     this.api = {
       range: (request, call) => forward(call, (server) => server.range(request, call)),
@@ -51,11 +47,7 @@ export class ApiGate {
       watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),
       leaseKeepAlive: (stream, call) =>
         this.#forwardStream(stream, call, (to) => to.leaseKeepAlive(stream, call)),
-      health: (options) => {
-        if (this.#server !== null) return this.#server.health(options);
-        this.#demand();
-        return Promise.resolve(this.#refusal.message);
-      },
+      health: (options) => this.#server?.health(options) ?? Promise.resolve(this.#refusal.message),
     };
   }
 
@@ -133,7 +125,6 @@ export class ApiGate {
     onOpen: (server: EtcdApi) => void,
     onFailure: (error: EtcdError) => void,
   ): () => void {
-    this.#demand();
     if (this.#waiting.size >= MAX_WAITING_CALLS)
       return this.#clock.after(0, () => onFailure(this.#refusal));
     const cancel = (): void => {

@@ -1,15 +1,20 @@
 /**
- * Joins the transports and the server, and keeps a server running behind one open port.
+ * Defines the store service, which keeps a server running for its node and for the etcd port.
  *
+ *     the node -------------------+
+ *                                 v
  *     listenEtcd --> ApiGate --> EtcdServer --> replica --> RaftClient
- *     (one)          (one)       (replaced if the replica   (replaced after a
+ *     (optional)     (one)       (replaced if the replica   (replaced after a
  *                                stops)                     restore or recovery)
  */
 
 import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { EtcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
+import { ListenError } from "../service/listen.ts";
+import type { Service, ServiceStatus } from "../service/service.ts";
 import { ApiGate } from "./gate.ts";
+import { RequestMeter } from "./request-meter.ts";
 import { EtcdServer } from "./server/server.ts";
 import { STATE_MACHINE_NAME } from "./store/definition.ts";
 import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
@@ -19,13 +24,24 @@ const PROBE_TIMEOUT_MS = 2_000;
 /** The delay before the next start. It doubles after each failure that a retry may not resolve. */
 const MIN_RETRY_DELAY_MS = 100;
 const MAX_RETRY_DELAY_MS = 5_000;
+/** The interval at which the service tries again to open a port that it could not get. */
+const LISTEN_RETRY_INTERVAL_MS = 1_000;
+/** The interval at which the service checks whether a deleted store has been created again. */
+const CREATION_CHECK_INTERVAL_MS = 500;
 
-/** What {@link runEtcd} reports while it runs. */
+const DELETED_PROBLEM =
+  "the key-value store was deleted\nTo create a new, empty store, write a key with 'raft kv put'.";
+
+/** What a {@link StoreService} reports while it runs. */
 export type EtcdEvent =
   /** The port is open. Calls wait until the server is "serving". */
   | { readonly type: "listening"; readonly port: number; readonly url: string }
   /** A replica has caught up. */
-  | { readonly type: "serving"; readonly client: RaftClient }
+  | { readonly type: "serving" }
+  /** The port cannot be opened. Reported once, although the attempts continue. */
+  | { readonly type: "listen failed"; readonly error: ListenError }
+  /** The store was deleted. The service does not create it again. */
+  | { readonly type: "deleted" }
   /**
    * A replica cannot start. Reported once for each cause, although the attempts continue. An
    * operator must act unless the cause is temporary.
@@ -37,147 +53,242 @@ export type EtcdEvent =
   /** A call has failed because of a bug. */
   | { readonly type: "internal error"; readonly error: unknown };
 
-/** The settings of {@link runEtcd}. */
-export interface RunEtcdOptions {
-  /** The TCP port, or 0 for any free port. */
-  readonly port: number;
-  /** Returns the body for `GET /raft`, given the current client if there is one yet. */
-  readonly identify: (client: RaftClient | null) => object;
+/** The settings of a {@link StoreService}. */
+export interface StoreServiceOptions {
+  /**
+   * The TCP port for etcd's clients, 0 for any free port, or null for none. Only a service with a
+   * port creates the store.
+   */
+  readonly port: number | null;
+  /**
+   * True for `raft etcd`, which ends if it cannot open its port or the store is deleted. A service
+   * of `raft up` reports these problems and waits, because its node may still need it.
+   */
+  readonly isStandalone: boolean;
   /** The name of this server in the member list. */
   readonly name: string;
-  /** True to create the state machine only when the first call arrives. */
-  readonly isOnDemand: boolean;
   /** Opens a client. `isReplacement` is true if the previous client's cluster has been replaced. */
   readonly connect: (isReplacement: boolean) => Promise<RaftClient>;
   readonly clock: Clock;
-  /** Stops the server. */
-  readonly signal: AbortSignal;
+  /** Called after the status has changed accordingly. */
   readonly onEvent: (event: EtcdEvent) => void;
+  /** Called after each command that the replica has applied. */
+  readonly onProgress: () => void;
 }
 
-/**
- * Serves etcd's API until `signal` is aborted or the state machine is deleted, and resolves with
- * the reason. The port opens immediately, even if the cluster is not available yet.
- *
- * @throws {ListenError} If the port is in use or not permitted.
- */
-export async function runEtcd(options: RunEtcdOptions): Promise<"stopped" | "deleted"> {
-  const { port, clock, signal, onEvent } = options;
-  const gate = new ApiGate(clock);
-  const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
-  let client: RaftClient | null = null;
-  const identify = (): object => options.identify(client);
-  const listener = await listenEtcd({ port, identify, api: gate.api, onInternalError });
-  const runner = new ServerRunner(gate, listener, options);
-  try {
-    onEvent({ type: "listening", port: listener.port, url: runner.url });
-    for (;;) {
-      client = await options.connect(client !== null);
-      const outcome = await runner.serve(client);
-      if (outcome !== "replaced") return outcome;
-      await client.close();
-      await sleep(clock, MIN_RETRY_DELAY_MS, signal);
-    }
-  } finally {
-    // The listener waits for the pending calls, so the server must run until it has closed.
-    await listener.close();
-    await runner.closeServer();
-    await client?.close();
-  }
-}
-
-/** Starts one server after another behind a gate. */
-class ServerRunner {
-  /** The URL at which local clients reach the port. */
-  readonly url: string;
+/** Runs one server after another, until it is closed. */
+export class StoreService implements Service {
+  readonly #options: StoreServiceOptions;
   readonly #gate: ApiGate;
-  readonly #listener: EtcdListener;
-  readonly #options: RunEtcdOptions;
+  readonly #meter: RequestMeter;
+  readonly #closing = new AbortController();
+  #listening: Promise<void> = Promise.resolve();
+  #serving: Promise<void> = Promise.resolve();
+  #listener: EtcdListener | null = null;
+  #listenError: ListenError | null = null;
+  #client: RaftClient | null = null;
+  /** True once the client belongs to a successor of the first cluster. */
+  #isReplaced = false;
   #server: EtcdServer | null = null;
+  /** The reason why there is no server. */
+  #absence: Pick<ServiceStatus, "state" | "problem"> = { state: "starting", problem: null };
   /** The code of the last failed start that was reported since a server last ran. */
   #reportedCode: string | null = null;
 
-  constructor(gate: ApiGate, listener: EtcdListener, options: RunEtcdOptions) {
-    this.url = `http://127.0.0.1:${listener.port}`;
-    this.#gate = gate;
-    this.#listener = listener;
+  private constructor(options: StoreServiceOptions) {
     this.#options = options;
+    this.#gate = new ApiGate(options.clock);
+    this.#meter = new RequestMeter(options.clock);
   }
 
-  /** Runs servers for the cluster of `client`. After "stopped", the last one may still run. */
-  async serve(client: RaftClient): Promise<"stopped" | "deleted" | "replaced"> {
-    const { clock, signal, isOnDemand, onEvent } = this.#options;
-    let hasExisted = false;
+  /**
+   * Opens the port, even if the cluster is not available yet, and loads the store in the
+   * background.
+   *
+   * @throws {ListenError} If a standalone service cannot open its port.
+   */
+  static async start(options: StoreServiceOptions): Promise<StoreService> {
+    const service = new StoreService(options);
+    await service.#listen();
+    service.#listening = service.#retryListen();
+    service.#serving = service.#serveClusters();
+    return service;
+  }
+
+  /** Resolves after `close`, or when the store of a standalone service has been deleted. */
+  get ended(): Promise<void> {
+    return this.#serving;
+  }
+
+  status(): ServiceStatus {
+    const server = this.#server;
+    const common = {
+      address: this.#url,
+      store: server?.usage() ?? null,
+      requests: this.#meter.stats(),
+    };
+    if (this.#listenError !== null)
+      return { ...common, state: "down", problem: this.#listenError.message };
+    if (server === null) return { ...common, ...this.#absence };
+    return { ...common, state: server.hasLeader ? "serving" : "waiting", problem: null };
+  }
+
+  async call(body: Uint8Array): Promise<Uint8Array | null> {
+    // The clients of a superseded node must not get the keys of another cluster.
+    if (this.#server === null || this.#isReplaced) return null;
+    return this.#server.handleNative(body).catch((error: unknown) => {
+      this.#options.onEvent({ type: "internal error", error });
+      return null;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.allSettled([this.#listening, this.#serving]);
+    // The listener waits for the pending calls, so the server must run until it has closed.
+    await this.#listener?.close();
+    await this.#server?.close();
+    await this.#client?.close();
+  }
+
+  get #url(): string | null {
+    const port = this.#listener?.port ?? this.#options.port;
+    return port === null ? null : `http://127.0.0.1:${port}`;
+  }
+
+  async #listen(): Promise<void> {
+    const { port, isStandalone, onEvent } = this.#options;
+    if (port === null) return;
+    const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
+    try {
+      this.#listener = await listenEtcd({ port, api: this.#gate.api, onInternalError });
+      this.#listenError = null;
+      onEvent({ type: "listening", port: this.#listener.port, url: this.#url! });
+    } catch (error) {
+      if (isStandalone || !(error instanceof ListenError)) throw error;
+      const isNew = this.#listenError === null;
+      this.#listenError = error;
+      if (isNew) onEvent({ type: "listen failed", error });
+    }
+  }
+
+  async #retryListen(): Promise<void> {
+    const { signal } = this.#closing;
+    while (this.#listenError !== null) {
+      await sleep(this.#options.clock, LISTEN_RETRY_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      await this.#listen();
+    }
+  }
+
+  /** Serves the store of the cluster, and then that of each successor. */
+  async #serveClusters(): Promise<void> {
+    const { connect, clock } = this.#options;
+    for (;;) {
+      this.#client = await connect(this.#isReplaced);
+      if ((await this.#serve(this.#client)) === "ended") return;
+      this.#isReplaced = true;
+      await this.#client.close();
+      await sleep(clock, MIN_RETRY_DELAY_MS, this.#closing.signal);
+    }
+  }
+
+  /** Runs servers for the cluster of `client`. After "ended", the last one may still run. */
+  async #serve(client: RaftClient): Promise<"ended" | "replaced"> {
+    const { clock, port, isStandalone } = this.#options;
+    const { signal } = this.#closing;
+    let mustExist = port === null;
     let delayMs = MIN_RETRY_DELAY_MS;
     while (!signal.aborted) {
       try {
         const rows = await this.#orAbort(client.stateMachines({ timeoutMs: PROBE_TIMEOUT_MS }));
         const exists = rows.some(({ name }) => name === STATE_MACHINE_NAME);
         // A replica that a trim has overtaken may have missed the deletion of its state machine.
-        if (hasExisted && !exists) return "deleted";
-        if (isOnDemand && !exists) await this.#orAbort(this.#gate.demanded);
-        hasExisted = exists;
-        const server = await this.#start(client);
-        hasExisted = true;
+        if (mustExist && !exists) {
+          this.#handleDeletion();
+          if (isStandalone) break;
+          await sleep(clock, CREATION_CHECK_INTERVAL_MS, signal);
+          continue;
+        }
+        mustExist = exists;
+        const server = await this.#start(client, mustExist);
+        mustExist = true;
         delayMs = MIN_RETRY_DELAY_MS;
-        onEvent({ type: "serving", client });
         await this.#orAbort(server.stopped);
       } catch (error) {
         if (signal.aborted) break;
         if (!(error instanceof RaftError)) throw error;
-        if (isRaftError(error, "STATE_MACHINE_DELETED")) return "deleted";
         await this.#handleFailure(error);
         if (isClusterReplaced(error)) return "replaced";
+        if (isStandalone && isDeletion(error)) break;
         await sleep(clock, delayMs, signal);
         if (!error.isRetryable) delayMs = Math.min(2 * delayMs, MAX_RETRY_DELAY_MS);
       }
     }
-    return "stopped";
+    return "ended";
   }
 
-  /** Closes the current server, if there is one. */
-  async closeServer(): Promise<void> {
-    const server = this.#server;
-    this.#server = null;
-    await server?.close();
-  }
-
-  async #start(client: RaftClient): Promise<EtcdServer> {
-    const { clock, name, signal, onEvent } = this.#options;
+  async #start(client: RaftClient, mustExist: boolean): Promise<EtcdServer> {
+    const { clock, name, onEvent, onProgress } = this.#options;
+    // A lasting problem stays in the status until an attempt succeeds.
+    if (this.#absence.state !== "down") this.#absence = { state: "loading", problem: null };
     const server = await EtcdServer.start({
       client,
       clock,
       name,
-      signal,
-      clientUrl: this.url,
+      mustExist,
+      signal: this.#closing.signal,
+      clientUrl: this.#url ?? "",
+      onProgress,
       onSnapshotError: (error) => onEvent({ type: "snapshot failed", error }),
     });
     this.#server = server;
+    this.#absence = { state: "loading", problem: null };
     this.#reportedCode = null;
     this.#gate.open(server);
+    onEvent({ type: "serving" });
     return server;
   }
 
   async #handleFailure(error: RaftError): Promise<void> {
-    const { onEvent } = this.#options;
-    if (this.#server !== null) {
-      this.#gate.shut();
-      // Make clients connect again, because their watches and revisions belong to the old replica.
-      this.#listener.closeConnections();
-      onEvent({ type: "replica stopped", error });
-      return this.closeServer();
-    }
+    const server = this.#server;
+    this.#server = null;
+    this.#gate.shut();
+    // Make clients connect again, because their watches and revisions belong to the old replica.
+    if (server !== null) this.#listener?.closeConnections();
+    if (isDeletion(error)) this.#handleDeletion();
+    else if (server === null) this.#handleFailedStart(error);
+    else this.#options.onEvent({ type: "replica stopped", error });
+    await server?.close();
+  }
+
+  #handleFailedStart(error: RaftError): void {
     const isTemporary = error.isRetryable || isClusterReplaced(error);
-    this.#gate.shut(
-      isTemporary ? undefined : new EtcdError(GRPC_STATUS.unavailable, `raft: ${error.summary}`),
-    );
-    if (this.#reportedCode !== error.code) onEvent({ type: "waiting", error, isTemporary });
+    if (isTemporary) this.#absence = { state: "waiting", problem: null };
+    else this.#refuse(error.message);
+    if (this.#reportedCode !== error.code)
+      this.#options.onEvent({ type: "waiting", error, isTemporary });
     this.#reportedCode = error.code;
   }
 
-  /** Settles like `promise`, but rejects as soon as the signal is aborted. */
+  #handleDeletion(): void {
+    const { port, onEvent } = this.#options;
+    // A service without a port has no clients left, and its node is about to stop it.
+    if (port === null) return;
+    const isNew = this.#absence.problem !== DELETED_PROBLEM;
+    this.#refuse(DELETED_PROBLEM);
+    if (isNew) onEvent({ type: "deleted" });
+  }
+
+  /** Reports a problem that lasts until an operator acts. Clients get its first line. */
+  #refuse(problem: string): void {
+    this.#absence = { state: "down", problem };
+    this.#gate.shut(new EtcdError(GRPC_STATUS.unavailable, `raft: ${problem.split("\n", 1)[0]}`));
+  }
+
+  /** Settles like `promise`, but rejects as soon as the service closes. */
   #orAbort<T>(promise: Promise<T>): Promise<T> {
-    const { signal } = this.#options;
+    const { signal } = this.#closing;
     return new Promise((resolve, reject) => {
       const abort = (): void => reject(signal.reason as Error);
       signal.addEventListener("abort", abort);
@@ -185,4 +296,10 @@ class ServerRunner {
       void promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
     });
   }
+}
+
+function isDeletion(error: RaftError): boolean {
+  return (
+    isRaftError(error, "STATE_MACHINE_DELETED") || isRaftError(error, "STATE_MACHINE_NOT_FOUND")
+  );
 }

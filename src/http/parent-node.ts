@@ -6,18 +6,14 @@ import type { NodeMetrics, NodeStats } from "../node/types.ts";
 import type { NodeReport, StoreRequestStats } from "../protocol/status-report.ts";
 
 /**
- * The state of a node at one moment. The node sends it to the gateway's process as JSON, so its
- * histograms have no methods. Its keys must not change, because the two processes can run different
- * releases.
+ * The state of a node at one moment. The gateway's process receives a clone of it, in which the
+ * histograms have no methods.
  */
 export interface ParentStatus {
   readonly report: NodeReport;
   /** The node's counters and latency histograms. */
   readonly measures: NodeStats;
-  /**
-   * The additional values for `GET /metrics`. Present only in a snapshot of the kind "metrics", and
-   * absent even there if the node runs an older release.
-   */
+  /** The additional values for `GET /metrics`. Only a snapshot of the kind "metrics" has them. */
   readonly metrics?: NodeMetrics;
   /** The metrics of the node's process, in the Prometheus text format. Present if `metrics` is. */
   readonly processMetrics?: string;

@@ -138,10 +138,7 @@ export interface RunningNode {
   readonly ended: Promise<NodeEnd>;
 }
 
-/**
- * The statistics that a node has collected since it started. They are sent to the HTTP gateway as
- * JSON.
- */
+/** The statistics that a node has collected since it started. */
 export interface NodeStats {
   /**
    * The longest time that this node, as a follower, has gone without a message from its leader. It
@@ -158,7 +155,7 @@ export interface NodeStats {
   readonly appends: Histogram;
 }
 
-/** The part of a node's state that only monitoring needs. It is sent to the gateway as JSON. */
+/** The part of a node's state that only monitoring needs. */
 export interface NodeMetrics {
   /** The number of voters that respond to this node, including itself. */
   readonly reachableVoters: number;

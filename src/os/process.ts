@@ -47,3 +47,29 @@ export function processStat(pid: number): readonly string[] | null {
   // The file has the form "4711 (process name) S 4700 ...".
   return stat?.replace(/^.*\) /s, "").split(" ") ?? null;
 }
+
+/** What a process is doing, as the kernel sees it. */
+export interface ProcessActivity {
+  /** True if its main thread is running, or is waiting for a CPU or the disk. */
+  readonly isActive: boolean;
+  /** The CPU time that it has used since its start. */
+  readonly cpuMs: number;
+  /** The size of its resident memory. */
+  readonly memoryBytes: number;
+}
+
+/** The unit of the times in /proc/PID/stat, which is the same on all supported processors. */
+const CLOCK_TICK_MS = 10;
+
+/** Returns the activity of a process, or null if it has exited or the system is not Linux. */
+export function processActivity(pid: number): ProcessActivity | null {
+  const stat = processStat(pid);
+  const status = orNull(() => fs.readFileSync(`/proc/${pid}/status`, "latin1"));
+  if (stat === null || status === null) return null;
+  const { 0: state, 11: userTicks, 12: systemTicks } = stat;
+  return {
+    isActive: state === "R" || state === "D",
+    cpuMs: (Number(userTicks) + Number(systemTicks)) * CLOCK_TICK_MS,
+    memoryBytes: Number(/^VmRSS:\s*(\d+)/m.exec(status)?.[1] ?? 0) * 1_024,
+  };
+}

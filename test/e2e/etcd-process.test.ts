@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { childPids, isAlive, noProcReason } from "../bench/process-use.ts";
+import { isAlive, noProcReason } from "../bench/process-use.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { startEtcdCluster, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
@@ -22,7 +22,7 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     await fixture.node(2).waitForLine(/etcd\.restarting.*the etcd server was killed by SIGKILL/);
     await server(2).ready();
     expect(await server(2).post("kv/range", COLOR)).toMatchObject({ kvs: [BLUE] });
-    expect(fixture.formatNodeOutput()).not.toMatch(/etcd\.(insecure|retention_unset|cluster_un)/);
+    expect(fixture.formatNodeOutput()).not.toMatch(/etcd\.(insecure|cluster_un)/);
 
     const pids = [1, 2, 3].map((id) => server(id).pid!);
     await fixture.mustRun(["stop", "1"]);
@@ -34,7 +34,7 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
       expect(fixture.node(id).lines.join("\n")).not.toMatch(/etcd\.(fail|resta)/);
   });
 
-  it("does not restart the server after its state machine is deleted", async () => {
+  it("refuses requests after the store is deleted, until it is created again", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
     const standalone = await startEtcdServer(fixture);
     await standalone.ready();
@@ -46,9 +46,10 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
     expect(await standalone.owner.exited).toMatchObject({ code: 8 });
     await fixture.node(1).waitForLine(/etcd\.deleted/);
-    await until("the server has exited", () => server(1).pid === null);
+    await expect(server(1).post("kv/put", BLUE)).rejects.toThrow("the key-value store was deleted");
     expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
-    expect(childPids(fixture.node(1).pid)).toEqual([]);
+    await startEtcdServer(fixture);
+    await server(1).ready();
     expect(fixture.formatNodeOutput()).not.toContain("etcd.restarting");
   });
 });
@@ -65,7 +66,7 @@ describe("raft etcd", () => {
     const node = fixture.up(1, "--size", "1");
     await node.waitForLine(/etcd\.failed.*the port is already in use/);
     occupant.close();
-    await node.waitForLine(/etcd\.serving/);
+    await node.waitForLine(/etcd\.listening/);
   });
 
   it("refuses requests until the cluster starts, and then serves them", async () => {
@@ -103,27 +104,11 @@ describe("raft etcd", () => {
     await fixture.node(1).stop();
     expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "etcd"');
     await fixture.mustRun(["recover", "--yes"]);
-    await fixture.restart(1).waitForLine(/etcd\.not_started.*with --etcd PORT/);
+    await fixture.restart(1).ready();
     await server.owner.waitForLine(/etcd\.replica_stopped/);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("red\n");
     expect(await watch.exited).toMatchObject({ code: 8 });
     expect(watch.stderrLines.join("\n")).toContain("the store has been replaced");
-  });
-
-  it("says how to get a server for a local cluster with a key", async () => {
-    const keyFile = join(temporaryDirectory("key"), "raft.key");
-    const fixture = createFixture({ env: { RAFT_KEY_FILE: keyFile } });
-    await fixture.mustRun(["key", "new"]);
-    await fixture.start(["up", "--local", "1"]).waitForLine(/etcd\.not_started.*add --etcd PORT/);
-  });
-
-  it("warns that a log with user entries will grow, and gives the command for a policy", async () => {
-    const fixture = createFixture();
-    await fixture.bootstrap(1);
-    await fixture.mustRun(["send", "entry"]);
-    const { owner } = await startEtcdServer(fixture);
-    await owner.waitForLine(/etcd\.retention_unset.*it will grow/);
-    await owner.waitForLine(/raft.* retention 1GB/);
   });
 
   it("uses no revision twice after the restore of an older backup", async () => {

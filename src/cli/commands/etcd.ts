@@ -1,25 +1,23 @@
-/** `raft etcd [PORT]`: serves the key-value store to etcd clients. `raft up --etcd` runs this
- *  command as a child process (see server-process.ts). */
+/** `raft etcd [PORT]`: serves the key-value store to etcd clients. `raft up` runs this command as
+ *  its store service (see up/services.ts). */
 
 import { hostname } from "node:os";
-import type { RaftClient } from "../../client/client.ts";
-import { ignoreRaftError, type RaftError } from "../../client/errors.ts";
+import type { RaftError } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
-import { logIdOf } from "../../protocol/cluster-id.ts";
+import { type ParentLink, runService } from "../../service/child.ts";
 import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
 import { explainClientError } from "../cluster/client-failure.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
-import { recordEtcdPort } from "../host/etcd-ports.ts";
+import { EXIT } from "../exit-codes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import type { EventName } from "../output/log-events.ts";
-import { dropLinesIfBlocked, type Logger, openLogger, readLogSettings } from "../output/logger.ts";
-import { connectToParent, type ParentLink } from "../up/server-process.ts";
+import type { Logger } from "../output/logger.ts";
+import { prepareService } from "../up/service-command.ts";
 
 /** The declaration of `raft etcd`. */
 export const etcdCommand: RaftCommand = {
@@ -51,57 +49,39 @@ export const etcdCommand: RaftCommand = {
   hasSideEffects: true,
   handlesShutdown: true,
   async run(args, context) {
-    const logging = readLogSettings(args);
-    // Open the JSON logger early, so that a startup error is also logged as JSON.
-    if (logging.format === "json") openLogger({ ...logging, node: null, cluster: null }, context);
+    const { parent, openLog } = prepareService(args, context);
+    // Under `raft up`, the service opens only a port that is on its command line.
     const port =
       args.readPositional(args.positionals[0], parseEtcdPort) ??
-      args.read("etcd", parseEtcdPort, DEFAULT_ETCD_PORT);
+      (parent === null ? args.read("etcd", parseEtcdPort, DEFAULT_ETCD_PORT) : null);
     const defaultTimeoutMs = DEFAULT_SEND_TIMEOUT_MS;
     const { target, connect } = readClientSettings(args, context, { defaultTimeoutMs });
-    const parent = connectToParent(context);
-    const logOptions = { ...logging, node: parent?.nodeId ?? null, cluster: target.cluster };
-    const log = openLogger(logOptions, context);
-    // Under `raft up`, the output cannot block, because the parent process always reads it.
-    if (parent === null) dropLinesIfBlocked(logOptions, context);
-    const parentClosed = new AbortController();
-    void parent?.closed.then(() => parentClosed.abort());
+    const reporter = new EventReporter(target, port, parent, openLog(target.cluster), context);
     // Import lazily, because the help and the shell completion load every command.
-    const { runEtcd } = await import("../../etcd/run.ts");
-    const reporter = new EventReporter(target, parent, log, context);
-    const outcome = await runEtcd({
+    const { StoreService } = await import("../../etcd/run.ts");
+    const service = await StoreService.start({
       port,
-      identify: (client) => ({
-        raftCluster: target.cluster,
-        logId: client?.bootstrapRecord ? logIdOf(client.bootstrapRecord) : null,
-      }),
+      isStandalone: parent === null,
       name: hostname(),
-      isOnDemand: parent?.isOnDemand ?? false,
       connect: (isReplacement) =>
         connect(isReplacement ? undefined : (parent?.clusterId ?? undefined)),
       clock: context.clock,
-      signal: AbortSignal.any([context.signal, parentClosed.signal]),
       onEvent: (event) => reporter.handleEvent(event),
-    })
-      .catch((error: unknown) => {
-        throw explainClientError(error, context, target, null, false);
-      })
-      .finally(() => reporter.forgetPort());
-    if (outcome === "stopped") return EXIT.success;
-    const message = advice(
-      "the etcd server has stopped, because its state machine was deleted\nTo start a server with a new, empty store:",
-      target.suggestions.command(`etcd ${port}`),
-    );
-    log({ event: "etcd.deleted", message });
-    parent?.reportFinished();
-    return EXIT.rejected;
+      onProgress: () => parent?.reportProgress(),
+    });
+    await runService(service, parent, context.signal).catch((error: unknown) => {
+      throw explainClientError(error, context, target, null, false);
+    });
+    const wasDeleted = parent === null && !context.signal.aborted;
+    return wasDeleted ? EXIT.rejected : EXIT.success;
   },
 };
 
-/** Reports the events of the server to the log, to the parent process and to `raft kv`. */
+/** Reports the events of the service to the log and to the parent process. */
 class EventReporter {
-  /** Deletes the file through which `raft kv` finds the server. */
-  forgetPort = (): void => {};
+  readonly #port: number | null;
+  /** The name of the service in messages. A user without `--etcd` may not know etcd. */
+  readonly #title: string;
   readonly #target: ClusterTarget;
   readonly #parent: ParentLink | null;
   readonly #log: Logger;
@@ -109,10 +89,13 @@ class EventReporter {
 
   constructor(
     target: ClusterTarget,
+    port: number | null,
     parent: ParentLink | null,
     log: Logger,
     context: CommandContext,
   ) {
+    this.#port = port;
+    this.#title = port === null ? "the store service" : "the etcd server";
     this.#target = target;
     this.#parent = parent;
     this.#log = log;
@@ -120,27 +103,33 @@ class EventReporter {
   }
 
   handleEvent(event: EtcdEvent): void {
+    this.#parent?.reportStatus();
     switch (event.type) {
       case "listening":
         return this.#handleListening(event.port, event.url);
       case "serving":
-        this.#log({ event: "etcd.serving", message: "the etcd server has loaded the store" });
-        return void this.#warnOfGrowth(event.client).catch(ignoreRaftError);
+        return this.#log({ event: "etcd.serving", message: `${this.#title} has loaded the store` });
+      case "listen failed": {
+        const message = `${event.error.message}\nThe server keeps trying. 'raft kv' does not need the port.`;
+        return this.#log({ event: "etcd.failed", message, fields: { code: event.error.code } });
+      }
+      case "deleted":
+        return this.#handleDeletion();
       case "waiting":
         return this.#handleWaiting(event.error, event.isTemporary);
       case "replica stopped": {
         const reason = formatErrorSummary(event.error, this.#target.suggestions);
-        const message = `the etcd server has closed its connections and will load the store again: ${reason}`;
+        const message = `${this.#title} has closed its connections and will load the store again: ${reason}`;
         return this.#logFailure("etcd.replica_stopped", message, event.error);
       }
       case "snapshot failed": {
         const reason = formatErrorSummary(event.error, this.#target.suggestions);
-        const message = `the etcd server could not write a snapshot, and will try again: ${reason}`;
+        const message = `${this.#title} could not write a snapshot, and will try again: ${reason}`;
         return this.#logFailure("etcd.snapshot_failed", message, event.error);
       }
       case "internal error": {
         const { error } = event;
-        const message = `a request to the etcd server failed: ${String(error)}\nThis is a bug in raft ${this.#context.version}. Please report it.`;
+        const message = `a request to ${this.#title} failed: ${String(error)}\nThis is a bug in raft ${this.#context.version}. Please report it.`;
         const stack = error instanceof Error ? error.stack : undefined;
         return this.#log({ event: "etcd.request_failed", message, fields: { stack } });
       }
@@ -149,7 +138,6 @@ class EventReporter {
 
   #handleListening(port: number, url: string): void {
     const { cluster, key } = this.#target;
-    this.forgetPort = recordEtcdPort(this.#context.machine, port);
     const owner = this.#parent === null ? ` of cluster "${cluster}"` : "";
     const message = `serving the key-value store${owner} to etcd clients at ${url}`;
     this.#log({ event: "etcd.listening", message, fields: { address: `127.0.0.1:${port}` } });
@@ -159,14 +147,13 @@ class EventReporter {
         message:
           "every user of this machine can read and write the key-value store without the cluster key\nThe etcd server has no authentication. The key protects only the traffic between machines.",
       });
-    this.#parent?.reportListening();
   }
 
   #handleWaiting(error: RaftError, isTemporary: boolean): void {
     // A node reports by itself that its cluster has no leader.
     if (isTemporary && this.#parent !== null) return;
     const failure = explainClientError(error, this.#context, this.#target, null, !isTemporary);
-    const message = `the etcd server cannot load the store yet, and keeps trying: ${(failure as Error).message}`;
+    const message = `${this.#title} cannot load the store yet, and keeps trying: ${(failure as Error).message}`;
     this.#logFailure(
       isTemporary ? "etcd.cluster_unavailable" : "etcd.start_blocked",
       message,
@@ -174,15 +161,19 @@ class EventReporter {
     );
   }
 
-  async #warnOfGrowth(client: RaftClient): Promise<void> {
-    const { policy, defaultLimitBytes } = await client.retention();
-    if (policy.bytes !== null || policy.ageMs !== null || defaultLimitBytes !== null) return;
-    const message = advice(
-      "the log has no retention policy, so it will grow with every write to the key-value store\n" +
-        "A policy deletes the oldest entries of the log, including those from 'raft send', but never a key. To limit the log to 1 GB:",
-      this.#target.suggestions.command("retention 1GB"),
-    );
-    this.#log({ event: "etcd.retention_unset", message });
+  #handleDeletion(): void {
+    const { suggestions } = this.#target;
+    const message =
+      this.#parent === null
+        ? advice(
+            "the etcd server has stopped, because its state machine was deleted\nTo start a server with a new, empty store:",
+            suggestions.command(`etcd ${this.#port}`),
+          )
+        : advice(
+            "the etcd server refuses all requests, because the store was deleted\nTo create a new, empty store, write a key:",
+            suggestions.command("kv put KEY VALUE"),
+          );
+    this.#log({ event: "etcd.deleted", message });
   }
 
   #logFailure(event: EventName, message: string, { code }: RaftError): void {

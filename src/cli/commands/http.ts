@@ -1,20 +1,22 @@
 /** `raft http PORT`: serves the log over HTTP. `raft up --http` runs this command as a child
- *  process (see server-process.ts). */
+ *  process (see up/services.ts). */
 
-import { once } from "node:events";
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { DEFAULT_SEND_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../../http/gateway.ts";
+import type { ParentNode, ParentStatus } from "../../http/parent-node.ts";
+import { Problem } from "../../http/problem.ts";
 import { localHosts } from "../../os/host.ts";
+import { type ParentLink, runService } from "../../service/child.ts";
+import { servingAt } from "../../service/service.ts";
 import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
-import { dropLinesIfBlocked, openLogger, readLogSettings } from "../output/logger.ts";
-import { connectToParent } from "../up/server-process.ts";
+import { prepareService } from "../up/service-command.ts";
 
 /** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {
@@ -43,32 +45,23 @@ export const httpCommand: RaftCommand = {
   hasSideEffects: true,
   handlesShutdown: true,
   async run(args, context) {
-    const logging = readLogSettings(args);
-    // Open the JSON logger early, so that a startup error is also logged as JSON.
-    if (logging.format === "json") openLogger({ ...logging, node: null, cluster: null }, context);
+    const { parent, openLog } = prepareService(args, context);
     const address = args.readPositional(args.positionals[0], parseHttpAddress);
     args.throwIfInvalid();
     if (address === null) return 2;
     const { signal, version, clock, machine } = context;
     const tokenFile = readTokenFile(args, machine);
     const token = tokenFile?.token ?? null;
-    const parent = connectToParent(context);
-    const id = parent?.nodeId ?? null;
-    const node = parent === null || id === null ? null : { id, snapshot: parent.requestSnapshot };
+    const node = parent && toParentNode(parent);
     const serve = async ({ client, cluster, auth, explain }: CommandClient): Promise<ExitCode> => {
-      const logOptions = { ...logging, node: id, cluster };
-      const log = openLogger(logOptions, context);
-      // Under `raft up --http`, the output cannot block, because the parent process always reads
-      // it.
-      if (parent === null) dropLinesIfBlocked(logOptions, context);
+      const log = openLog(cluster);
       const gateway = openGateway(address, { client, node, token, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
       for (const message of formatAddresses(subject, address, token !== null, localHosts(false)))
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
       const warning = formatAccessWarning(auth === "key", tokenFile);
       if (warning !== null) log({ event: "http.insecure", message: warning });
-      if (parent !== null) parent.reportListening();
-      else {
+      if (parent === null) {
         // Warn if the cluster is unreachable, because its name may be mistyped. Keep the gateway
         // running, because the nodes may start later.
         void client.status({ timeoutMs: DEFAULT_CALL_TIMEOUT_MS }).catch((error: unknown) => {
@@ -77,17 +70,15 @@ export const httpCommand: RaftCommand = {
             log({ event: "http.cluster_unavailable", message: failure.message });
         });
       }
-      const reason = await Promise.race([
-        signal.aborted ? null : once(signal, "abort"),
-        ...(parent === null ? [] : [parent.closed]),
-        gateway.outOfMemory.then(() => "out of memory" as const),
-      ]);
-      await gateway.close();
-      if (reason !== "out of memory") return 0;
-      throw new CommandError(
-        `the HTTP gateway stopped because it used more than ${MAX_MEMORY_BYTES >> 20} MiB of memory\nThe likely cause is a client that opens a very large number of connections to port ${address.port}.`,
-        8,
-      );
+      const ended = gateway.outOfMemory.then(() => {
+        throw new CommandError(
+          `the HTTP gateway stopped because it used more than ${MAX_MEMORY_BYTES >> 20} MiB of memory\nThe likely cause is a client that opens a very large number of connections to port ${address.port}.`,
+          8,
+        );
+      });
+      const status = () => servingAt(`http://${formatAddress(address)}`);
+      await runService({ ended, status, close: () => gateway.close() }, parent, signal);
+      return 0;
     };
     return withClient(args, context, serve, {
       defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
@@ -96,6 +87,19 @@ export const httpCommand: RaftCommand = {
     });
   },
 };
+
+/** Returns the gateway's access to the node in the parent process, or null if there is no node. */
+function toParentNode(parent: ParentLink): ParentNode | null {
+  if (parent.nodeId === null) return null;
+  return {
+    id: parent.nodeId,
+    async snapshot(kind) {
+      const status = await parent.describeNode(kind === "metrics");
+      if (status === null) throw new Problem(503, `Node ${parent.nodeId} is shutting down.`);
+      return status as ParentStatus;
+    },
+  };
+}
 
 /**
  * Returns the startup lines, which name only URLs that the gateway will serve.

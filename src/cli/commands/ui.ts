@@ -1,18 +1,19 @@
 /**
  * `raft ui` shows a running cluster in the browser. `raft up --ui` runs this command as a child
- * process (see server-process.ts).
+ * process (see up/services.ts).
  */
 
 import { userAtHost } from "../../os/host.ts";
+import { type ParentLink, runService } from "../../service/child.ts";
+import { type Service, servingAt } from "../../service/service.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { openLogger, readLogSettings } from "../output/logger.ts";
 import { formatForwardingAdvice } from "../ui/browser.ts";
-import { connectToParent, type ParentLink } from "../up/server-process.ts";
+import { isChildService, prepareService } from "../up/service-command.ts";
 
 /** The declaration of `raft ui`. */
 export const uiCommand: RaftCommand = {
@@ -54,61 +55,64 @@ export const uiCommand: RaftCommand = {
   hasSideEffects: true,
   handlesShutdown: true,
   async run(args, context) {
-    const parent = connectToParent(context);
-    if (parent !== null) return runAsChild(parent, args, context);
+    if (isChildService(context)) return runAsChild(args, context);
     const port = args.readInteger("port", "a port", 0, 65_535);
     // Report invalid options and an unusable key before the address.
     readClientSettings(args, context, {});
-    const { live, server, presentPage } = await startServer(port, args, context);
+    const { presentPage } = await import("../ui/serve-page.ts");
+    const { server, service } = await startPage(port, null, args, context);
     const options = {
       port,
       opensBrowser: !args.isEnabled("no-open"),
       asJson: args.isEnabled("json"),
     };
-    const running = live.run({
-      clusterId: undefined,
-      servingNode: null,
-      isOnDemand: false,
-      signal: context.signal,
-    });
+    const running = runService(service, null, context.signal);
     await presentPage(server, "the page", options, context, running);
     return 0;
   },
 };
 
 /** Loads the page and its server, which `raft --help` does not need, and starts to listen. */
-async function startServer(port: number | null, args: ArgumentReader, context: CommandContext) {
+async function startPage(
+  port: number | null,
+  parent: ParentLink | null,
+  args: ArgumentReader,
+  context: CommandContext,
+) {
   const { LiveCluster } = await import("../ui/live-cluster.ts");
   const { openPageServer } = await import("../../ui/server.ts");
-  const { presentPage } = await import("../ui/serve-page.ts");
   const live = new LiveCluster(args, context);
-  return { live, server: openPageServer(port ?? 0, { live }, context.clock), presentPage };
+  const server = openPageServer(port ?? 0, { live }, context.clock);
+  const closing = new AbortController();
+  const ended = live.run({
+    clusterId: parent?.clusterId ?? undefined,
+    servingNode: parent?.nodeId ?? null,
+    isOnDemand: parent !== null,
+    signal: closing.signal,
+  });
+  const service: Service = {
+    ended,
+    // The status is public, so it must not contain the token.
+    status: () => servingAt(new URL(server.url).origin),
+    async close() {
+      // Close the server before the client, so that a request to stop this node gets a response.
+      await server.close();
+      closing.abort();
+      await ended;
+    },
+  };
+  return { server, service };
 }
 
 /** Serves the page for `raft up --ui`, which logs the address, until the parent process stops. */
-async function runAsChild(
-  parent: ParentLink,
-  args: ArgumentReader,
-  context: CommandContext,
-): Promise<ExitCode> {
-  const logOptions = { ...readLogSettings(args), node: parent.nodeId };
-  const log = openLogger({ ...logOptions, cluster: args.text("cluster") }, context);
-  const { live, server } = await startServer(null, args, context);
+async function runAsChild(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
+  const { parent, openLog } = prepareService(args, context);
+  const log = openLog(args.text("cluster"));
+  const { server, service } = await startPage(null, parent, args, context);
   const { url, port } = server;
   const forwarding = formatForwardingAdvice(port, context.machine, userAtHost());
   const message = [`serving the page at ${url}`, ...(forwarding === null ? [] : [forwarding])];
   log({ event: "ui.listening", message: message.join("\n"), fields: { url } });
-  parent.reportListening();
-  const stopping = new AbortController();
-  // Close the server before the client, so that the request that stopped this node gets a response.
-  void parent.closed.then(() => server.close()).then(() => stopping.abort());
-  const signal = AbortSignal.any([context.signal, stopping.signal]);
-  await live.run({
-    clusterId: parent.clusterId ?? undefined,
-    servingNode: parent.nodeId,
-    isOnDemand: true,
-    signal,
-  });
-  await server.close();
+  await runService(service, parent, context.signal);
   return 0;
 }

@@ -54,13 +54,12 @@ import {
   readLogSettings,
   shortenPlainLine,
 } from "../output/logger.ts";
-import { hasKeyValueStore } from "../output/stored-state-machines.ts";
 import { protectOutput } from "../ui/secret-output.ts";
-import { runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
+import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withVariables } from "../up/option-variables.ts";
 import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
-import { logPageEnd, type Servers, startServers, withPageAddress } from "../up/server-process.ts";
+import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { printUnit } from "../up/service-setup.ts";
 
 /** The declaration of `raft up`. */
@@ -210,35 +209,7 @@ function warnOfOtherClusters(
   }
 }
 
-/** The interval at which a starting node is asked whether its log has been committed. */
-const COMMIT_POLL_MS = 200;
-
-/**
- * Mentions `--etcd` if the log with which the node has started contains the key-value store. The
- * option is easy to forget in a restart, because suggested commands do not include it.
- */
-async function remindOfEtcd(
-  node: RunningNode,
-  log: Logger,
-  { clock }: CommandContext,
-): Promise<void> {
-  const ended = node.ended.then(() => "ended" as const);
-  let report = node.report();
-  const { lastIndex } = report;
-  // A report lists only the state machines whose creation is known to be committed.
-  while (report.commitIndex < Math.min(lastIndex, report.lastIndex)) {
-    if ((await Promise.race([ended, sleep(clock, COMMIT_POLL_MS)])) === "ended") return;
-    report = node.report();
-  }
-  if (!hasKeyValueStore(report.stateMachines)) return;
-  log({
-    event: "etcd.not_started",
-    message:
-      "the cluster has a key-value store, which this node does not serve; to serve it, restart the node with --etcd PORT",
-  });
-}
-
-/** Starts the node and its optional servers, logs its events, and waits until it stops. */
+/** Starts the node and its services, logs its events, and waits until it stops. */
 async function runNode(
   resolved: ResolvedOptions,
   log: Logger,
@@ -246,7 +217,6 @@ async function runNode(
 ): Promise<ExitCode> {
   const { settings } = resolved;
   const { nodes, suggestions, isChild, logLevel } = settings;
-  const hasServers = settings.servers.length > 0;
   if (suggestions.localSize === null) {
     warnOfOtherData(settings, log, context);
     warnOfOtherClusters(settings, log, context);
@@ -271,35 +241,30 @@ async function runNode(
     isReported = true;
     void terminal.writeOutput(`${event.type}\n`);
   };
-  let servers: Servers | null = null;
+  const services = new Services(context, log);
+  let starting: Promise<unknown> | null = null;
   const onEvent: NodeEventListener = (event, wallMs) => {
-    if (event.type !== "ready" || servers === null) return logEvent(event, wallMs);
-    // Delay the "ready" message until the servers have started, because scripts send their first
+    if (event.type !== "ready" || starting === null) return logEvent(event, wallMs);
+    // Delay the "ready" message until the services have started, because scripts send their first
     // request when they see that message.
-    void servers.started.then(() => logEvent(event, clock.wallMs()));
+    void starting.then(() => logEvent(event, clock.wallMs()));
   };
-  const beforeStop = hasServers ? async () => servers?.stop() : undefined;
-  const node = await startNodeOrThrow({ ...options, onEvent, beforeStop }, context);
+  const beforeStop = (): Promise<void> => services.stop();
+  const node = await startNodeOrThrow({ ...options, onEvent, beforeStop, services }, context);
   saveOptions(resolved, log, context);
   if (options.dataDirArgument !== null && service === null)
     recordCustomDirectory(context.machine, options.dataDir);
-  if (hasServers) {
-    const { peers, listen, loopbackOnly } = options;
-    const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
-    const inherited = { peers: [ownAddress, ...peers], loopbackOnly, logLevel };
-    servers = startServers(settings.servers, inherited, node, context, log);
-  }
-  if (!isChild && !settings.servers.some(({ command }) => command === "etcd"))
-    void remindOfEtcd(node, log, context);
+  const { peers, listen, loopbackOnly } = options;
+  const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
+  const inherited = { peers: [ownAddress, ...peers], loopbackOnly, logLevel };
+  starting = services.start(settings.services, inherited, node).then(() => (starting = null));
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });
-  // A node of `--local` stops when its standard input closes, which happens however its parent
-  // process exits.
-  if (isChild) process.stdin.on("end", stop).on("error", stop).resume();
+  if (isChild) followParent(services, stop);
   const end = await node.ended;
-  if (end.type !== "killed") await servers?.stop();
-  if (!signal.aborted && settings.servers.some(({ command }) => command === "ui"))
+  if (end.type !== "killed") await services.stop();
+  if (!signal.aborted && settings.services.some(({ kind }) => kind === "ui"))
     logPageEnd(log, suggestions);
   return exitCodeAfterShutdown(end);
 }

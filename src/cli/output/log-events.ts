@@ -128,9 +128,7 @@ export const EVENT_LEVELS = {
 
   "etcd.listening": "info",
   "etcd.serving": "info",
-  "etcd.not_started": "info",
   "etcd.insecure": "warn",
-  "etcd.retention_unset": "warn",
   "etcd.cluster_unavailable": "warn",
   "etcd.start_blocked": "error",
   "etcd.replica_stopped": "warn",

@@ -37,12 +37,12 @@ export async function serveRecording(
   const server = openPageServer(options.port ?? 0, { recording }, context.clock);
   const interrupted = context.signal.aborted ? Promise.resolve() : once(context.signal, "abort");
   await presentPage(server, "the replay", options, context, interrupted);
+  await server.close();
   return 0;
 }
 
 /**
- * Prints the address of a server and opens the browser. Closes the server when `finished` settles,
- * and then settles in the same way.
+ * Prints the address of a server and opens the browser. Then settles like `finished`.
  *
  * @param subject - What the page shows, such as "the replay".
  */
@@ -65,7 +65,5 @@ export async function presentPage(
     terminal.printMessage(`No browser was opened, because ${reason}. Open the address yourself.`);
   if (opensBrowser && forwarding === null)
     await openBrowser(url, machine, Promise.race([server.visited, ended]), reportFailure);
-  await ended;
-  await server.close();
   await finished;
 }

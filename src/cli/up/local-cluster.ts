@@ -11,12 +11,13 @@ import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
+import type { ServiceReport } from "../../protocol/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters, readLockState } from "../host/local-nodes.ts";
 import { type Logger, parseChildLine } from "../output/logger.ts";
 import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
-import { logPageEnd, startServers } from "./server-process.ts";
+import { logPageEnd, Services } from "./services.ts";
 
 /** The time within which identical log messages from different nodes are printed only once. */
 const DUPLICATE_WINDOW_MS = 5_000;
@@ -26,6 +27,8 @@ const MAX_REMEMBERED_MESSAGES = 1_000;
 const STOP_TIMEOUT_MS = 5_000;
 /** The interval at which a process that only serves the page checks whether a node still runs. */
 const NODE_CHECK_INTERVAL_MS = 200;
+/** The interval at which the parent process passes the state of its services to a node. */
+const SHARE_INTERVAL_MS = 200;
 
 /**
  * Starts the nodes of the local cluster that are not running yet, and waits until they exit. With
@@ -53,20 +56,15 @@ export async function runLocalCluster(
     log({ event: "node.already_running", message });
     return 0;
   }
-  if (!settings.servers.some(({ command }) => command === "etcd"))
-    log({
-      event: "etcd.not_started",
-      message:
-        "not serving the key-value store, because the cluster has a key; to serve it to every user of this machine, add --etcd PORT",
-    });
   const inherited = { peers: [], loopbackOnly: true, logLevel };
-  const servers = startServers(settings.servers, inherited, null, context, log);
-  // The servers must be listening when the nodes report that they are ready.
-  await servers.started;
+  const services = new Services(context, log);
+  // The services must be listening when the nodes report that they are ready.
+  await services.start(settings.services, inherited, null);
   const children = missing.map(({ id }) => startChild(id, context, log));
   const exits = Promise.all(children.map(({ exit }) => exit));
+  if (settings.services.length > 0) void shareReports(services, children, clock);
   const stop = async (): Promise<void> => {
-    await servers.stop();
+    await services.stop();
     for (const { process: child } of children) child.stdin?.end();
     clock.after(STOP_TIMEOUT_MS, () => {
       for (const { process: child } of children) child.kill("SIGKILL");
@@ -76,13 +74,42 @@ export async function runLocalCluster(
   signal.addEventListener("abort", () => void stop(), { once: true });
   const codes = await exits;
   const failureCode = codes.find((code) => code !== 0);
-  const hasPage = settings.servers.some(({ command }) => command === "ui");
+  const hasPage = settings.services.some(({ kind }) => kind === "ui");
   if (hasPage && failureCode === undefined) await waitForOtherNodes(settings, log, context);
-  await servers.stop();
+  await services.stop();
   if (hasPage && !signal.aborted) logPageEnd(log, suggestions);
   if (failureCode === undefined || signal.aborted) return 0;
   // The error message is empty because the failed node has already logged the cause.
   throw new CommandError("", failureCode);
+}
+
+/**
+ * Connects a node of the local cluster to its parent process. Calls `stop` when standard input
+ * closes, which happens however the parent exits.
+ */
+export function followParent(services: Services, stop: () => void): void {
+  createInterface({ input: process.stdin })
+    .on("line", (line) => (services.shared = JSON.parse(line) as ServiceReport[]))
+    .on("close", stop)
+    .on("error", stop);
+}
+
+/** Has the first running node report the parent's services, so that `raft status` shows them. */
+async function shareReports(
+  services: Services,
+  children: readonly NodeProcess[],
+  clock: Clock,
+): Promise<void> {
+  for (const { process: child } of children) {
+    let sent = "";
+    while (child.exitCode === null && child.signalCode === null && child.stdin?.writable === true) {
+      // The node cannot relay requests to the parent's replica of the store.
+      const line = JSON.stringify(services.reports().map((report) => ({ ...report, store: null })));
+      if (line !== sent) child.stdin.write(`${line}\n`);
+      sent = line;
+      await sleep(clock, SHARE_INTERVAL_MS);
+    }
+  }
 }
 
 /** Waits until no node of the local cluster is running, or until the user presses Ctrl-C. */

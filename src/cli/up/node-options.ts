@@ -29,7 +29,7 @@ import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
-import type { ServerSettings } from "./server-process.ts";
+import type { ServiceSettings } from "./services.ts";
 
 /** The command-line options of `raft up`, in the order of its help. */
 export const UP_FLAGS = {
@@ -100,8 +100,8 @@ export interface UpSettings {
   readonly keyPath: string | null;
   readonly suggestions: CommandSuggestions;
   readonly logLevel: LogLevel;
-  /** The servers that this process runs as child processes. */
-  readonly servers: readonly ServerSettings[];
+  /** The services that this process runs as child processes. */
+  readonly services: readonly ServiceSettings[];
 }
 
 /** Reports whether `raft up --local` started this process as one of its nodes. */
@@ -193,9 +193,12 @@ export function readUpSettings(
       usesCustomDirectories: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
     }),
-    servers: isChild
-      ? []
-      : readServers(reader, machine, { http, etcdPort, isLocal }, { cluster, keyPath }),
+    services: readServices(
+      reader,
+      machine,
+      { http, etcdPort, isParent, isChild },
+      { cluster, keyPath },
+    ),
   };
 }
 
@@ -223,42 +226,43 @@ function checkUiConflicts(reader: ArgumentReader, level: LogLevel): void {
     );
 }
 
-/** Returns the servers to start. Also reads the token file, so that an invalid one prevents the
+/** Returns the services to start. Also reads the token file, so that an invalid one prevents the
  *  node from starting. */
-function readServers(
+function readServices(
   reader: ArgumentReader,
   machine: HostEnvironment,
   wanted: {
     readonly http: Address | null;
     readonly etcdPort: number | null;
-    readonly isLocal: boolean;
+    readonly isParent: boolean;
+    readonly isChild: boolean;
   },
   { cluster, keyPath }: Pick<ClusterTarget, "cluster" | "keyPath">,
-): readonly ServerSettings[] {
-  const { http, etcdPort, isLocal } = wanted;
+): readonly ServiceSettings[] {
+  const { http, etcdPort, isParent, isChild } = wanted;
   const clientArgs = [
     `--cluster=${cluster}`,
-    // The explicit timeout keeps a server from inheriting RAFT_TIMEOUT, which does not apply to
+    // The explicit timeout keeps a service from inheriting RAFT_TIMEOUT, which does not apply to
     // `raft up`.
     `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
     ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
   ];
-  const servers: ServerSettings[] = [];
+  const store: ServiceSettings = { kind: "store", address: null, args: clientArgs };
+  // The ports of `--local` belong to its parent process, so that they outlive any one node.
+  if (isChild) return [store];
+  const services: ServiceSettings[] = [];
   if (http !== null) {
     const tokenFile = readTokenFile(reader, machine);
     const tokenArgs = tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`];
     const args = [formatAddress(http), ...clientArgs, ...tokenArgs];
-    servers.push({ command: "http", args, isOnDemand: false });
+    services.push({ kind: "http", address: `http://${formatAddress(http)}`, args });
   }
-  // A local cluster has an etcd server by default, so that `raft kv` works. It takes a free port,
-  // because the clients of a real etcd would otherwise reach it by accident. A cluster with a key
-  // has none, because the server would give every local user access.
-  if (etcdPort !== null || (isLocal && keyPath === null)) {
-    const args = [String(etcdPort ?? 0), ...clientArgs];
-    servers.push({ command: "etcd", args, isOnDemand: etcdPort === null });
-  }
-  if (reader.isEnabled("ui")) servers.push({ command: "ui", args: clientArgs, isOnDemand: true });
-  return servers;
+  if (etcdPort !== null) {
+    const args = [String(etcdPort), ...clientArgs];
+    services.push({ kind: "store", address: `http://127.0.0.1:${etcdPort}`, args });
+  } else if (!isParent) services.push(store);
+  if (reader.isEnabled("ui")) services.push({ kind: "ui", address: null, args: clientArgs });
+  return services;
 }
 
 /** Reads the node settings that depend only on command-line options, and not on any file. */

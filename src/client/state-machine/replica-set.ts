@@ -93,7 +93,11 @@ export class ReplicaSet {
     for (;;) {
       // Call `initial` first, so that a faulty definition does not create a state machine.
       const initialState = createInitialState(definition);
-      const { row, commitIndex, isSnapshotNeeded } = await findOrCreate(access, name);
+      const { row, commitIndex, isSnapshotNeeded } = await findOrCreate(
+        access,
+        name,
+        options.mustExist,
+      );
       if (row.version > version) throw upgradedError(row, version);
       // Entries that were missing stay missing, unless a newer snapshot has replaced them.
       if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))

@@ -64,9 +64,14 @@ export interface FoundRow {
 /**
  * Returns the row of a state machine, which it creates if necessary.
  *
+ * @param mustExist - True to fail with `STATE_MACHINE_NOT_FOUND` instead of creating it.
  * @throws {RaftError} `TOO_MANY_STATE_MACHINES` or `UPGRADE_REQUIRED`.
  */
-export async function findOrCreate(access: TableAccess, name: string): Promise<FoundRow> {
+export async function findOrCreate(
+  access: TableAccess,
+  name: string,
+  mustExist = false,
+): Promise<FoundRow> {
   for (;;) {
     const { rows, commitIndex, snapshotNeededId } = await request(access, {
       type: "listStateMachines",
@@ -74,6 +79,7 @@ export async function findOrCreate(access: TableAccess, name: string): Promise<F
     const row = rows.find((each) => each.name === name);
     if (row !== undefined)
       return { row, commitIndex, isSnapshotNeeded: snapshotNeededId === row.id };
+    if (mustExist) throw notFoundError(name);
     const names = rows.map((each) => each.name);
     if (rows.length >= MAX_STATE_MACHINES) throw tooManyError(name, names);
     await request(access, { type: "createStateMachine", name });
@@ -107,10 +113,7 @@ export async function deleteStateMachine(
   expectedId?: LogIndex,
 ): Promise<StateMachineStatus> {
   const row = (await listStateMachines(access)).find((each) => each.name === name);
-  if (row === undefined)
-    throw new RaftError("STATE_MACHINE_NOT_FOUND", `there is no state machine named "${name}"`, {
-      advice: RETRY_WILL_FAIL,
-    });
+  if (row === undefined) throw notFoundError(name);
   if (expectedId !== undefined && row.id !== expectedId)
     throw new RaftError(
       "STATE_MACHINE_NOT_FOUND",
@@ -164,4 +167,10 @@ function upgradeRequiredError(
   const advice =
     "No state was changed. Upgrade the members one at a time, which needs no downtime, and then retry.";
   return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes }, advice, cause });
+}
+
+function notFoundError(name: string): RaftError {
+  return new RaftError("STATE_MACHINE_NOT_FOUND", `there is no state machine named "${name}"`, {
+    advice: RETRY_WILL_FAIL,
+  });
 }

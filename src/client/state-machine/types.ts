@@ -131,6 +131,13 @@ export interface ReplicateOptions {
    * @internal
    */
   readonly allowReserved?: boolean;
+  /**
+   * Fails with `STATE_MACHINE_NOT_FOUND` instead of creating the state machine. A node's store
+   * service sets this option, so that it cannot undo a deletion.
+   *
+   * @internal
+   */
+  readonly mustExist?: boolean;
 }
 
 /** The options of `StateMachineReplica.propose`. */
@@ -191,6 +198,7 @@ export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
   ...PROPOSE_OPTION_RULES,
   onSnapshotError: RULES.function,
   allowReserved: RULES.boolean,
+  mustExist: RULES.boolean,
 };
 
 /** The validation rules for `StateReadOptions`. */

@@ -108,6 +108,8 @@ export interface EtcdServerOptions extends ReplicateOptions {
   readonly clientUrl: string;
   /** The name in the member list, such as the host name. With the URL, it determines the ID. */
   readonly name: string;
+  /** Called after each command, including those that a starting replica replays. */
+  readonly onProgress?: () => void;
   /** Smaller limits for a test. All servers of a cluster must have the same limits. */
   readonly limits?: SizeLimits;
 }
@@ -175,10 +177,11 @@ export class EtcdServer implements EtcdApi {
    */
   static async start(options: EtcdServerOptions): Promise<EtcdServer> {
     const { client, clock, clientUrl: _url, name: _name, ...rest } = options;
-    const { limits = SIZE_LIMITS, ...replicateOptions } = rest;
+    const { limits = SIZE_LIMITS, onProgress, ...replicateOptions } = rest;
     let server: EtcdServer | null = null;
     const results = new RecentResults(clock);
     const onApplied = (change: StoreChange, index: LogIndex, result: StoreResult): void => {
+      onProgress?.();
       results.add(index, result);
       if (server !== null) server.#handleChange(change);
     };
@@ -197,6 +200,11 @@ export class EtcdServer implements EtcdApi {
       options.signal?.throwIfAborted();
       throw error;
     }
+  }
+
+  /** False while the replica cannot reach a leader that has a quorum. */
+  get hasLeader(): boolean {
+    return this.#leaderMonitor.hasLeader;
   }
 
   /** Ends all streams and closes the replica, which may first write a snapshot. Never rejects. */

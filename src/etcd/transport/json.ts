@@ -39,12 +39,8 @@ const HTTP_STATUS: Readonly<Record<GrpcStatus, number>> = {
   [GRPC_STATUS.unavailable]: 503,
 };
 
-/**
- * Creates a server that does not listen. Pass it sockets with its `connection` event.
- *
- * @param identify - Returns the body for `GET /raft`. That path is not part of etcd's API.
- */
-export function createJsonServer(registry: CallRegistry, identify: () => object): Server {
+/** Creates a server that does not listen. Pass it sockets with its `connection` event. */
+export function createJsonServer(registry: CallRegistry): Server {
   const machineName = hostname();
   const pipelined = new WeakMap<Socket, number>();
   // Like etcd, the server never closes an idle connection, because a client that is about to reuse
@@ -54,7 +50,7 @@ export function createJsonServer(registry: CallRegistry, identify: () => object)
     // A failed request or response also emits `close`, which ends its call.
     request.on("error", ignore);
     response.on("error", ignore);
-    const handle = (): void => handleRequest(registry, machineName, identify, request, response);
+    const handle = (): void => handleRequest(registry, machineName, request, response);
     if (response.socket !== null) return handle();
     // Pipelined requests run one after the other, so that a read sees the write before it.
     const { socket } = request;
@@ -72,7 +68,6 @@ export function createJsonServer(registry: CallRegistry, identify: () => object)
 function handleRequest(
   registry: CallRegistry,
   machineName: string,
-  identify: () => object,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
@@ -83,8 +78,6 @@ function handleRequest(
   const denial = checkLocalRequest(toRequestHeaders(headers), machineName);
   if (denial !== null)
     return sendError(response, new EtcdError(GRPC_STATUS.permissionDenied, denial));
-  if (path === "/raft" && request.method === "GET")
-    return sendJson(response, 200, Buffer.from(JSON.stringify(identify())));
   const method = findMethod(API_PATH.exec(path)?.[1] ?? "");
   if (method === null) {
     const message = /^\/v2(\/|$)/.test(path)

@@ -33,8 +33,6 @@ export interface ListenOptions {
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
   readonly api: EtcdApi;
-  /** Returns the body for `GET /raft`, by which `raft kv` checks the cluster behind the port. */
-  readonly identify?: () => object;
   /** Receives errors that `api` should not have thrown. The client gets the status "internal". */
   readonly onInternalError?: (error: unknown) => void;
   /** The source of the timeouts. The default is the system's clock. */
@@ -62,7 +60,7 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
   const { api, clock = systemClock, onInternalError = ignore } = options;
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   const registry = new CallRegistry(api, clock, limits, onInternalError);
-  const connections = new Connections(registry, limits.maxConnections, options.identify);
+  const connections = new Connections(registry, limits.maxConnections);
   const servers = await listenOnLoopback(options.port, (socket) => connections.accept(socket));
   const expire = (): void => {
     registry.expireCalls();
@@ -96,11 +94,11 @@ class Connections {
   /** The connections that have not shown a valid request yet, oldest first, and their timers. */
   readonly #unproven = new Map<Socket, () => void>();
 
-  constructor(registry: CallRegistry, maxConnections: number, identify = (): object => ({})) {
+  constructor(registry: CallRegistry, maxConnections: number) {
     this.#clock = registry.clock;
     this.#maxConnections = maxConnections;
     this.#grpc = createGrpcServer(registry);
-    this.#json = createJsonServer(registry, identify);
+    this.#json = createJsonServer(registry);
     this.#json.on("request", (request) => this.#stopTimer(request.socket));
     this.#grpc.on("session", (session) => {
       this.#sessions.add(session);

@@ -25,7 +25,6 @@ describe("ApiGate", () => {
   it("forwards a waiting call when a server starts", async () => {
     const { gate, server } = setUp();
     const response = gate.api.status({}, CALL);
-    await gate.demanded;
     gate.open(server);
     expect(await response).toEqual({ version: "v" });
   });

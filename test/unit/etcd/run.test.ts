@@ -1,9 +1,9 @@
-/** Tests how `runEtcd` replaces a server whose replica has stopped. */
+/** Tests how `StoreService` replaces a server whose replica has stopped, and what it reports. */
 
 import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { type EtcdEvent, runEtcd } from "../../../src/etcd/run.ts";
+import { type EtcdEvent, StoreService, type StoreServiceOptions } from "../../../src/etcd/run.ts";
 import { EtcdServer } from "../../../src/etcd/server/server.ts";
 import { type RaftClient, RaftError } from "../../../src/index.ts";
 import { systemClock } from "../../../src/os/clock.ts";
@@ -14,34 +14,37 @@ const TRIMMED = new RaftError("TRIMMED", "fell behind", {
   details: { requestedIndex: 2, firstIndex: 9 },
 });
 
-/** Runs `runEtcd` on a real port, with fake servers that the test can stop. */
-async function start() {
+/** Runs a `StoreService` on a real port, with fake servers that the test can stop. */
+async function start(options: Partial<StoreServiceOptions> = {}) {
   const replicas: PromiseWithResolvers<void>[] = [];
   const spy = vi.spyOn(EtcdServer, "start").mockImplementation(async () => {
     replicas.push(Promise.withResolvers());
-    return stub<EtcdServer>({ stopped: replicas.at(-1)!.promise, close: async () => {} });
+    return stub<EtcdServer>({
+      stopped: replicas.at(-1)!.promise,
+      close: async () => {},
+      usage: () => stub({}),
+      hasLeader: true,
+    });
   });
   const rows = [{ name: "etcd", id: 2, snapshot: null, retainedBytes: 0, version: 1 }];
   const client = stub<RaftClient>({ stateMachines: async () => rows, close: async () => {} });
   const events: EtcdEvent[] = [];
-  const controller = new AbortController();
-  const outcome = runEtcd({
-    ...{ port: 0, identify: () => ({}), name: "host", isOnDemand: false, clock: systemClock },
+  const service = await StoreService.start({
+    ...{ port: 0, name: "host", isStandalone: true, clock: systemClock, onProgress: () => {} },
     connect: async () => client,
-    signal: controller.signal,
     onEvent: (event) => void events.push(event),
+    ...options,
   });
   onTestFinished(async () => {
-    controller.abort();
-    await outcome;
+    await service.close();
     spy.mockRestore();
   });
-  await until("a server runs", () => events.length === 2);
-  const { port } = events.find((event) => event.type === "listening")!;
-  return { replicas, rows, events, outcome, port };
+  await until("a server runs", () => events.at(-1)?.type === "serving");
+  const port = events.find((event) => event.type === "listening")?.port ?? 0;
+  return { replicas, rows, events, service, port, spy };
 }
 
-describe("runEtcd", () => {
+describe("StoreService", () => {
   it("closes all connections and starts a new server if a trim overtakes the replica", async () => {
     const { replicas, events, port } = await start();
     const socket = connect(port, "127.0.0.1");
@@ -54,10 +57,29 @@ describe("runEtcd", () => {
   });
 
   it("does not create the state machine again if the replica has missed its deletion", async () => {
-    const { replicas, rows, outcome } = await start();
+    const { replicas, rows, events, service } = await start();
     rows.pop();
     replicas[0]!.reject(TRIMMED);
-    expect(await outcome).toBe("deleted");
+    await service.ended;
+    expect(events.at(-1)).toEqual({ type: "deleted" });
     expect(replicas).toHaveLength(1);
+  });
+
+  it("opens no port and may not create the store if it has no port", async () => {
+    const { service, events, spy } = await start({ port: null, isStandalone: false });
+    expect(events).toEqual([{ type: "serving" }]);
+    expect(service.status()).toMatchObject({ address: null, state: "serving" });
+    expect(spy.mock.calls).toMatchObject([[{ mustExist: true }]]);
+  });
+
+  it.each([
+    ["waiting", new RaftError("BUSY", "the leader is busy")],
+    ["down", new RaftError("CORRUPT_RESPONSE", "the entries are corrupt")],
+  ])("reports the state %s after a start has failed with %s", async (state, error) => {
+    const { service, replicas, spy } = await start();
+    spy.mockRejectedValue(error);
+    replicas[0]!.reject(TRIMMED);
+    await until("the start has failed", () => service.status().state === state);
+    expect(service.status().problem).toBe(state === "down" ? error.message : null);
   });
 });

@@ -1,0 +1,208 @@
+/**
+ * Runs the services of `raft up` as child processes, so that no request of their clients delays the
+ * node's event loop. A child is an ordinary `raft http`, `raft etcd` or `raft ui`. This file has
+ * their command lines and log messages, and src/service has their life cycle.
+ */
+
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice } from "../../diagnostics/format.ts";
+import type { ParentStatus } from "../../http/parent-node.ts";
+import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
+import type { NodeServices, RunningNode } from "../../node/types.ts";
+import type { ServiceReport } from "../../protocol/status-report.ts";
+import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
+import { type HostOptions, ServiceHost } from "../../service/host.ts";
+import type { CommandContext } from "../command.ts";
+import type { LogLevel } from "../output/log-events.ts";
+import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
+
+/** The command of each service, which is also the prefix of its log events, and its name. */
+const SERVICES = {
+  http: { command: "http", title: "the HTTP gateway" },
+  store: { command: "etcd", title: "the etcd server" },
+  ui: { command: "ui", title: "the server of the page" },
+} as const;
+
+/** One service that `raft up` runs beside its nodes. */
+export interface ServiceSettings {
+  readonly kind: ServiceReport["kind"];
+  /** The URL that the user has chosen. A store service without one runs only if a store exists. */
+  readonly address: string | null;
+  /** The arguments of the command. */
+  readonly args: readonly string[];
+}
+
+/** The settings that `raft up` passes on to each of its services. */
+interface InheritedSettings {
+  /** The nodes to contact directly. If there are none, the service's environment decides. */
+  readonly peers: readonly string[];
+  readonly loopbackOnly: boolean;
+  readonly logLevel: LogLevel;
+}
+
+/** The services of one `raft up`. There are none until `start` is called. */
+export class Services implements NodeServices {
+  /** The services of the parent process of `--local`, which this node reports on its behalf. */
+  shared: readonly ServiceReport[] = [];
+  readonly #context: CommandContext;
+  readonly #log: Logger;
+  readonly #hosts = new Map<ServiceReport["kind"], ServiceHost>();
+
+  constructor(context: CommandContext, log: Logger) {
+    this.#context = context;
+    this.#log = log;
+  }
+
+  /**
+   * Starts the services. Resolves when each is listening or has failed, or after 5 s.
+   *
+   * @param node - The node that runs in this process, or null for `up --local`.
+   */
+  async start(
+    services: readonly ServiceSettings[],
+    inherited: InheritedSettings,
+    node: RunningNode | null,
+  ): Promise<void> {
+    for (const service of services) {
+      const { kind, address } = service;
+      const options: HostOptions = {
+        kind,
+        address,
+        spawn: () => spawnService(service, inherited, node, this.#context),
+        isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
+        describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
+        ...relayLog(service, this.#log),
+      };
+      this.#hosts.set(kind, new ServiceHost(options, this.#context.clock));
+    }
+    await Promise.all([...this.#hosts.values()].map(({ started }) => started));
+  }
+
+  reports(): readonly ServiceReport[] {
+    const own = [...this.#hosts.values()].flatMap((host) => host.report() ?? []);
+    return [...own, ...this.shared];
+  }
+
+  callStore(body: Uint8Array, respond: (body: Uint8Array | null) => void): void {
+    void Promise.resolve(this.#hosts.get("store")?.call(body) ?? null).then(respond);
+  }
+
+  /** Lets the services respond to their pending requests, and resolves when they have exited. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#hosts.values()].map((host) => host.stop()));
+  }
+
+  async #describe(node: RunningNode, withMetrics: boolean): Promise<ParentStatus> {
+    if (!withMetrics) return { report: node.report(), measures: node.stats() };
+    // Import lazily, so that a node whose metrics are never requested does not load prom-client.
+    const { formatProcessMetrics } = await import("./process-metrics.ts");
+    const processMetrics = await formatProcessMetrics();
+    const metrics = await node.metrics();
+    const storeRequests = this.#hosts.get("store")?.requests() ?? [];
+    return {
+      report: node.report(),
+      measures: node.stats(),
+      metrics,
+      processMetrics,
+      storeRequests,
+    };
+  }
+}
+
+/**
+ * Returns a logger that repeats the address of the page in the "ready" message, which is where the
+ * user looks for what to do next. The nodes do not know that address.
+ */
+export function withPageAddress(log: Logger): Logger {
+  let url: unknown = null;
+  return (record) => {
+    if (record.event === "ui.listening") url = record.fields?.["url"];
+    if (record.event !== "node.ready" || typeof url !== "string") return log(record);
+    const message = `${record.message}\n${advice("Watch the cluster in your browser:", url)}`;
+    log({ ...record, message });
+  };
+}
+
+/** Logs that the page ends together with the nodes, and names the command that outlives them. */
+export function logPageEnd(log: Logger, suggestions: CommandSuggestions): void {
+  const message = advice(
+    "no longer serving the page, because this command is exiting\nFor a page that does not depend on any node, run:",
+    suggestions.command("ui"),
+  );
+  log({ event: "ui.stopped", message });
+}
+
+function isOnDemand({ kind, address }: ServiceSettings): boolean {
+  return kind === "store" && address === null;
+}
+
+function spawnService(
+  { kind, args }: ServiceSettings,
+  { peers, loopbackOnly, logLevel }: InheritedSettings,
+  node: RunningNode | null,
+  { selfCommand, machine }: CommandContext,
+): ChildProcessWithoutNullStreams {
+  const peerArgs = peers.length === 0 ? [] : [`--peers=${peers.join(",")}`];
+  const [program = "", ...selfArgs] = selfCommand;
+  const report = node?.report();
+  const parent: ParentInfo = { nodeId: report?.id ?? null, clusterId: report?.clusterId ?? null };
+  return spawn(program, [...selfArgs, SERVICES[kind].command, ...args, ...peerArgs], {
+    argv0: process.argv0,
+    windowsHide: true,
+    env: {
+      ...machine.environment,
+      [PARENT_VARIABLE]: JSON.stringify(parent),
+      RAFT_LOG_FORMAT: "json",
+      RAFT_LOG_LEVEL: logLevel,
+      ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
+    },
+    // Ctrl-C reaches only the parent, which stops the services first and the node second.
+    detached: true,
+  });
+}
+
+/** Adds a service's log and its exits to `log`. A start that keeps failing is logged only once. */
+function relayLog(
+  service: ServiceSettings,
+  log: Logger,
+): Pick<HostOptions, "onLogLine" | "onStarted" | "explainExit"> {
+  const { command } = SERVICES[service.kind];
+  const title = isOnDemand(service) ? "the store service" : SERVICES[service.kind].title;
+  const portAdvice =
+    service.address === null
+      ? ""
+      : `\nTo change the port, restart with another --${command} PORT. To close it, use --${command} off.`;
+  /** The messages that were logged since a process last started successfully. */
+  const logged = new Set<string>();
+  let hasStarted = false;
+  /** The error with which the current process is ending. */
+  let failure: string | null = null;
+  const logOnce = (record: LogMessage): void => {
+    if (hasStarted || !logged.has(record.message)) log(record);
+    if (!hasStarted) logged.add(record.message);
+  };
+  return {
+    onStarted() {
+      hasStarted = true;
+      logged.clear();
+    },
+    onLogLine(line) {
+      const record = parseChildLine(line);
+      // Only the service has failed, and the parent process keeps running.
+      const event = `${command}.failed` as const;
+      if (record.event !== "process.failed" && record.event !== event) return logOnce(record);
+      const message = `${record.message}${portAdvice}`;
+      if (record.event === "process.failed") failure = message;
+      logOnce({ ...record, event, message });
+    },
+    explainExit(outcome) {
+      const message = `${title} ${outcome}; it will be restarted automatically`;
+      const problem = failure ?? message;
+      hasStarted = false;
+      failure = null;
+      logOnce({ event: `${command}.restarting`, message });
+      return problem;
+    },
+  };
+}

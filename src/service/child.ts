@@ -1,0 +1,105 @@
+/** Runs a service in this process, by itself or as a child of `raft up`. */
+
+import { once } from "node:events";
+import type { ClusterId, NodeId } from "../base/types.ts";
+import type { Clock } from "../os/clock.ts";
+import { dieWithParent } from "../os/posix/process-tree.ts";
+import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
+import { PROBE_INTERVAL_MS } from "./hang-detector.ts";
+import type { Service } from "./service.ts";
+
+/**
+ * The environment variable in which a child receives its {@link ParentInfo} as JSON. The name must
+ * not change, because a child recognizes a parent of an older release by it.
+ */
+export const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
+
+/** The node in the parent process. Both IDs are null for `up --local`, which runs no node. */
+export interface ParentInfo {
+  readonly nodeId: NodeId | null;
+  /** The cluster that the child must serve. Null if the parent has no bootstrapped node. */
+  readonly clusterId: ClusterId | null;
+}
+
+/**
+ * Runs a started service until `signal` is aborted, the parent tells it to stop or exits, or it
+ * ends by itself. Closes the service in each case.
+ *
+ * @throws The error with which the service has failed.
+ */
+export async function runService(
+  service: Service,
+  parent: ParentLink | null,
+  signal: AbortSignal,
+): Promise<void> {
+  parent?.attach(service);
+  const interrupted = signal.aborted ? Promise.resolve() : once(signal, "abort");
+  try {
+    await Promise.race([service.ended, interrupted, parent?.closed ?? interrupted]);
+  } finally {
+    await service.close();
+  }
+}
+
+/** A service's connection to `raft up`. It owns this process's standard input and output. */
+export class ParentLink implements ParentInfo {
+  readonly nodeId: NodeId | null;
+  readonly clusterId: ClusterId | null;
+  /** A promise that resolves when the parent tells the service to stop, or exits. */
+  readonly closed: Promise<void>;
+  readonly #clock: Clock;
+  readonly #pipe: Pipe<ServiceMethods, ParentMethods>;
+  /** The pending `describeNode` requests by their argument. */
+  readonly #descriptions = new Map<boolean, Promise<unknown>>();
+  #service: Service | null = null;
+  #lastProgressMs = -Infinity;
+
+  constructor({ nodeId, clusterId }: ParentInfo, clock: Clock) {
+    // A suspended process would not notice that its pipe was closed.
+    dieWithParent();
+    this.nodeId = nodeId;
+    this.clusterId = clusterId;
+    this.#clock = clock;
+    this.#pipe = new Pipe<ServiceMethods, ParentMethods>(process.stdin, process.stdout, {
+      probe: () => this.#service?.status() ?? null,
+      call: (body) => this.#service?.call?.(body) ?? null,
+    });
+    this.closed = this.#pipe.closed;
+  }
+
+  /** Tells the parent that `service` has started, and passes the parent's requests to it. */
+  attach(service: Service): void {
+    this.#service = service;
+    this.reportStatus();
+  }
+
+  /** Tells the parent that the status has changed. Otherwise it learns that at its next probe. */
+  reportStatus(): void {
+    if (this.#service !== null) void this.#pipe.request("status", this.#service.status());
+  }
+
+  /**
+   * Tells the parent that the service is not hung. Call it after each step of long work. It sends
+   * at most one message per probe interval, even if the event loop is blocked.
+   */
+  reportProgress(): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#lastProgressMs < PROBE_INTERVAL_MS) return;
+    this.#lastProgressMs = nowMs;
+    void this.#pipe.request("progress");
+  }
+
+  /**
+   * Requests the state of the parent's node. Resolves with null if the parent is stopping. While
+   * the node is frozen, the promise stays pending and further calls share it.
+   */
+  describeNode(withMetrics: boolean): Promise<unknown> {
+    const response =
+      this.#descriptions.get(withMetrics) ??
+      this.#pipe
+        .request("describeNode", withMetrics)
+        .finally(() => this.#descriptions.delete(withMetrics));
+    this.#descriptions.set(withMetrics, response);
+    return response;
+  }
+}

@@ -1,0 +1,151 @@
+/** Keeps one service of `raft up` running for as long as it is needed, and reports its state. */
+
+import type { ChildProcessWithoutNullStreams } from "node:child_process";
+import { messageOf } from "../base/text.ts";
+import { type Clock, sleep } from "../os/clock.ts";
+import type { ServiceReport } from "../protocol/status-report.ts";
+import { type ProcessListener, ServiceProcess } from "./process.ts";
+import type { ServiceStatus } from "./service.ts";
+
+/** The delay before a restart starts at this minimum and doubles after each exit. */
+const MIN_RESTART_DELAY_MS = 100;
+/** The limit of that delay. The store's is short, because leases expire while it is down. */
+const MAX_RESTART_DELAY_MS = { store: 2_000, http: 10_000, ui: 10_000 } as const;
+/** The maximum time for which the node delays its "ready" message while a service starts. */
+const START_TIMEOUT_MS = 5_000;
+/** The interval at which the host checks whether its service is needed. A request also does. */
+const DEMAND_CHECK_INTERVAL_MS = 500;
+
+const UNRESPONSIVE_PROBLEM =
+  "its process does not respond\nIt may be busy. If it hangs, the node restarts it automatically.";
+
+/** The settings and callbacks of a {@link ServiceHost}. */
+export interface HostOptions extends ProcessListener {
+  readonly kind: ServiceReport["kind"];
+  /** The URL to report while no process runs, or null if it is unknown or there is none. */
+  readonly address: string | null;
+  /** Starts a process that calls `runService`. If it throws, the host tries again later. */
+  readonly spawn: () => ChildProcessWithoutNullStreams;
+  /** Reports whether the service should run now. By default, it always runs. */
+  readonly isNeeded?: (() => boolean) | undefined;
+  /**
+   * Called after each exit that the host has not asked for, with a text such as "exited with code
+   * 8". Returns the problem to report until the service has started again.
+   */
+  readonly explainExit: (outcome: string) => string;
+}
+
+/** Starts the processes of one service, one after another, until `stop` is called. */
+export class ServiceHost {
+  /** Resolves when the service has started, has failed or is not needed, or else after 5 s. */
+  readonly started: Promise<void>;
+  readonly #options: HostOptions;
+  readonly #clock: Clock;
+  readonly #firstAttempt = new AbortController();
+  /** The current period of demand, which ends when `demand` is aborted. Null between two. */
+  #period: { readonly demand: AbortController; readonly ended: Promise<void> } | null = null;
+  #process: ServiceProcess | null = null;
+  /** The reason for the last exit in this period, or null if there was none. */
+  #problem: string | null = null;
+  #restarts = 0;
+  #isStopped = false;
+
+  constructor(options: HostOptions, clock: Clock) {
+    this.#options = options;
+    this.#clock = clock;
+    this.started = sleep(clock, START_TIMEOUT_MS, this.#firstAttempt.signal);
+    this.#watchDemand();
+    if (this.#period === null) this.#firstAttempt.abort();
+  }
+
+  /** Returns the state of the service, or null if the service is not needed. */
+  report(): ServiceReport | null {
+    if (this.#period === null || this.#period.demand.signal.aborted) return null;
+    const { kind, address } = this.#options;
+    const problem = this.#problem;
+    const state = problem === null ? "starting" : "down";
+    const absent: ServiceStatus = { address, state, problem, store: null };
+    const { requests: _, ...status } = this.#process?.status ?? absent;
+    const report = { kind, ...status, restarts: this.#restarts };
+    // A process that starts or loads is expected to be busy, and its state already shows that.
+    const isLoading = status.state === "starting" || status.state === "loading";
+    if (this.#process?.isUnresponsive !== true || isLoading) return report;
+    return {
+      ...report,
+      state: "down",
+      problem: status.problem ?? UNRESPONSIVE_PROBLEM,
+      store: null,
+    };
+  }
+
+  /** See {@link ServiceProcess.call}. */
+  call(body: Uint8Array): Promise<Uint8Array | null> {
+    if (this.#period === null) this.#checkDemand();
+    return this.#process?.call(body) ?? Promise.resolve(null);
+  }
+
+  /** Returns the statistics of the current process as of its last probe, if it keeps any. */
+  requests(): ServiceStatus["requests"] {
+    return this.#process?.status?.requests;
+  }
+
+  /** Lets the service respond to its pending requests, and resolves when it has exited. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#firstAttempt.abort();
+    this.#checkDemand();
+    await this.#period?.ended;
+  }
+
+  #watchDemand(): void {
+    this.#checkDemand();
+    if (!this.#isStopped && this.#options.isNeeded !== undefined)
+      this.#clock.after(DEMAND_CHECK_INTERVAL_MS, () => this.#watchDemand());
+  }
+
+  #checkDemand(): void {
+    if (this.#isStopped || this.#options.isNeeded?.() === false)
+      return this.#period?.demand.abort();
+    if (this.#period !== null) return;
+    const demand = new AbortController();
+    demand.signal.addEventListener("abort", () => void this.#process?.stop());
+    const ended = this.#supervise(demand.signal).then(() => {
+      this.#period = null;
+      this.#problem = null;
+    });
+    this.#period = { demand, ended };
+  }
+
+  async #supervise(signal: AbortSignal): Promise<void> {
+    const clock = this.#clock;
+    const maxDelayMs = MAX_RESTART_DELAY_MS[this.#options.kind];
+    for (let delayMs = MIN_RESTART_DELAY_MS; !signal.aborted; delayMs *= 2) {
+      const startedMs = clock.monotonicMs();
+      const outcome = await this.#runProcess();
+      if (signal.aborted) return;
+      this.#problem = this.#options.explainExit(outcome);
+      this.#restarts++;
+      this.#firstAttempt.abort();
+      const wasStable = clock.monotonicMs() - startedMs > maxDelayMs;
+      delayMs = wasStable ? MIN_RESTART_DELAY_MS : Math.min(delayMs, maxDelayMs);
+      await sleep(clock, delayMs, signal);
+    }
+  }
+
+  /** Runs one process, and resolves with a description of how it has ended. */
+  async #runProcess(): Promise<string> {
+    const options = this.#options;
+    const onStarted = (): void => {
+      options.onStarted();
+      this.#firstAttempt.abort();
+    };
+    try {
+      this.#process = new ServiceProcess(options.spawn(), this.#clock, { ...options, onStarted });
+      return await this.#process.exited;
+    } catch (error) {
+      return `failed to start: ${messageOf(error)}`;
+    } finally {
+      this.#process = null;
+    }
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Carries requests in both directions between `raft up` and one of its services, over the service's
+ * standard input and output. A message is a length of four bytes and a structured clone. The format
+ * may change freely, because both processes are the same build.
+ */
+
+import type { Readable, Writable } from "node:stream";
+import { deserialize, serialize } from "node:v8";
+import type { ServiceStatus } from "./service.ts";
+
+const LENGTH_BYTES = 4;
+/** The size of the unwritten messages at which a pipe sends null instead of further bytes. */
+const MAX_UNSENT_BYTES = 64 << 20;
+
+/** The requests that a service handles. */
+export type ServiceMethods = {
+  readonly probe: () => ServiceStatus | null;
+  readonly call: (body: Uint8Array) => Promise<Uint8Array | null> | null;
+};
+
+/** The requests that `raft up` handles. */
+export type ParentMethods = {
+  /** Announces a new status without waiting for the next probe. */
+  readonly status: (status: ServiceStatus) => void;
+  /** Announces that the service is completing work, although it may not respond to probes. */
+  readonly progress: () => void;
+  /** Returns the state of the node, for the HTTP gateway. */
+  readonly describeNode: (withMetrics: boolean) => unknown;
+};
+
+type Methods = Readonly<Record<string, (argument: never) => unknown>>;
+
+/** A request, or the response to the request with the same ID if the method is null. */
+type Message = readonly [id: number, method: string | null, value: unknown];
+
+/** One end of a pipe. It never blocks. The caller must limit its pending requests. */
+export class Pipe<Local extends Methods, Remote extends Methods> {
+  /** A promise that resolves when the other process has closed its end, or has exited. */
+  readonly closed: Promise<void>;
+  readonly #output: Writable;
+  readonly #methods: Local;
+  readonly #pending = new Map<number, (value: never) => void>();
+  #nextId = 0;
+  #unsentBytes = 0;
+  #isClosed = false;
+  /** The received bytes that do not form a complete message yet. */
+  #chunks: Buffer[] = [];
+  #missingBytes = LENGTH_BYTES;
+
+  /** @param methods - The handlers for the requests of the other process. They must not throw. */
+  constructor(input: Readable, output: Writable, methods: Local) {
+    this.#output = output;
+    this.#methods = methods;
+    // A write fails if the other process has exited, which also ends the input.
+    output.on("error", () => undefined);
+    input.on("data", (chunk: Buffer) => this.#handleChunk(chunk));
+    this.closed = new Promise((resolve) => {
+      for (const event of ["end", "close", "error"]) input.on(event, () => resolve());
+    });
+    void this.closed.then(() => {
+      this.#isClosed = true;
+      for (const resolve of this.#pending.values()) resolve(null as never);
+      this.#pending.clear();
+    });
+  }
+
+  /** Calls a method of the other process. Resolves with null if the pipe closes first. */
+  request<Name extends keyof Remote & string>(
+    method: Name,
+    ...[argument]: Parameters<Remote[Name]>
+  ): Promise<Awaited<ReturnType<Remote[Name]>> | null> {
+    if (this.#isClosed || this.#output.writableEnded) return Promise.resolve(null);
+    return new Promise((resolve) => {
+      const id = this.#nextId++;
+      this.#pending.set(id, resolve);
+      this.#send([id, method, argument]);
+    });
+  }
+
+  #send([id, method, value]: Message): void {
+    if (this.#output.writableEnded) return;
+    // The clone of a view would include the whole buffer behind it.
+    const body = serialize([
+      id,
+      method,
+      value instanceof Uint8Array ? new Uint8Array(value) : value,
+    ]);
+    const length = Buffer.alloc(LENGTH_BYTES);
+    length.writeUInt32LE(body.length);
+    this.#unsentBytes += body.length;
+    this.#output.write(Buffer.concat([length, body]), () => (this.#unsentBytes -= body.length));
+  }
+
+  #handleChunk(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#missingBytes -= chunk.length;
+    if (this.#missingBytes > 0) return;
+    let bytes = Buffer.concat(this.#chunks);
+    const messages: Message[] = [];
+    for (;;) {
+      const end = LENGTH_BYTES + (bytes.length < LENGTH_BYTES ? 0 : bytes.readUInt32LE());
+      this.#missingBytes = end - bytes.length;
+      if (this.#missingBytes > 0) break;
+      messages.push(deserialize(bytes.subarray(LENGTH_BYTES, end)) as Message);
+      bytes = bytes.subarray(end);
+    }
+    this.#chunks = [bytes];
+    for (const message of messages) void this.#handleMessage(message);
+  }
+
+  async #handleMessage([id, method, value]: Message): Promise<void> {
+    if (method === null) {
+      this.#pending.get(id)?.(value as never);
+      this.#pending.delete(id);
+      return;
+    }
+    const result = await this.#methods[method]!(value as never);
+    const isFull = result instanceof Uint8Array && this.#unsentBytes >= MAX_UNSENT_BYTES;
+    this.#send([id, null, isFull ? null : result]);
+  }
+}

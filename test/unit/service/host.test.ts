@@ -1,0 +1,142 @@
+/** Tests `ServiceHost` with real child processes. The tests decide when its timers fire. */
+
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { type Clock, systemClock } from "../../../src/os/clock.ts";
+import { isSuspended } from "../../../src/os/process.ts";
+import {
+  HangDetector,
+  MAX_IDLE_PROBES,
+  UNRESPONSIVE_PROBES,
+} from "../../../src/service/hang-detector.ts";
+import { type HostOptions, ServiceHost } from "../../../src/service/host.ts";
+import { MAX_PENDING_BYTES, MAX_PENDING_CALLS } from "../../../src/service/process.ts";
+import { noProcReason } from "../../bench/process-use.ts";
+import { until } from "../../support/e2e/wait.ts";
+
+const PROGRAM = join(import.meta.dirname, "../../support/service/echo-service.ts");
+
+async function start(options: Partial<HostOptions> = {}) {
+  const timers = new Set<() => void>();
+  let nowMs = 0;
+  const clock: Clock = {
+    ...systemClock,
+    monotonicMs: () => nowMs,
+    after: (_, run) => (timers.add(run), () => timers.delete(run)),
+    defer: (run) => run(),
+  };
+  /** Fires all timers `count` times, each time an hour late, as after a pause of the node. */
+  const tick = (count = 1): void => {
+    for (let round = 0; round < count; round++) {
+      nowMs += 3_600_000;
+      for (const run of Array.from(timers)) if (timers.delete(run)) run();
+    }
+  };
+  const children: ChildProcessWithoutNullStreams[] = [];
+  const host = new ServiceHost(
+    {
+      kind: "store",
+      address: null,
+      spawn: () => (children.push(spawn(process.execPath, [PROGRAM])), children.at(-1)!),
+      explainExit: (outcome) => outcome,
+      ...{ onLogLine: console.error, onStarted: () => {}, describeNode: () => null },
+      ...options,
+    },
+    clock,
+  );
+  onTestFinished(() => children.forEach((child) => child.kill("SIGKILL")));
+  const call = (text: string) => host.call(Buffer.from(text));
+  const serving = () => until("the service responds", () => call("hello"));
+  const suspend = async (): Promise<void> => {
+    await serving();
+    children[0]!.kill("SIGSTOP");
+    await until("the process is suspended", () => isSuspended(children[0]!.pid!));
+  };
+  await host.started;
+  return { host, children, tick, call, serving, suspend };
+}
+
+describe.skipIf(noProcReason())("ServiceHost", () => {
+  it("relays concurrent requests of any size, while another one is pending", async () => {
+    const { host, call } = await start();
+    void call("hold");
+    const bodies = [0, 1, 4 << 20, 70_000, 5].map((length) => randomBytes(length));
+    const responses = await Promise.all(bodies.map((body) => host.call(body)));
+    expect(bodies.every((body, index) => body.equals(responses[index]!))).toBe(true);
+  });
+
+  it.each([
+    ["number", MAX_PENDING_CALLS, 1],
+    ["size", 32, MAX_PENDING_BYTES / 32],
+  ])(
+    "limits the %s of the requests to a frozen process, without blocking",
+    async (_, count, size) => {
+      const { host, children, call, suspend } = await start();
+      await suspend();
+      const pending = Array.from({ length: count }, () => host.call(new Uint8Array(size)));
+      expect(await call("one more")).toBeNull();
+      children[0]!.kill("SIGCONT");
+      expect((await Promise.all(pending)).every((body) => body?.length === size)).toBe(true);
+      expect(await call("one more")).not.toBeNull();
+    },
+  );
+
+  it("fails the pending requests after an exit, and reports it until a new process runs", async () => {
+    const { host, call, tick, serving } = await start();
+    expect(await Promise.all([call("hold"), call("exit")])).toEqual([null, null]);
+    await until("the exit is reported", () => host.report()?.state === "down");
+    tick();
+    expect(host.report()).toMatchObject({ state: "down", problem: "exited with code 3" });
+    await serving();
+    expect(host.report()).toMatchObject({ state: "serving", problem: null, restarts: 1 });
+  });
+
+  it("reports a suspended process first, and restarts it later", async () => {
+    const { host, call, tick, suspend, serving } = await start();
+    await suspend();
+    tick(UNRESPONSIVE_PROBES);
+    expect(host.report()?.state).toBe("serving");
+    tick();
+    expect(host.report()).toMatchObject({ state: "down", restarts: 0 });
+    expect(await call("hello")).toBeNull();
+    tick(MAX_IDLE_PROBES);
+    await until("the process was killed", () => host.report()?.restarts === 1);
+    expect(host.report()?.problem).toContain("suspended or blocked for 10 s");
+    tick();
+    await serving();
+  });
+
+  it("learns of the progress of a process whose event loop is blocked", async () => {
+    const { call, serving } = await start();
+    await serving();
+    const spy = vi.spyOn(HangDetector.prototype, "handleProgress");
+    onTestFinished(() => spy.mockRestore());
+    void call("work");
+    await until("progress is reported twice", () => spy.mock.calls.length >= 2);
+  });
+
+  it("runs a process only while the service is needed", async () => {
+    let isNeeded = false;
+    const { host, children, tick, serving } = await start({ isNeeded: () => isNeeded });
+    tick();
+    expect([host.report(), children]).toEqual([null, []]);
+    isNeeded = true;
+    await serving();
+    isNeeded = false;
+    tick();
+    await until("the process has exited", () => children[0]!.exitCode === 0);
+    isNeeded = true;
+    await serving();
+    expect(host.report()).toMatchObject({ state: "serving", restarts: 0 });
+  });
+
+  it("reports a program that cannot be started", async () => {
+    const { host } = await start({ spawn: () => spawn(`${PROGRAM}.missing`) });
+    expect(host.report()).toMatchObject({
+      state: "down",
+      problem: expect.stringContaining("failed to start"),
+    });
+  });
+});
