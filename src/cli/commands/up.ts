@@ -60,6 +60,7 @@ import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withVariables } from "../up/option-variables.ts";
 import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
+import { requireSameBuild } from "../up/service-command.ts";
 import { printUnit } from "../up/service-setup.ts";
 
 /** The declaration of `raft up`. */
@@ -113,6 +114,7 @@ export const upCommand: RaftCommand = {
     // Open the JSON logger early, so that a startup error is also logged as JSON.
     if (format === "json" && !given.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
+    if (isLocalChild(context.machine)) requireSameBuild(context);
     const resolved = resolveOptions(given, logging, context);
     const { args, settings, notice } = resolved;
     if (args.isEnabled("print-systemd-unit")) {

@@ -6,11 +6,7 @@
 import { formatList } from "../../base/lists.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
-import {
-  incompleteReasonOf,
-  RESERVED_NAME,
-  type StateMachineRow,
-} from "../../protocol/state-machines.ts";
+import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
 import type { StoredStateMachines } from "../../storage/offline/inspect.ts";
 
 /** Returns the state machines of which no replica could start from the log. */
@@ -32,11 +28,6 @@ export function formatComplete(stored: StoredStateMachines | null): readonly str
   return rows.length === 0
     ? []
     : [`The log has the complete state of ${formatStateMachineNames(rows)}.`];
-}
-
-/** Reports whether one of the state machines is the key-value store of the etcd servers. */
-export function hasKeyValueStore(rows: readonly { readonly name: string }[] = []): boolean {
-  return rows.some(({ name }) => name === RESERVED_NAME);
 }
 
 /**

@@ -5,12 +5,13 @@
  * nodes stop when the parent exits, even if it is killed.
  */
 
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
+import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -170,18 +171,15 @@ interface NodeProcess {
 
 /** Starts node `id` as a child process that runs this same command line with `--id` added. */
 function startChild(id: NodeId, context: CommandContext, log: Logger): NodeProcess {
-  const [command = "", ...selfArgs] = context.selfCommand;
-  const child = spawn(command, [...selfArgs, ...context.argv.toSpliced(1, 0, `--id=${id}`)], {
-    argv0: process.argv0,
-    windowsHide: true,
+  const child = spawnSameBuild(context, context.argv.toSpliced(1, 0, `--id=${id}`), {
     // The node inherits standard output, on which it tells `raft up -d` that it has started.
     stdio: ["pipe", "inherit", "pipe"],
     env: { ...context.machine.environment, [CHILD_VARIABLE]: String(process.pid) },
     // Ctrl-C reaches only the parent process, which then stops its children in the right order.
     detached: true,
   });
-  child.stdin.on("error", () => undefined);
-  createInterface({ input: child.stderr }).on("line", (line) => {
+  child.stdin!.on("error", () => undefined);
+  createInterface({ input: child.stderr! }).on("line", (line) => {
     const record = parseChildLine(line);
     log({ ...record, fields: { ...record.fields, node: id } });
   });

@@ -1,8 +1,10 @@
 /** The steps that `raft http`, `raft etcd` and `raft ui` share before they start their service. */
 
+import { checkParentBuild } from "../../os/same-build.ts";
 import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/child.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import { dropLinesIfBlocked, type Logger, openLogger, readLogSettings } from "../output/logger.ts";
 
 /** The surroundings of a service's process. */
@@ -37,8 +39,19 @@ export function prepareService(args: ArgumentReader, context: CommandContext): S
   return { parent, openLog };
 }
 
-function connectToParent({ machine, clock }: CommandContext): ParentLink | null {
-  const info = machine.environment[PARENT_VARIABLE];
+/**
+ * Checks that this child process of `raft up` is the same build as its parent.
+ *
+ * @throws {CommandError} If it is not (exit code 8).
+ */
+export function requireSameBuild({ version, machine }: CommandContext): void {
+  const mismatch = checkParentBuild(version, machine.environment, "'raft up'");
+  if (mismatch !== null) throw new CommandError(mismatch, EXIT.rejected);
+}
+
+function connectToParent(context: CommandContext): ParentLink | null {
+  const info = context.machine.environment[PARENT_VARIABLE];
   if (info === undefined) return null;
-  return new ParentLink(JSON.parse(info) as ParentInfo, clock);
+  requireSameBuild(context);
+  return new ParentLink(JSON.parse(info) as ParentInfo, context.clock);
 }

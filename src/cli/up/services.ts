@@ -4,12 +4,13 @@
  * their command lines and log messages, and src/service has their life cycle.
  */
 
-import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
 import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
 import type { NodeServices, RunningNode } from "../../node/types.ts";
+import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
@@ -141,17 +142,14 @@ function spawnService(
   { kind, args }: ServiceSettings,
   { peers, loopbackOnly, logLevel }: InheritedSettings,
   node: RunningNode | null,
-  { selfCommand, machine }: CommandContext,
+  context: CommandContext,
 ): ChildProcessWithoutNullStreams {
   const peerArgs = peers.length === 0 ? [] : [`--peers=${peers.join(",")}`];
-  const [program = "", ...selfArgs] = selfCommand;
   const report = node?.report();
   const parent: ParentInfo = { nodeId: report?.id ?? null, clusterId: report?.clusterId ?? null };
-  return spawn(program, [...selfArgs, SERVICES[kind].command, ...args, ...peerArgs], {
-    argv0: process.argv0,
-    windowsHide: true,
+  return spawnSameBuild(context, [SERVICES[kind].command, ...args, ...peerArgs], {
     env: {
-      ...machine.environment,
+      ...context.machine.environment,
       [PARENT_VARIABLE]: JSON.stringify(parent),
       RAFT_LOG_FORMAT: "json",
       RAFT_LOG_LEVEL: logLevel,
@@ -159,7 +157,7 @@ function spawnService(
     },
     // Ctrl-C reaches only the parent, which stops the services first and the node second.
     detached: true,
-  });
+  }) as ChildProcessWithoutNullStreams;
 }
 
 /** Adds a service's log and its exits to `log`. A start that keeps failing is logged only once. */

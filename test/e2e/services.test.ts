@@ -1,0 +1,109 @@
+/** Tests how `raft up` starts, probes and reports its services. */
+
+import { once } from "node:events";
+import { copyFileSync, rmSync, symlinkSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import type { ServiceReport } from "../../src/protocol/status-report.ts";
+import { childPids, noProcReason } from "../bench/process-use.ts";
+import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+import { executable as currentBuild } from "../support/e2e/process-fixture.ts";
+import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const TIMEOUT = { timeoutMs: 60_000 };
+
+/** Waits until a node reports a service in the given state, and returns that report. */
+async function untilReported(fixture: ProcessFixture, state: ServiceReport["state"]) {
+  const client = await fixture.client();
+  return until(`a service is ${state}`, async () => {
+    const status = await client.status().catch(() => null);
+    const services = status?.reports.flatMap((report) => report.services ?? []);
+    return services?.find((service) => service.state === state);
+  });
+}
+
+async function occupyPort(): Promise<string> {
+  const occupant = createServer().listen(0, "127.0.0.1");
+  onTestFinished(() => void occupant.close());
+  await once(occupant, "listening");
+  return String((occupant.address() as AddressInfo).port);
+}
+
+/** Starts a node with `original`, replaces that file, and kills the node's etcd server. */
+async function replaceExecutable(original: string, replacement: string) {
+  const executable = join(temporaryDirectory("executable"), "raft");
+  copyFileSync(original, executable);
+  const { server } = await startEtcdCluster(createFixture({ executable }), 1);
+  rmSync(executable);
+  symlinkSync(replacement, executable);
+  await server(1).kill();
+  return server(1);
+}
+
+describe.skipIf(noProcReason())("the services of raft up", () => {
+  it("are reported and then restarted if they are frozen, but not if they lack a quorum", async () => {
+    const { fixture, server } = await startEtcdCluster(createFixture(), 2);
+    const withoutQuorum = server(2).pid;
+    await fixture.node(2).pause();
+    await untilReported(fixture, "waiting");
+    await server(1).pause();
+    await untilReported(fixture, "down");
+    await fixture.node(1).waitForLine(/etcd\.restarting.*because it was suspended/);
+    fixture.node(2).resume();
+    await Promise.all([server(1).ready(), server(2).ready()]);
+    expect(server(2).pid).toBe(withoutQuorum);
+  });
+
+  it("are reported by a node of a local cluster if they cannot start", async () => {
+    const fixture = createFixture();
+    fixture.start(["up", "--local", "1", "--http", await occupyPort()]);
+    const { problem } = await untilReported(fixture, "down");
+    expect(problem).toMatch(/already in use[^]*--http off/);
+  });
+
+  it("restart with the node's own build after the executable is replaced", async () => {
+    const server = await replaceExecutable(currentBuild, "/bin/false");
+    await server.ready();
+  });
+
+  it.skipIf(noPreviousReleaseReason)(
+    "ask for a restart under a node of release 1.1.0",
+    async () => {
+      const server = await replaceExecutable(buildRelease("1.1.0"), currentBuild);
+      await server.owner.waitForLine(/etcd\.failed.*Restart 'raft up'/);
+      await expect(server.post("kv/range", { key: btoa("a") })).rejects.toThrow(/connect/i);
+    },
+  );
+});
+
+describe.skipIf(noProcReason())("the store service", () => {
+  it("runs only while the store exists, and opens no port", async () => {
+    const fixture = createFixture();
+    const parent = fixture.start(["up", "--local", "2"]);
+    await parent.ready();
+    const services = (): number[] => childPids(parent.pid).flatMap((pid) => childPids(pid));
+    const { kv } = await fixture.client();
+    expect([childPids(parent.pid).length, services()]).toEqual([2, []]);
+    await kv.put("old", "value", TIMEOUT);
+    await until("each node runs the service", () => services().length === 2);
+    expect(await untilReported(fixture, "serving")).toMatchObject({ kind: "store", address: null });
+
+    await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    await until("the services have exited", () => services().length === 0);
+    const { kv: next } = await fixture.client();
+    await next.put("new", "value", TIMEOUT);
+    expect(await next.get("old", TIMEOUT)).toBeNull();
+    expect(parent.lines.join("\n")).not.toMatch(/etcd\.(restarting|listening|failed)/);
+  });
+
+  it("serves the node's clients although its etcd port is taken", async () => {
+    const fixture = createFixture();
+    await fixture.up(1, "--size", "1", "--etcd", await occupyPort()).ready();
+    const { kv } = await fixture.client();
+    await kv.put("color", "blue", TIMEOUT);
+    expect((await untilReported(fixture, "down")).problem).toContain("already in use");
+  });
+});
