@@ -365,6 +365,22 @@ export const BUGS: readonly Bug[] = [
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
+    name: "native-read-is-stale",
+    description: "A store service replies to a read of client.kv without asking the leader.",
+    file: "src/etcd/server/native-queries.ts",
+    find: "await catchUp(replica, CATCH_UP_TIMEOUT_MS);",
+    replace: "void catchUp;",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "native-committed-write-refused",
+    description: "A committed write whose result does not arrive is reported as safe to retry.",
+    file: "src/client/kv/errors.ts",
+    find: "if (REFUSALS.has(cause.code))",
+    replace: "if (REFUSALS.has(cause.code) || cause.isRetryable)",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
     name: "watch-silent-after-drain",
     description: "A watch whose client was slow once never sends another event.",
     file: "src/etcd/server/watch-stream.ts",

@@ -10,6 +10,7 @@ import { pick } from "../../../src/sim/random-streams.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import type { StoreLog } from "./store-log.ts";
+import { attachStoreService } from "./store-pipe.ts";
 
 /** The events that show whether runs have reached the interesting cases. */
 export const STORE_EVENTS = [
@@ -29,6 +30,10 @@ export const STORE_EVENTS = [
   "watch checked for silence",
   "server started from a snapshot",
   "server overtaken by a trim",
+  "native transaction",
+  "native unknown outcome",
+  "native refused call",
+  "native watch event",
 ] as const;
 
 /** A value of {@link STORE_EVENTS}. */
@@ -60,7 +65,7 @@ const MAX_FAULT_INTERVAL_ELECTIONS = 20;
 /** The longest time for which a server is paused or cut off, in election timeouts. */
 const MAX_FAULT_ELECTIONS = 12;
 
-/** The servers of one store. */
+/** The servers of one store. They are also the store services of the initial nodes. */
 export class StoreServers {
   readonly running = new Set<RunningServer>();
   readonly #cluster: FaultyCluster;
@@ -77,6 +82,11 @@ export class StoreServers {
     this.#limits = limits;
     this.#observer = observer;
     this.#timer = cluster.addClient();
+    for (const machine of cluster.machines.values())
+      attachStoreService(machine, () => {
+        const server = [...this.running][machine.id % SERVER_COUNT];
+        return server && { api: server.api, process: server.program.process };
+      });
   }
 
   /** Whether every process has a server that has started. */

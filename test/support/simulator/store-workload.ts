@@ -32,6 +32,7 @@ import { condition, op, rangeRequest, succeeded, txnRequest } from "../etcd/stor
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { Observations } from "./invariants/invariant.ts";
 import { StoreLog, toVersion } from "./store-log.ts";
+import { NativeStoreClient } from "./store-native-client.ts";
 import {
   type RunningServer,
   type StoreEvent,
@@ -41,6 +42,8 @@ import {
 import { StoreWatcher } from "./store-watcher.ts";
 
 const CALLERS = 5;
+/** The share of the requests and renewals that go through `client.kv`. */
+const NATIVE_SHARE = 0.35;
 const LEASE_HOLDERS = 3;
 const MAX_RENEWALS = 4;
 const LEASE_PREFIX = "/lease/";
@@ -59,6 +62,7 @@ export class StoreWorkload {
   readonly #random: Random;
   readonly #observer: StoreObserver;
   readonly #servers: StoreServers;
+  readonly #native: NativeStoreClient;
   readonly #requests: KvRequests;
   readonly #watchers: readonly StoreWatcher[];
   readonly #operations = new Set<KvOperation>();
@@ -90,9 +94,11 @@ export class StoreWorkload {
     this.#watchers = WATCHED_PREFIXES.map((each) => new StoreWatcher(each, random, this.#observer));
     this.#thinkTimeMs = cluster.plan.timings.heartbeatMs * pick(random, [1, 3]);
     this.#timer = cluster.addClient();
+    const timeoutMs = cluster.electionTimeoutMs * 8;
+    this.#native = new NativeStoreClient(cluster.addClient({ timeoutMs }), this.#observer);
   }
 
-  /** The number of sessions in which servers have appended committed records. */
+  /** The number of sessions in which servers and `client.kv` have appended committed records. */
   get sessionCount(): number {
     return this.#observer.log().sessions.size;
   }
@@ -109,6 +115,8 @@ export class StoreWorkload {
       const watch = () => this.#servers.call((server) => watcher.watch(server, this.#thinkTimeMs));
       this.#observer.spawn(this.#repeat(watch, Infinity));
     }
+    const watchNatively = () => this.#native.call((kv) => this.#native.watch(kv));
+    this.#observer.spawn(this.#repeat(watchNatively, Infinity));
   }
 
   /**
@@ -134,6 +142,10 @@ export class StoreWorkload {
       await until("every watch catches up", () =>
         this.#watchers.every((watcher) => watcher.hasReached(Infinity)),
       );
+      // Operators may have replaced every node that has a service.
+      const members = () => cluster.leaders()[0]?.node?.replica?.core.configuration.members;
+      const lacksServices = () => members()?.every(({ id }) => id > cluster.plan.nodes) === true;
+      await until("the native watch catches up", () => this.#native.hasCaughtUp || lacksServices());
       waitingFor = null;
     };
     this.#observer.spawn(this.#timer.sleep(0).then(settle));
@@ -142,10 +154,11 @@ export class StoreWorkload {
     if (waitingFor !== null && !shouldStop())
       this.#report(`all nodes are healed, but timed out waiting until ${waitingFor}`);
     this.#timer.kill();
+    this.#native.program.kill();
     this.#servers.stop();
     const violations = checkKvHistory({
       operations: [...this.#operations],
-      watches: this.#watchers.flatMap(({ records }) => records),
+      watches: [...this.#watchers, this.#native].flatMap(({ records }) => records),
       leases: this.#leases,
       changes: log().changes,
     });
@@ -195,10 +208,10 @@ export class StoreWorkload {
     const { nowNs, count } = this.#observer;
     const operation = { ...request, callNs: nowNs(), response: null as KvResponse | null };
     this.#operations.add(operation);
-    const result = await this.#servers.call(
-      ({ api }) => send(api, request, lease, this.#drawCall()),
-      server,
-    );
+    const isNative = server === undefined && lease === 0n && this.#random() < NATIVE_SHARE;
+    const result = await (isNative
+      ? this.#native.send(request, this.#drawCall().timeoutMs!)
+      : this.#servers.call(({ api }) => send(api, request, lease, this.#drawCall()), server));
     // If a refused write takes effect, the checker finds a revision that no operation explains.
     if (result === "refused call") this.#operations.delete(operation);
     if (typeof result === "string") return false;
@@ -258,7 +271,9 @@ export class StoreWorkload {
       await this.#timer.sleep(ttl * 1_000 * pick(random, [random() / 2, 0.95 + random() / 10]));
       if (this.#cluster.nowMs >= this.#cluster.plan.faultPhaseMs) return;
       const sentNs = nowNs();
-      const renewal = await this.#servers.call(({ api }) => renew(api, id, this.#drawCall()));
+      const renewal = await (random() < NATIVE_SHARE
+        ? this.#native.renew(id)
+        : this.#servers.call(({ api }) => renew(api, id, this.#drawCall())));
       if (typeof renewal === "string") continue;
       count(renewal.ttl === 0 ? "renewal of an expired lease" : "renewal");
       if (renewal.ttl === 0) lease.missingNs = nowNs();
