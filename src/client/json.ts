@@ -14,6 +14,7 @@ import {
   type StateMachineStatus,
 } from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
+import { retentionUnsetOf } from "./status-diagnostics.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
 /**
@@ -152,6 +153,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     })),
     stateMachines:
       newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
+    retentionUnset: retentionUnsetOf(status),
   };
 }
 

@@ -119,3 +119,13 @@ export function bootstrapReports(reports: readonly NodeReport[]): readonly NodeR
   const waiting = reports.filter(({ state }) => state === "waiting");
   return waiting.length > 0 ? waiting : reports;
 }
+
+/** Returns the reports of the members of the newest configuration, highest commit index first. */
+export function memberReports(reports: readonly NodeReport[]): readonly NodeReport[] {
+  const members = newestConfiguration(reports)?.members ?? [];
+  return reports
+    .filter(({ id, incarnation }) =>
+      members.some((member) => member.id === id && member.incarnation === incarnation),
+    )
+    .toSorted((a, b) => b.commitIndex - a.commitIndex);
+}

@@ -89,5 +89,4 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "headers repaired",
   "retention delayed",
   "retention blocked",
-  "retention unset",
 ]);

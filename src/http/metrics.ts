@@ -172,6 +172,11 @@ function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStat
   );
   builder.gauge("log_bytes", "The size of the log on this node's disk.", report.disk.logBytes);
   builder.gauge(
+    "retention_suggested_bytes",
+    "A size limit that fits this node's disk if the log needs a retention policy, otherwise 0.",
+    report.retentionUnset?.suggestedLimitBytes ?? 0,
+  );
+  builder.gauge(
     "disk_free_bytes",
     "The free space on the disk that holds the data directory.",
     report.disk.freeBytes,

@@ -57,6 +57,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "headroomBytes",
   "retainedBytes",
   "firstIndex",
+  "trimBefore",
 ]);
 
 /** A problem that exists now, and the state of its reporting. */

@@ -20,6 +20,7 @@ import {
   type NodeReport,
   MAX_TEXT_CHARACTERS,
   MAX_WARNINGS,
+  type RetentionUnset,
 } from "../protocol/status-report.ts";
 import { votersOf } from "../raft/membership.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
@@ -37,6 +38,7 @@ import { describeRetainer } from "./replica/log-trimmer.ts";
 import type { Replica } from "./replica/replica.ts";
 import { stateMachinesAt } from "./replica/state-machine-manager.ts";
 import {
+  findRetentionUnset,
   isSnapshotOverdue,
   oldestStateMachine,
   snapshotHeadroomBytes,
@@ -192,14 +194,24 @@ export class SelfDescription {
         replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
       services: options.services?.reports(),
+      retentionUnset: this.#retentionUnset(),
     };
   }
 
-  /** The diagnostic that reports a full disk, or an empty list if this node has free space. */
+  /** The problems that the status report shows in its fields, so that the node logs them too. */
   get diagnostics(): readonly Diagnostic[] {
     const { self, peers } = this.#deps;
-    if (this.#entrySpaceBytes() > 0) return [];
-    return diagnoseFullDisks([{ ...this.#diskUsage(), peer: peers.nameOf(self.id) }]);
+    const peer = peers.nameOf(self.id);
+    const unset = this.#retentionUnset();
+    return [
+      ...(this.#entrySpaceBytes() > 0 ? [] : diagnoseFullDisks([{ ...this.#diskUsage(), peer }])),
+      ...(unset === undefined ? [] : [{ type: "retention unset", ...unset } as const]),
+    ];
+  }
+
+  #retentionUnset(): RetentionUnset | undefined {
+    const log = this.#deps.replica()?.log;
+    return log && findRetentionUnset(log, this.#deps.directory.availableBytes);
   }
 
   /** Returns the disk space that is left for user entries and commands, in bytes. */

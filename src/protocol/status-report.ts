@@ -156,6 +156,19 @@ const health = struct({
 /** The part of a status report that lists problems that reduce the cluster's fault tolerance. */
 export type NodeHealth = ValueOf<typeof health>;
 
+const retentionUnset = struct({
+  /** What has turned the default size limit off. */
+  cause: choice("user entry", "consumer"),
+  /** The size of the log on the node's disk. */
+  logBytes: uint,
+  /** A size limit that fits the node's disk. It is a whole number of megabytes. */
+  suggestedLimitBytes: uint,
+  /** The index of a trim that turns the default size limit on again. Null if no trim can. */
+  trimBefore: nullable(uint),
+});
+/** A large log with a state machine that has neither a policy nor the default size limit. */
+export type RetentionUnset = ValueOf<typeof retentionUnset>;
+
 const storeUsage = struct({
   /** The size of the current keys, values and leases. The history does not count. */
   dataBytes: uint,
@@ -318,6 +331,8 @@ export const nodeReport = struct({
     list(serviceReport, MAX_SERVICES),
     undefined,
   ),
+  /** Set if the log grows without a limit, although the operator has not asked for that. */
+  retentionUnset: withDefault<RetentionUnset | undefined>(retentionUnset, undefined),
 });
 /** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;

@@ -124,6 +124,25 @@ describe("the default size limit", () => {
     expect(await wait((await replicate()).read(({ count }) => count))).toBe(150);
   });
 
+  it("warns before one user entry fills a small disk, and resumes after the suggested trim", async () => {
+    await startCluster(DISK_BYTES);
+    const { index } = await wait(client.send("hello"));
+    const replica = await replicate();
+    await proposeMany(replica, Math.ceil(300_000 / PADDING.length));
+    await wait(replica.snapshot());
+    await runSeconds(3);
+    const status = await wait(client.status());
+    expect(status.healthy).toBe(true);
+    expect(diagnoseCluster(status)).toMatchObject([
+      { type: "retention unset", trimBefore: index + 1 },
+    ]);
+    expect((await retention()).firstIndex).toBe(1);
+    await wait(client.trim(index + 1));
+    await runSeconds(3);
+    expect(diagnoseCluster(await wait(client.status()))).toEqual([]);
+    expect((await retention()).firstIndex).toBeGreaterThan(index + 1);
+  });
+
   const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
   it.each<[string, () => Promise<unknown>]>([
     ["one user entry", () => client.send("keep me")],

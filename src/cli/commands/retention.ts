@@ -33,7 +33,7 @@ export const retentionCommand: RaftCommand = {
   summary: "Show or set the retention policy",
   notes: [
     "The retention policy limits the size of the log, the age of its entries, or both. The leader trims the oldest entries when either limit is exceeded. Until you set a policy, user entries are never trimmed automatically.",
-    "A log that holds only state machines, and has never had a user entry, has a default size limit of 256 MB, or a quarter of the disk space if that is less. A user entry, a consumer or any policy, including `unlimited`, turns that default off.",
+    "A log that holds only state machines, and no user entry, has a default size limit of 256 MB, or a quarter of the disk space if that is less. A user entry, a consumer or any policy, including `unlimited`, turns that default off.",
     "Every policy stops at the oldest entry that a state machine needs, and continues when a replica of that state machine writes its next snapshot.",
     "You need to set the retention policy only once. It is stored in the log and applies to all current and future members.",
     "Setting a policy replaces both limits. For example, `raft retention 30GB` sets a size limit and removes any earlier age limit. If the new policy would delete entries immediately, the command asks for confirmation.",

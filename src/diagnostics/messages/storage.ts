@@ -1,6 +1,7 @@
 /** Diagnostics for corrupt data, full disks and the trimming of the log. */
 
 import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
+import type { RetentionUnset } from "../../protocol/status-report.ts";
 import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
 import {
   advice,
@@ -60,12 +61,8 @@ export interface RetentionBlockedDiagnostic {
 }
 
 /** Reports a large log with a state machine that has neither a policy nor the default limit. */
-export interface RetentionUnsetDiagnostic {
+export interface RetentionUnsetDiagnostic extends RetentionUnset {
   readonly type: "retention unset";
-  /** What has turned the default size limit off. */
-  readonly cause: "user entry" | "consumer";
-  /** The size of the log on disk. */
-  readonly logBytes: number;
 }
 
 /** Reports the corrupt or unreadable entries that the local node has found since it started. */
@@ -160,14 +157,19 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       deleteStateMachineAdvice(stateMachine, suggestions),
     ),
 
-  "retention unset": ({ cause, logBytes }, { suggestions }) =>
+  "retention unset": ({ cause, logBytes, suggestedLimitBytes, trimBefore }, { suggestions }) =>
     lines(
       `the log has grown to ${formatSize(logBytes)} and is never trimmed, because no retention policy is set`,
-      `The default size limit for state machines does not apply, because ${cause === "consumer" ? "a consumer has a saved offset" : "the log has had user entries"}.`,
+      `Every write to the key-value store or a state machine adds to it, until the disk is full. Automatic trimming is off, because ${cause === "consumer" ? "a consumer has a saved offset" : "the log has user entries, which raft deletes only on request"}.`,
       advice(
-        "To limit the log, which permanently deletes its oldest entries, including user entries, choose a size:",
-        suggestions.command("retention 1GB"),
+        "To limit the log, which permanently deletes its oldest user entries, but no stored key or state:",
+        suggestions.command(`retention ${suggestedLimitBytes / 1e6}MB`),
       ),
+      trimBefore !== null &&
+        advice(
+          "Or, to permanently delete all user entries so far, which turns automatic trimming on until the next one:",
+          suggestions.command(`trim --before ${trimBefore}`),
+        ),
       advice(
         "To end this warning and never delete any entries:",
         suggestions.command("retention unlimited"),

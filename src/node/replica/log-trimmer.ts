@@ -43,7 +43,6 @@ import {
 } from "./internal-entries.ts";
 import { retainedBytesOf } from "./state-machine-manager.ts";
 import {
-  DEFAULT_LIMIT_BYTES,
   defaultLimitBytes,
   defaultLimitObstacle,
   hasHadStateMachine,
@@ -231,15 +230,10 @@ export class LogTrimmer {
   #diagnoseStateMachines(): readonly Diagnostic[] {
     const { log } = this.#deps;
     const row = this.#demandedRow();
-    if (row !== undefined) {
-      const stateMachine = describeRetainer(row, log);
-      const isStuck = stateMachine.isIncomplete || this.#demand?.isIgnored === true;
-      return isStuck ? [{ type: "retention blocked", stateMachine }] : [];
-    }
-    if (!this.#lacksPolicyForCommands() || log.recordBytes <= DEFAULT_LIMIT_BYTES) return [];
-    const cause = defaultLimitObstacle(log);
-    const isGrowing = cause !== null && log.state.summary.stateMachines.rows.length > 0;
-    return isGrowing ? [{ type: "retention unset", cause, logBytes: log.recordBytes }] : [];
+    if (row === undefined) return [];
+    const stateMachine = describeRetainer(row, log);
+    const isStuck = stateMachine.isIncomplete || this.#demand?.isIgnored === true;
+    return isStuck ? [{ type: "retention blocked", stateMachine }] : [];
   }
 
   #diagnoseClocks(): readonly Diagnostic[] {

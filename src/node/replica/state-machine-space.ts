@@ -18,12 +18,16 @@ import {
   type StateMachineRow,
   type StateMachineTable,
 } from "../../protocol/state-machines.ts";
+import type { RetentionUnset } from "../../protocol/status-report.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** The size limit of a log that holds only state machines, if the disk is large enough. */
-export const DEFAULT_LIMIT_BYTES = 256e6;
+const DEFAULT_LIMIT_BYTES = 256e6;
 /** The largest share of the log's disk space that the default size limit uses. */
 const DEFAULT_LIMIT_FRACTION = 0.25;
+/** The share of the default size limit from which a node warns that the limit is turned off. */
+const WARNING_FRACTION = 0.25;
+const MEGABYTE = 1e6;
 /** The part of the headroom that does not depend on earlier snapshots. It covers the first ones. */
 const BASE_HEADROOM_BYTES = 128e6;
 /**
@@ -38,7 +42,7 @@ const CHUNK_OVERHEAD_FACTOR = 1.1;
 /** The smallest amount of log whose release justifies a snapshot on a nearly full disk. */
 const MIN_GAIN_BYTES = 65_536;
 
-type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes">;
+type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "firstReadableIndex">;
 
 /** Reports whether the log has ever had a state machine, so that it may contain commands. */
 export function hasHadStateMachine({ rows, lastDeleteIndex }: StateMachineTable): boolean {
@@ -72,9 +76,36 @@ export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): 
  * The answer covers the whole log, including uncommitted entries, and a trim deletes only committed
  * entries. A user entry that arrives later therefore follows everything that the limit deletes.
  */
-export function defaultLimitObstacle({ state }: Log): "user entry" | "consumer" | null {
-  if (state.summary.lastClientIndex > 0) return "user entry";
-  return [...state.leases.active].some(({ offset }) => offset !== null) ? "consumer" : null;
+export function defaultLimitObstacle(log: Log): RetentionUnset["cause"] | null {
+  if (log.state.summary.lastClientIndex >= log.firstReadableIndex) return "user entry";
+  return hasConsumer(log) ? "consumer" : null;
+}
+
+function hasConsumer({ state }: Log): boolean {
+  return [...state.leases.active].some(({ offset }) => offset !== null);
+}
+
+/**
+ * Describes a log whose state machines will fill the disk, because a user entry or a consumer has
+ * turned the default size limit off. Returns undefined for any other log, and for a small one.
+ *
+ * A trim deletes the start of the log, so it cannot delete commands and spare earlier user entries.
+ * Only the operator can decide between them.
+ *
+ * @param availableBytes - The number of bytes by which the log can still grow, or Infinity.
+ */
+export function findRetentionUnset(log: Log, availableBytes: number): RetentionUnset | undefined {
+  const { retention, stateMachines, lastClientIndex } = log.state.summary;
+  const oldest = oldestStateMachine(stateMachines);
+  if (retention.index > 0 || oldest === undefined) return undefined;
+  const megabytes = Math.max(1, Math.floor(defaultLimitBytes(log, availableBytes) / MEGABYTE));
+  const suggestedLimitBytes = megabytes * MEGABYTE;
+  if (log.recordBytes < WARNING_FRACTION * suggestedLimitBytes) return undefined;
+  const cause = defaultLimitObstacle(log);
+  if (cause === null) return undefined;
+  const canTrim = !hasConsumer(log) && lastClientIndex <= lastIncludedIndexOf(oldest);
+  const trimBefore = canTrim ? lastClientIndex + 1 : null;
+  return { cause, logBytes: log.recordBytes, suggestedLimitBytes, trimBefore };
 }
 
 /**

@@ -409,6 +409,7 @@ export const REPORT: NodeReport = {
   lastClientIndex: undefined,
   commitLatency: undefined,
   services: undefined,
+  retentionUnset: undefined,
   isInLocalCluster: undefined,
   warnings: ["10.0.0.9 is heard"],
   peers: [

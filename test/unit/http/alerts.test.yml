@@ -71,3 +71,19 @@ tests:
         eval_time: 65m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  - interval: 1m
+    input_series:
+      - { series: 'raft_retention_suggested_bytes{job="a",instance="1"}', values: 256000000x5 }
+      - { series: 'raft_retention_suggested_bytes{job="a",instance="2"}', values: 37000000x5 }
+      - { series: 'raft_retention_suggested_bytes{job="a",instance="3"}', values: 0x5 }
+      - { series: 'raft_retention_suggested_bytes{job="b",instance="4"}', values: 0x5 }
+    alert_rule_test:
+      - alertname: RaftRetentionUnset
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: a, severity: warning }
+            exp_annotations:
+              summary: User entries or a consumer keep the log from being trimmed automatically.
+              description: >-
+                To limit the log, which deletes its oldest user entries but no stored key, run
+                'raft retention 37MB'. For other choices, run 'raft status'.

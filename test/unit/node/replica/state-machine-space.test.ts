@@ -6,7 +6,10 @@ import {
   LogTrimmer,
   type LogTrimmerDependencies,
 } from "../../../../src/node/replica/log-trimmer.ts";
-import { snapshotHeadroomBytes } from "../../../../src/node/replica/state-machine-space.ts";
+import {
+  findRetentionUnset,
+  snapshotHeadroomBytes,
+} from "../../../../src/node/replica/state-machine-space.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import type { StateMachineRow } from "../../../../src/protocol/state-machines.ts";
 import { stub } from "../../../support/stub.ts";
@@ -82,19 +85,37 @@ describe("LogTrimmer without a policy", () => {
   });
 
   it.each([
-    [25, []],
-    [30, [{ type: "retention unset", cause: "user entry", logBytes: 300e6 }]],
-  ])(
-    "trims nothing after a user entry, and warns only above 256 MB (%i segments)",
-    (segments, diagnostics) => {
-      const { trimmer, core, summary, appended } = createLeader(segments, [rowOf(1, 240)]);
-      // The entry counts although it is not committed yet.
-      summary.lastClientIndex = core.commitIndex + 1;
-      trimmer.applyRetentionPolicy(0);
-      expect(appended).toEqual([]);
-      expect(trimmer.diagnostics).toEqual(diagnostics);
-    },
-  );
+    ["nothing if the oldest entry is a user entry", 5, []],
+    ["nothing after a user entry that is not committed yet", 302, []],
+    ["again once all user entries have been trimmed", 4, [encodeTrim(41)]],
+  ])("trims %s", (_, lastClientIndex, expected) => {
+    const { trimmer, log, summary, appended } = createLeader(30, [rowOf(1, 240)]);
+    log.firstReadableIndex = 5;
+    summary.lastClientIndex = lastClientIndex;
+    trimmer.applyRetentionPolicy(0);
+    expect(appended).toEqual(expected);
+  });
+});
+
+describe("findRetentionUnset", () => {
+  const find = (segments: number, lastClientIndex: number, availableBytes = Infinity) => {
+    const { deps, summary } = createLeader(segments, [rowOf(1, 9)]);
+    summary.lastClientIndex = lastClientIndex;
+    return findRetentionUnset(deps.log, availableBytes);
+  };
+
+  it("warns from 64 MB on, if the log has a user entry", () => {
+    expect([find(6, 2), find(7, 0)]).toEqual([undefined, undefined]);
+    expect(find(7, 2)).toMatchObject({ logBytes: 70e6, suggestedLimitBytes: 256e6 });
+  });
+
+  it("warns earlier on a small disk, and suggests a limit that fits it", () => {
+    expect(find(1, 2, 140e6)).toMatchObject({ suggestedLimitBytes: 37e6 });
+  });
+
+  it("suggests no trim that a state machine would block", () => {
+    expect([find(7, 9)!.trimBefore, find(7, 10)!.trimBefore]).toEqual([10, null]);
+  });
 });
 
 describe("LogTrimmer with a state machine that keeps the log above its policy", () => {
