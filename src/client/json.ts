@@ -5,6 +5,7 @@
 
 import { formatAddress } from "../base/hosts.ts";
 import type { LogIndex } from "../base/types.ts";
+import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
 import type { Lease, LeaseChange } from "../protocol/leases.ts";
 import {
   incompleteReasonOf,
@@ -15,6 +16,7 @@ import {
 } from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
 import { retentionUnsetOf } from "./status-diagnostics.ts";
+import { clusterStoreUsage, listServices } from "./status-services.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
 /**
@@ -154,7 +156,17 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     stateMachines:
       newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
     retentionUnset: retentionUnsetOf(status),
+    services: listServices(status.reports).map(({ store: _store, ...service }) => service),
+    store: storeJson(status),
   };
+}
+
+function storeJson({ reports }: ClusterStatus): object | null {
+  const usage = clusterStoreUsage(reports);
+  if (usage === null) return null;
+  const { dataBytes, quotaBytes, keys, leases, isRefusingWrites: full } = usage;
+  const nearlyFull = diagnoseStoreSize(usage).length > 0;
+  return { dataBytes, quotaBytes, keys, leases, nearlyFull, full };
 }
 
 /**

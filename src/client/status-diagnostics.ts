@@ -18,6 +18,7 @@ import {
   NON_MEMBER_CONTACT_TIMEOUT_MS,
 } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
+import { diagnoseClusterServices } from "./status-services.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
 /**
@@ -55,6 +56,7 @@ export function diagnoseCluster(
   diagnostics.push(
     ...rows.flatMap((row) => diagnoseStorage(row, status)),
     ...diagnoseDisks(status),
+    ...diagnoseClusterServices(status.reports),
   );
   for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
     diagnostics.push({ type: "follower link down", ids });

@@ -28,6 +28,7 @@ import {
   initialMemberRow,
   nonMemberRow,
 } from "./status-rows.ts";
+import { findServiceFailure } from "./status-services.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
 /** Builds the status of the cluster from the reports that the client has received. */
@@ -78,6 +79,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
       leader !== null &&
       dependable === voters.length &&
       !isJoining &&
+      findServiceFailure(reports) === undefined &&
       intendedVoterCount(voters.length, reports) === voters.length,
     voters: voters.length,
     reachableVoters: reachable.length,

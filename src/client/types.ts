@@ -214,13 +214,14 @@ export interface ClusterStatus {
   readonly leaderSinceMs: number | null;
   readonly term: Term;
   /** True if there is a leader, no member is still joining, and every voter is connected to the
-   *  others, may vote, makes progress, and has an intact log and free disk space. */
+   *  others, may vote, makes progress, and has an intact log and free disk space. No service of a
+   *  member may be down, and the key-value store, if there is one, must accept reads and writes. */
   readonly healthy: boolean;
   /** The number of voters in the configuration. */
   readonly voters: number;
   readonly reachableVoters: number;
   /** The number of voters that may fail without loss of quorum. Only voters that meet the
-   *  conditions of `healthy` count toward the quorum. */
+   *  conditions of `healthy`, apart from those on services, count toward the quorum. */
   readonly failureTolerance: number;
   /** The initial members that must still start before the cluster can be bootstrapped. */
   readonly waitingFor: readonly NodeId[];

@@ -10,6 +10,7 @@ import { AVAILABILITY_MESSAGES, type AvailabilityDiagnostic } from "./messages/a
 import { BOOTSTRAP_MESSAGES, type BootstrapDiagnostic } from "./messages/bootstrap.ts";
 import { MEMBERSHIP_MESSAGES, type MembershipDiagnostic } from "./messages/membership.ts";
 import { NETWORK_MESSAGES, type NetworkDiagnostic } from "./messages/network.ts";
+import { SERVICE_MESSAGES, type ServiceDiagnostic } from "./messages/services.ts";
 import { STORAGE_MESSAGES, type StorageDiagnostic } from "./messages/storage.ts";
 import { SUCCESSOR_MESSAGES, type SuccessorDiagnostic } from "./messages/successor.ts";
 
@@ -27,6 +28,7 @@ export type Diagnostic =
   | BootstrapDiagnostic
   | AvailabilityDiagnostic
   | MembershipDiagnostic
+  | ServiceDiagnostic
   | StorageDiagnostic
   | SuccessorDiagnostic;
 
@@ -36,6 +38,7 @@ export const MESSAGES: MessageTable<Diagnostic> = {
   ...BOOTSTRAP_MESSAGES,
   ...AVAILABILITY_MESSAGES,
   ...MEMBERSHIP_MESSAGES,
+  ...SERVICE_MESSAGES,
   ...STORAGE_MESSAGES,
   ...SUCCESSOR_MESSAGES,
 };

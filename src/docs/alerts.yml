@@ -133,3 +133,38 @@ groups:
         annotations:
           summary: State machine {{ $labels.state_machine }} keeps the log from being trimmed.
           description: Start a replica so that it writes a snapshot, or see 'raft state-machine -h'.
+
+      # No service works without a leader, which RaftNoLeader reports.
+      - alert: RaftServiceDown
+        expr: raft_service_up == 0 unless on (job, instance) raft_has_leader == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The {{ $labels.service }} service of {{ $labels.instance }} is down.
+          description: Run 'raft status' to see why, and what to do.
+
+      - alert: RaftServiceRestarting
+        expr: increase(raft_service_restarts_total[15m]) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: The {{ $labels.service }} service of {{ $labels.instance }} keeps restarting.
+          description: It crashes or hangs. Check the node's log and the machine's free memory.
+
+      - alert: RaftStoreFillingUp
+        expr: max by (job) (raft_store_size_bytes / raft_store_quota_bytes) >= 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The key-value store is {{ $value | humanizePercentage }} full.
+          description: Delete the keys that you no longer need, with 'raft kv delete'.
+
+      - alert: RaftStoreFull
+        expr: max by (job) (raft_store_full) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The key-value store is full, and refuses writes that do not fit.
+          description: Reads and deletions still work. Delete keys with 'raft kv delete'.

@@ -6,6 +6,7 @@
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
 import type { Histogram } from "../base/histogram.ts";
 import { lagOf } from "../client/status-rows.ts";
+import { storeUsageOf } from "../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../node/types.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
@@ -102,6 +103,8 @@ export async function formatMetrics(node: ParentStatus | null, version: string):
   addClusterMetrics(builder, node);
   addLogMetrics(builder, node);
   addStateMachineMetrics(builder, node.report);
+  addServiceMetrics(builder, node.report);
+  addStoreMetrics(builder, node);
   if (node.metrics !== undefined) {
     addConsumerMetrics(builder, node.report, node.metrics);
     addErrorMetrics(builder, node.metrics);
@@ -215,6 +218,61 @@ function addStateMachineMetrics(builder: MetricsBuilder, { stateMachines = [] }:
   );
 }
 
+function addServiceMetrics(builder: MetricsBuilder, { services = [] }: NodeReport): void {
+  builder.gauge("service_up", "1 if a service of this node serves requests, otherwise 0.", {
+    service: services.map(({ kind, state }) => [kind, Number(state === "serving")]),
+  });
+  builder.counter(
+    "service_restarts_total",
+    "The number of times this node has restarted a service.",
+    {
+      service: services.map(({ kind, restarts }) => [kind, restarts]),
+    },
+  );
+}
+
+function addStoreMetrics(
+  builder: MetricsBuilder,
+  { report, storeRequests = [] }: ParentStatus,
+): void {
+  const usage = storeUsageOf([report]);
+  if (usage !== null) {
+    builder.gauge(
+      "store_size_bytes",
+      "The size of the current keys, values and leases.",
+      usage.dataBytes,
+    );
+    builder.gauge(
+      "store_quota_bytes",
+      "The size beyond which the store does not grow.",
+      usage.quotaBytes,
+    );
+    builder.gauge(
+      "store_full",
+      "1 if the largest valid write no longer fits into the store, otherwise 0.",
+      Number(usage.isRefusingWrites),
+    );
+    builder.gauge("store_keys", "The number of keys in the store.", usage.keys);
+    builder.gauge("store_leases", "The number of leases in the store.", usage.leases);
+    builder.gauge("store_watches", "The number of watches that this node serves.", usage.watches);
+  }
+  if (storeRequests.length === 0) return;
+  const requests = new Counter({
+    name: "raft_store_requests_total",
+    help: "The number of requests to the store that this node has completed.",
+    labelNames: ["api", "method", "result"],
+    registers: [builder.registry],
+  });
+  for (const { api, method, results } of storeRequests)
+    for (const [result, count] of Object.entries(results))
+      requests.inc({ api, method, result }, count);
+  builder.histogram(
+    "store_request_duration_seconds",
+    "The time that this node takes to complete a request to the store.",
+    storeRequests.map(({ api, method, latency }) => [{ api, method }, latency]),
+  );
+}
+
 function addConsumerMetrics(
   builder: MetricsBuilder,
   report: NodeReport,
@@ -286,6 +344,9 @@ type Sample = readonly [labelValue: string, value: number];
  */
 type Samples = number | Readonly<Record<string, readonly Sample[]>>;
 
+/** The labels and the values of one series of a histogram. */
+type HistogramSeries = readonly [labels: Readonly<Record<string, string>>, milliseconds: Histogram];
+
 /** Builds the registry for one scrape. It adds the prefix `raft_` to every name. */
 class MetricsBuilder {
   readonly registry = new Registry();
@@ -298,8 +359,9 @@ class MetricsBuilder {
     this.#add(Counter, name, help, samples);
   }
 
-  histogram(name: string, help: string, milliseconds: Histogram): void {
-    this.registry.registerMetric(new RecordedHistogram(`raft_${name}`, help, milliseconds));
+  histogram(name: string, help: string, values: Histogram | readonly HistogramSeries[]): void {
+    const series = "counts" in values ? [[{}, values] as const] : values;
+    this.registry.registerMetric(new RecordedHistogram(`raft_${name}`, help, series));
   }
 
   #add(Type: typeof Gauge | typeof Counter, name: string, help: string, samples: Samples): void {
@@ -318,20 +380,24 @@ class MetricsBuilder {
  */
 class RecordedHistogram extends PrometheusHistogram {
   readonly #description: { readonly name: string; readonly help: string };
-  readonly #milliseconds: Histogram;
+  readonly #series: readonly HistogramSeries[];
 
-  constructor(name: string, help: string, milliseconds: Histogram) {
+  constructor(name: string, help: string, series: readonly HistogramSeries[]) {
     super({ name, help, registers: [] });
     this.#description = { name, help };
-    this.#milliseconds = milliseconds;
+    this.#series = series;
   }
 
   /** Returns the cumulative buckets, the sum and the count. The registry calls this method. */
   getForPromString(): Record<string, unknown> {
-    const { bounds, counts, sum } = this.#milliseconds;
+    const values = this.#series.flatMap((series) => this.#valuesOf(series));
+    return { ...this.#description, type: "histogram", values };
+  }
+
+  #valuesOf([seriesLabels, { bounds, counts, sum }]: HistogramSeries): Record<string, unknown>[] {
     const valueOf = (suffix: string, value: number, labels = {}): Record<string, unknown> => ({
       metricName: `${this.#description.name}_${suffix}`,
-      labels,
+      labels: { ...seriesLabels, ...labels },
       value,
     });
     let count = 0;
@@ -340,7 +406,6 @@ class RecordedHistogram extends PrometheusHistogram {
       count += inBucket;
       return valueOf("bucket", count, { le: bound === undefined ? "+Inf" : bound / 1_000 });
     });
-    const values = [...buckets, valueOf("sum", sum / 1_000), valueOf("count", count)];
-    return { ...this.#description, type: "histogram", values };
+    return [...buckets, valueOf("sum", sum / 1_000), valueOf("count", count)];
   }
 }

@@ -5,6 +5,7 @@
  * requests. Concurrent requests therefore share one call (see `coalesce`).
  */
 
+import { isRaftError } from "../client/errors.ts";
 import type { Clock } from "../os/clock.ts";
 import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
@@ -16,14 +17,17 @@ import {
 } from "./parent-node.ts";
 import { Problem } from "./problem.ts";
 import { MAX_INDEX } from "./query.ts";
+import { clusterReadiness, nodeReadiness } from "./readiness.ts";
 import { jsonResponse, bytesResponse } from "./responses.ts";
-import type { RouteDependencies, HttpRouter } from "./route-context.ts";
+import type { RouteContext, RouteDependencies, HttpRouter } from "./route-context.ts";
 
 /**
  * The time within which the cluster must confirm a read for `/readyz` to succeed. Health checks
  * usually wait about one second.
  */
 const READINESS_TIMEOUT_MS = 1_000;
+/** The time for which `/readyz` waits for the nodes' reports, if the gateway has no node. */
+const REPORTS_TIMEOUT_MS = 500;
 /** A node that does not report its state within this time is considered frozen. */
 const SNAPSHOT_TIMEOUT_MS = 2_000;
 
@@ -43,9 +47,25 @@ export function addMonitoringRoutes(
     const state = node && (await requestSnapshot(node, "metrics", clock));
     return Buffer.from(await formatMetrics(state, version));
   });
-  const handleReadiness = async (): Promise<Response> => {
+  const checkServices = coalesce(clock, async () => {
+    if (node !== null)
+      return nodeReadiness((await requestSnapshot(node, "snapshot", clock)).report);
+    try {
+      return clusterReadiness((await client.status({ timeoutMs: REPORTS_TIMEOUT_MS })).reports);
+    } catch (error) {
+      if (!isRaftError(error)) throw error;
+      // A quorum has just confirmed a read, so the nodes are merely slow.
+      return { failures: [], warnings: ["No node has reported its services in time."] };
+    }
+  });
+  const handleReadiness = async ({ req }: RouteContext): Promise<Response> => {
     await checkReady();
-    return jsonResponse({ ready: true });
+    if (req.query("exclude") === "services") return jsonResponse({ ready: true });
+    const { failures, warnings } = await checkServices();
+    const fields = warnings.length === 0 ? {} : { warnings };
+    if (failures.length > 0)
+      throw new Problem(503, `${failures.join(" ")} For the remedy, run 'raft status'.`, fields);
+    return jsonResponse({ ready: true, ...fields });
   };
   // Accept OPTIONS too, because HAProxy checks health with that method. Its default path is "/".
   const methods = ["GET", "OPTIONS"];

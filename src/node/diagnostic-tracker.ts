@@ -58,6 +58,8 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "retainedBytes",
   "firstIndex",
   "trimBefore",
+  "dataBytes",
+  "problem",
 ]);
 
 /** A problem that exists now, and the state of its reporting. */

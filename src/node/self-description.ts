@@ -12,6 +12,11 @@ import {
 } from "../diagnostics/disk-usage.ts";
 import { formatHost } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
+import {
+  diagnoseServices,
+  diagnoseStoreSize,
+  storeUsageOf,
+} from "../diagnostics/service-health.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Clock } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
@@ -131,7 +136,6 @@ export class SelfDescription {
     const nowMs = this.#deps.clock.monotonicMs();
     const replica = this.#deps.replica();
     const status = replica?.core.status() ?? null;
-    const sinceMs = peers.leaderSinceMs;
     const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
     const inheritedConfiguration = replica?.log.state.configurations.findLast(
       ({ index }) => index <= (predecessor?.index ?? -1),
@@ -151,7 +155,7 @@ export class SelfDescription {
       bootId: self.bootId,
       version: options.version,
       state: replica === null ? pendingState : "member",
-      leaderSinceMs: sinceMs === null ? null : nowMs - sinceMs,
+      leaderSinceMs: this.#leaderSinceMs(),
       initialVoters: bootstrapState.effectiveVoters,
       syncMs: replica?.log.syncLatency.recent ?? directory.syncMs,
       longestPauseMs: this.#deps.pauses.longestMs,
@@ -200,13 +204,22 @@ export class SelfDescription {
 
   /** The problems that the status report shows in its fields, so that the node logs them too. */
   get diagnostics(): readonly Diagnostic[] {
-    const { self, peers } = this.#deps;
+    const { self, peers, options } = this.#deps;
     const peer = peers.nameOf(self.id);
+    const services = options.services?.reports();
     const unset = this.#retentionUnset();
     return [
       ...(this.#entrySpaceBytes() > 0 ? [] : diagnoseFullDisks([{ ...this.#diskUsage(), peer }])),
       ...(unset === undefined ? [] : [{ type: "retention unset", ...unset } as const]),
+      ...diagnoseServices({ ...peer, services, leaderSinceMs: this.#leaderSinceMs() }),
+      ...diagnoseStoreSize(storeUsageOf([{ services }])),
     ];
+  }
+
+  /** Returns the time for which this node has known the current leader, or null if it has none. */
+  #leaderSinceMs(): number | null {
+    const { peers, clock } = this.#deps;
+    return peers.leaderSinceMs === null ? null : clock.monotonicMs() - peers.leaderSinceMs;
   }
 
   #retentionUnset(): RetentionUnset | undefined {

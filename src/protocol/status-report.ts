@@ -192,7 +192,7 @@ const serviceReport = struct({
   state: choice("starting", "loading", "waiting", "serving", "down"),
   /** The number of times that the node has restarted the service. */
   restarts: uint,
-  /** A sentence that says why the service is down, with the remedy on further lines, or null. */
+  /** A message that says why the service is down, with the remedy on further lines, or null. */
   problem: nullable(multilineText),
   /** Null unless the service has loaded the key-value store. */
   store: nullable(storeUsage),

@@ -9,6 +9,7 @@
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.ts";
+import { clusterStoreUsage, listServices } from "../client/status-services.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { Lease } from "../protocol/leases.ts";
@@ -135,7 +136,8 @@ export class Collector {
       node.isListed ? node.tracker : [],
     );
     const tails = trackers.flatMap(({ tail }) => tail);
-    const [newest] = (this.#status?.reports ?? [])
+    const reports = this.#status?.reports ?? [];
+    const [newest] = reports
       .filter(({ stateMachines }) => stateMachines !== undefined)
       .toSorted((a, b) => b.commitIndex - a.commitIndex);
     return {
@@ -152,6 +154,8 @@ export class Collector {
           snapshotIndex: snapshot?.lastIncludedIndex ?? null,
           snapshotBytes: snapshot?.bytes ?? null,
         })) ?? null,
+      services: listServices(reports).map(({ node, kind, state }) => ({ node, kind, state })),
+      store: clusterStoreUsage(reports),
       labels: [...new Map(tails.map((label) => [`${label.index} ${label.term}`, label])).values()],
       isSampling: trackers.some((tracker) => tracker.isSampling(nowMs)),
       ...this.#history.read(cursor),

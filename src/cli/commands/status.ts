@@ -27,7 +27,8 @@ export const statusCommand: RaftCommand = {
     `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it. With --check, the exit code is 0 if the cluster is healthy, 6 if it is degraded, and 4 in the other three states.`,
     "The cluster is degraded if it has a leader but a voter is unreachable, is cut off from another voter, is not allowed to vote, or has a full disk or a corrupt log. A voter that lags behind makes the cluster degraded only if it has stored no new entry for 3 seconds.",
     "The cluster is also degraded while a new member is still copying the log. After `raft restore` or `raft recover`, it is degraded until you have added enough voters to tolerate a failure.",
-    "In the table, LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since the last message from the node, RTT is the network round-trip time, and FSYNC is the time that its recent disk syncs took. VERSION is the version of its raft executable. A dash means that the value is unknown or does not apply.",
+    "A second table lists the services that the nodes run: the key-value store, the HTTP API and the web page. The cluster is degraded if a service is down, if an etcd port is still loading the store, if no node can serve the store, or if the store is full. A store that is 80% full causes only a warning.",
+    "In the first table, LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since the last message from the node, RTT is the network round-trip time, and FSYNC is the time that its recent disk syncs took. VERSION is the version of its raft executable. A dash means that the value is unknown or does not apply.",
     "If the terminal is too narrow, columns are omitted in this order: FSYNC, RTT, CONTACT, VERSION, TERM, COMMIT, ADDRESS.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -42,7 +43,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset, services: [{node, kind, address, state, restarts, problem}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -66,6 +67,13 @@ export const statusCommand: RaftCommand = {
         "retentionUnset",
         "Null unless user entries or a consumer keep a large log from being trimmed automatically; then {cause, logBytes, suggestedLimitBytes, trimBefore}",
       ],
+      [
+        "state",
+        "A service is starting, loading, waiting (for a quorum), serving or down",
+      ],
+      ["store", "The key-value store; null unless a node has loaded it"],
+      ["nearlyFull", "True if the store holds at least 80% of its quota"],
+      ["full", "True if the largest valid write no longer fits into the store"],
       ["any field", "Null if its value is unknown"],
     ],
   },

@@ -301,6 +301,9 @@ function diagnosticFields(diagnostic: Diagnostic): LogMessage["fields"] {
         voters: diagnostic.voterCounts.total,
       }),
     };
+  if (diagnostic.type === "service down") return { service: diagnostic.kind };
+  if ("quotaBytes" in diagnostic)
+    return { dataBytes: diagnostic.dataBytes, quotaBytes: diagnostic.quotaBytes };
   if ("peer" in diagnostic) return peerFields(diagnostic.peer);
   if ("peers" in diagnostic) return { peers: diagnostic.peers.map(({ id }) => id) };
   if ("ids" in diagnostic) return { peers: diagnostic.ids };

@@ -145,6 +145,11 @@ export const EVENT_LEVELS = {
   "ui.failed": "error",
   "ui.restarting": "warn",
 
+  "service.down": "error",
+  "store.loading": "info",
+  "store.filling": "warn",
+  "store.full": "error",
+
   "diagnostic.cleared": "info",
   "raft.message": "debug",
   "raft.state": "debug",
@@ -189,6 +194,11 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   trimmed: ["log.read_trimmed", null],
   "disk full": ["disk.full", "disk.space_available"],
   "disk filling": ["disk.filling", "diagnostic.cleared"],
+  "service down": ["service.down", "diagnostic.cleared"],
+  "store loading": ["store.loading", null],
+  "store unavailable": ["service.down", "diagnostic.cleared"],
+  "store filling": ["store.filling", null],
+  "store full": ["store.full", "diagnostic.cleared"],
   "voting disabled": ["member.not_voting", "diagnostic.cleared"],
   stalled: ["peer.stalled", "diagnostic.cleared"],
   "corrupt log": ["storage.corrupt", "diagnostic.cleared"],

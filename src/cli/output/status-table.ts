@@ -2,19 +2,27 @@
  * Formats a cluster status for `raft status`. Performs no I/O.
  *
  * The table has one row for each member, even an unreachable one, followed by running non-members.
- * After the table come a health summary and a paragraph for each problem, with its remedy.
+ * After the table come the services, if there are any, a health summary, and a paragraph for each
+ * problem, with its remedy.
  */
 
 import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnostics.ts";
 import { canStore } from "../../client/status-quorum.ts";
+import {
+  clusterStoreUsage,
+  findServiceFailure,
+  listServices,
+  type ServiceRow,
+} from "../../client/status-services.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
 import { advice, asParagraph, formatCount, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
+import { formatStoreSize } from "../../diagnostics/messages/services.ts";
 import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
@@ -70,7 +78,22 @@ export function formatStatus(
   removed: NodeId | null = null,
 ): string {
   const table = formatTable(COLUMNS, status.nodes, terminalColumns, MAX_STATUS_TABLE_WIDTH);
-  return [table, ...formatHealth(status, suggestions, suspended, removed)].join("\n\n");
+  return [
+    table,
+    ...formatServices(status, terminalColumns),
+    ...formatHealth(status, suggestions, suspended, removed),
+  ].join("\n\n");
+}
+
+/** Returns the table of services and the size of the store, each only if there is one. */
+function formatServices({ reports }: ClusterStatus, terminalColumns?: number): readonly string[] {
+  const rows = listServices(reports);
+  if (rows.length === 0) return [];
+  const table = formatTable(SERVICE_COLUMNS, rows, terminalColumns);
+  const usage = clusterStoreUsage(reports);
+  if (usage === null) return [table];
+  const counts = `${formatCount(usage.keys, "key")}, ${formatCount(usage.leases, "lease")}`;
+  return [table, `Key-value store: ${formatStoreSize(usage)}, ${counts}.`];
 }
 
 /**
@@ -172,6 +195,16 @@ const COLUMNS: readonly Column<NodeStatus>[] = [
   left("VERSION", (row) => row.version ?? "-", { dropOrder: 4 }),
   left("ADDRESS", ({ address }) => (address ? formatAddress(address) : "-"), { dropOrder: 7 }),
   left("HOST", (row) => row.host ?? "-"),
+];
+
+const SERVICE_COLUMNS: readonly Column<ServiceRow>[] = [
+  left("SERVICE", ({ kind }) => kind),
+  right("NODE", ({ node }) => String(node)),
+  left("STATE", ({ state }) => state, {
+    color: ({ state }) => (state === "serving" ? null : state === "down" ? "red" : "yellow"),
+  }),
+  right("RESTARTS", ({ restarts }) => String(restarts)),
+  left("ADDRESS", ({ address }) => address ?? "-", { dropOrder: 1 }),
 ];
 
 function formatRole(row: NodeStatus): string {
@@ -311,6 +344,11 @@ function formatTolerance(status: ClusterStatus): string {
   const { failureTolerance, voters } = status;
   if (listReachableVoters(status).filter(canStore).length < majorityOf(voters))
     return "but cannot accept writes";
+  const failure = findServiceFailure(status.reports);
+  if (failure?.type === "service down") return "but a service is down";
+  if (failure?.type === "store loading") return "but a node is still loading the key-value store";
+  if (failure?.type === "store unavailable") return "but its key-value store is unavailable";
+  if (failure?.type === "store full") return "but its key-value store is full";
   if (failureTolerance === 0) return "and cannot tolerate a failure";
   return `and can tolerate ${formatCount(failureTolerance, "failure")}`;
 }

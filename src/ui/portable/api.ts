@@ -47,6 +47,10 @@ export interface ClusterUpdate {
   readonly locks: readonly LockRow[] | null;
   /** The state machines. Null if no node has reported them. */
   readonly stateMachines: readonly StateMachineSummary[] | null;
+  /** The services of the nodes that respond. */
+  readonly services: readonly ServiceSummary[];
+  /** The size of the key-value store. Null unless a node has loaded it. */
+  readonly store: Readonly<Record<"dataBytes" | "quotaBytes" | "keys", number>> | null;
   /** The labels of the newest entries in every node's log. */
   readonly labels: readonly EntryLabel[];
   /** True if a node is currently too busy to record every replication event. */
@@ -109,6 +113,13 @@ export interface LockRow {
   readonly holder: string | null;
   /** The fencing token of the holder. */
   readonly token: LogIndex | null;
+}
+
+/** One service of one node, as in the second table of `raft status`. */
+export interface ServiceSummary {
+  readonly node: NodeId;
+  readonly kind: string;
+  readonly state: string;
 }
 
 /** A replicated state machine. */

@@ -3,8 +3,9 @@
 import { RaftError } from "../../../src/client/errors.ts";
 import type { SendOptions, PagesOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
-import type { LogEntry, LogPage } from "../../../src/client/types.ts";
+import type { ClusterStatus, LogEntry, LogPage } from "../../../src/client/types.ts";
 import type { GatewayOptions } from "../../../src/http/gateway.ts";
+import { stub } from "../stub.ts";
 
 /** The maximum number of entries in a page, which is about the same as in the real client. */
 const MAX_PAGE_ENTRIES = 700;
@@ -97,8 +98,8 @@ export class FakeLogClient implements Client {
     return { id: 2, address: { host: "10.0.0.5", port: 7_402 }, term: 7 };
   }
 
-  status(): never {
-    throw new Error("FakeLogClient does not implement status()");
+  status(): Promise<ClusterStatus> {
+    return Promise.resolve(stub<ClusterStatus>({ reports: [] }));
   }
 
   #maybeThrow(): void {

@@ -160,6 +160,18 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "corrupt header", peer: LAB_NODES[3], isReplaceable: true },
   { type: "corrupt header", peer: LAB_NODES[3], isReplaceable: false },
   { type: "headers repaired", count: 2 },
+  {
+    type: "service down",
+    peer: LAB_NODES[3],
+    kind: "store",
+    problem: "its process does not respond",
+  },
+  { type: "store loading", peer: LAB_NODES[3] },
+  { type: "store unavailable", cause: "loading" },
+  { type: "store unavailable", cause: "down" },
+  { type: "store unavailable", cause: "embedded" },
+  { type: "store filling", dataBytes: 39e6, quotaBytes: 48e6 },
+  { type: "store full", dataBytes: 47.1e6, quotaBytes: 48e6 },
   { type: "voting disabled", peer: LAB_NODES[3], reason: MEMBERS_UNKNOWN, lostData: false },
   {
     type: "voting disabled",

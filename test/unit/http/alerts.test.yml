@@ -87,3 +87,28 @@ tests:
               description: >-
                 To limit the log, which deletes its oldest user entries but no stored key, run
                 'raft retention 37MB'. For other choices, run 'raft status'.
+  - interval: 1m
+    input_series:
+      - { series: 'raft_service_up{job="down",service="store"}', values: 1x4 0x10 }
+      - { series: 'raft_has_leader{job="down"}', values: 1x15 }
+      - { series: 'raft_service_up{job="restarted",service="store"}', values: 1x9 0 1x4 }
+      - { series: 'raft_service_restarts_total{job="restarted"}', values: 0x9 1x5 }
+      - { series: 'raft_service_restarts_total{job="crashing"}', values: 0+1x15 }
+      - { series: 'raft_service_up{job="leaderless",service="store"}', values: 0x15 }
+      - { series: 'raft_has_leader{job="leaderless"}', values: 0x15 }
+      - { series: 'raft_store_size_bytes{job="roomy"}', values: 79x15 }
+      - { series: 'raft_store_quota_bytes{job="roomy"}', values: 100x15 }
+      - { series: 'raft_store_size_bytes{job="filling"}', values: 80x15 }
+      - { series: 'raft_store_quota_bytes{job="filling"}', values: 100x15 }
+      - { series: 'raft_store_full{job="filling"}', values: 0x15 }
+      - { series: 'raft_store_full{job="full",instance="a"}', values: 1x15 }
+      - { series: 'raft_store_full{job="full",instance="b"}', values: 1x15 }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftServiceDown",job="down"}', value: 1 }
+          - { labels: '{alertname="RaftServiceRestarting",job="crashing"}', value: 1 }
+          - { labels: '{alertname="RaftNoLeader",job="leaderless"}', value: 1 }
+          - { labels: '{alertname="RaftStoreFillingUp",job="filling"}', value: 1 }
+          - { labels: '{alertname="RaftStoreFull",job="full"}', value: 1 }

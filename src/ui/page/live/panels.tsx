@@ -1,6 +1,7 @@
-/** Lists the newest entries, the locks and the state machines of the cluster. */
+/** Lists the newest entries, the locks, the state machines and the services of the cluster. */
 
 import type { ComponentChildren } from "preact";
+import { formatNodes, groupBy } from "../../../base/lists.ts";
 import { printable } from "../../../base/text.ts";
 import type { LiveUpdate, LockRow, StateMachineSummary } from "../../portable/api.ts";
 import { CommandText } from "./health.tsx";
@@ -60,6 +61,26 @@ export function StateMachinesPanel({
       ) : (
         <NameList rows={stateMachines.map((row) => [row.name, describeSnapshot(row)])} />
       )}
+    </Panel>
+  );
+}
+
+/** Shows how full the key-value store is, and lists the services, with those that serve last. */
+export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" | "store">) {
+  const sorted = services.toSorted(
+    (a, b) => Number(a.state === "serving") - Number(b.state === "serving"),
+  );
+  const rows = [...groupBy(sorted, ({ kind, state }) => `${kind} ${state}`)].map(
+    ([name, group]): [string, string] => [name, formatNodes(group.map(({ node }) => node))],
+  );
+  if (store !== null) {
+    const percent = Math.floor((100 * store.dataBytes) / store.quotaBytes);
+    const keys = `${store.keys.toLocaleString("en-US")} ${store.keys === 1 ? "key" : "keys"}`;
+    rows.unshift([`store ${percent}% full`, keys]);
+  }
+  return (
+    <Panel title="Services">
+      <NameList rows={rows} />
     </Panel>
   );
 }

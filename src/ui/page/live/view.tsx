@@ -10,7 +10,7 @@ import { ActionBar, type Actions, adviceOf, KeyButton } from "./actions.tsx";
 import { Chart } from "./chart.tsx";
 import { findLeader, sceneOf } from "./cluster.ts";
 import { Remedies, VerdictBanner } from "./health.tsx";
-import { EntriesPanel, LocksPanel, StateMachinesPanel } from "./panels.tsx";
+import { EntriesPanel, LocksPanel, ServicesPanel, StateMachinesPanel } from "./panels.tsx";
 import type { LiveState } from "./use-live-updates.ts";
 import { verdictOf } from "./verdict.ts";
 
@@ -93,6 +93,9 @@ function Panels({ update }: { readonly update: LiveUpdate }): VNode {
       />
       <LocksPanel commands={commands} locks={update.locks} />
       <StateMachinesPanel commands={commands} stateMachines={update.stateMachines} />
+      {update.services.length > 0 && (
+        <ServicesPanel services={update.services} store={update.store} />
+      )}
     </div>
   );
 }

@@ -1,0 +1,61 @@
+/** Judges the services and the key-value store of a whole cluster. Performs no I/O. */
+
+import type { NodeId } from "../base/types.ts";
+import type { ServiceDiagnostic } from "../diagnostics/messages/services.ts";
+import {
+  diagnoseServices,
+  diagnoseStoreSize,
+  storeUsageOf,
+} from "../diagnostics/service-health.ts";
+import { supportsFormat } from "../protocol/format.ts";
+import { RESERVED_NAME } from "../protocol/state-machines.ts";
+import type { NodeReport, ServiceReport, StoreUsage } from "../protocol/status-report.ts";
+import { leaderOf, memberReports } from "./status-reports.ts";
+
+/** The first release whose nodes report their services, as a format version. */
+const SERVICES_FORMAT = 10_200;
+
+/** Returns the problems of the store and of the members' services, the most serious first. */
+export function diagnoseClusterServices(
+  reports: readonly NodeReport[],
+): readonly ServiceDiagnostic[] {
+  const members = memberReports(reports).toSorted((a, b) => a.id - b.id);
+  return [
+    ...diagnoseUnavailableStore(members),
+    ...members.flatMap(diagnoseServices),
+    ...diagnoseStoreSize(clusterStoreUsage(reports)),
+  ];
+}
+
+/** Returns the most serious problem that makes requests fail, or undefined if there is none. */
+export function findServiceFailure(reports: readonly NodeReport[]): ServiceDiagnostic | undefined {
+  return diagnoseClusterServices(reports).find(({ type }) => type !== "store filling");
+}
+
+/** Returns the size of the store according to the most up-to-date member, or null if unknown. */
+export function clusterStoreUsage(reports: readonly NodeReport[]): StoreUsage | null {
+  return storeUsageOf(memberReports(reports));
+}
+
+/** One service of one node. */
+export type ServiceRow = ServiceReport & { readonly node: NodeId };
+
+/** Lists the services of all nodes that have responded, in the order of the reports. */
+export function listServices(reports: readonly NodeReport[]): readonly ServiceRow[] {
+  return reports.flatMap(({ id, services = [] }) =>
+    services.map((service) => ({ node: id, ...service })),
+  );
+}
+
+function diagnoseUnavailableStore(members: readonly NodeReport[]): readonly ServiceDiagnostic[] {
+  const exists = leaderOf(members)?.stateMachines?.some(({ name }) => name === RESERVED_NAME);
+  if (exists !== true || storeUsageOf(members) !== null) return [];
+  // An older node may be serving the store without reporting it.
+  if (members.some(({ version }) => !supportsFormat(version, SERVICES_FORMAT))) return [];
+  const hosts = members.flatMap(({ services }) => (services === undefined ? [] : [services]));
+  if (hosts.length === 0) return [{ type: "store unavailable", cause: "embedded" }];
+  const areAllDown = hosts.every((services) =>
+    services.some(({ kind, state }) => kind === "store" && state === "down"),
+  );
+  return [{ type: "store unavailable", cause: areAllDown ? "down" : "loading" }];
+}

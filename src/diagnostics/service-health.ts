@@ -1,0 +1,51 @@
+/**
+ * Decides which services fail their clients, and whether the key-value store is too full. The
+ * node's log, `raft status` and `/readyz` all use these rules. Performs no I/O.
+ */
+
+import type { NodeReport, StoreUsage } from "../protocol/status-report.ts";
+import type { PeerName } from "./format.ts";
+import type { ServiceDiagnostic } from "./messages/services.ts";
+
+/** The share of its quota from which the store causes a warning. docs/alerts.yml repeats it. */
+const FILLING_FRACTION = 0.8;
+/** The time that a service gets to find a leader after its node has found one. */
+const LEADER_GRACE_MS = 10_000;
+
+/** Returns a diagnostic for each service of a node that cannot serve requests. */
+export function diagnoseServices(
+  node: PeerName & Pick<NodeReport, "services" | "leaderSinceMs">,
+): readonly ServiceDiagnostic[] {
+  const { id, userHost, dataDir, services = [], leaderSinceMs } = node;
+  const peer = { id, userHost, dataDir, address: node.address };
+  return services.flatMap(({ kind, state, address, problem }): ServiceDiagnostic | [] => {
+    if (state === "down") return { type: "service down", peer, kind, problem };
+    // No service can work without a leader, and other diagnostics explain why there is none.
+    if (state === "serving" || leaderSinceMs === null) return [];
+    if (state === "waiting") {
+      if (leaderSinceMs < LEADER_GRACE_MS) return [];
+      const reason = "it gets no response from the leader, although its node does";
+      return { type: "service down", peer, kind, problem: problem ?? reason };
+    }
+    // Only the clients of a port depend on this node. `client.kv` uses any node that is ready.
+    return kind === "store" && address !== null ? { type: "store loading", peer } : [];
+  });
+}
+
+/** Returns the size of the store according to the first node that has loaded it, or null. */
+export function storeUsageOf(nodes: readonly Pick<NodeReport, "services">[]): StoreUsage | null {
+  const loaded = nodes
+    .flatMap(({ services = [] }) => services)
+    .filter(({ store }) => store !== null);
+  // The figures of a service that is not serving may be out of date.
+  return (loaded.find(({ state }) => state === "serving") ?? loaded[0])?.store ?? null;
+}
+
+/** Returns a diagnostic if the store is at least 80% full or refuses writes. */
+export function diagnoseStoreSize(usage: StoreUsage | null): readonly ServiceDiagnostic[] {
+  if (usage === null) return [];
+  const { dataBytes, quotaBytes } = usage;
+  if (usage.isRefusingWrites) return [{ type: "store full", dataBytes, quotaBytes }];
+  const isFilling = dataBytes >= FILLING_FRACTION * quotaBytes;
+  return isFilling ? [{ type: "store filling", dataBytes, quotaBytes }] : [];
+}
