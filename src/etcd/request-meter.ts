@@ -2,7 +2,19 @@
 
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Clock } from "../os/clock.ts";
+import { GRPC_STATUS, type GrpcStatus } from "../protocol/kv/errors.ts";
 import type { StoreRequestStats } from "../protocol/status-report.ts";
+
+/** The `result` label of each failure, such as "resource_exhausted". */
+const RESULT_LABELS = new Map(
+  Object.entries(GRPC_STATUS).map(([name, status]) => [
+    status,
+    name.replace(/[A-Z]/g, "_$&").toLowerCase(),
+  ]),
+);
+
+/** Records the end of a request, given the status of its failure, or null if it has succeeded. */
+export type RecordResult = (failure: GrpcStatus | null) => void;
 
 /** The statistics of one process. All transports share it, and it outlives their servers. */
 export class RequestMeter {
@@ -19,12 +31,14 @@ export class RequestMeter {
   }
 
   /**
-   * Starts to time a request. Call the returned function once, with "ok" or the kind of failure.
-   * Methods and results become labels, so they must not contain text that a client has chosen.
+   * Starts to time a request, which counts only if the returned function is called.
+   *
+   * @param method - A label, which must not contain text that a client has chosen.
    */
-  start(api: StoreRequestStats["api"], method: string): (result: string) => void {
+  start(api: StoreRequestStats["api"], method: string): RecordResult {
     const startedMs = this.#clock.monotonicMs();
-    return (result) => {
+    return (failure) => {
+      const result = failure === null ? "ok" : RESULT_LABELS.get(failure)!;
       const key = `${api} ${method}`;
       let stats = this.#stats.get(key);
       if (stats === undefined) {

@@ -161,7 +161,12 @@ export class StoreService implements Service {
     if (port === null) return;
     const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
     try {
-      this.#listener = await listenEtcd({ port, api: this.#gate.api, onInternalError });
+      this.#listener = await listenEtcd({
+        port,
+        api: this.#gate.api,
+        meter: this.#meter,
+        onInternalError,
+      });
       this.#listenError = null;
       onEvent({ type: "listening", port: this.#listener.port, url: this.#url! });
     } catch (error) {
@@ -240,6 +245,7 @@ export class StoreService implements Service {
       signal: this.#closing.signal,
       clientUrl: this.#url ?? "",
       onProgress,
+      meter: this.#meter,
       onSnapshotError: (error) => onEvent({ type: "snapshot failed", error }),
     });
     this.#server = server;

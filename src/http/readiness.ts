@@ -31,7 +31,8 @@ export function nodeReadiness(report: NodeReport): Readiness {
   const failures = [...diagnoseServices({ ...report, services })];
   // One node cannot tell whether others serve the store meanwhile, so it needs its own replica.
   const isLoading = services?.some(({ kind, store }) => kind === "store" && store === null);
-  if (failures.length === 0 && isLoading === true) failures.push({ type: "store loading", peer: report });
+  if (failures.length === 0 && isLoading === true)
+    failures.push({ type: "store loading", peer: report });
   return {
     failures: failures.map(summarize),
     warnings: diagnoseStoreSize(storeUsageOf([report])).map(summarize),

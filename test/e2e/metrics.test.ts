@@ -99,18 +99,30 @@ describe("the metrics of a healthy cluster", () => {
     await replica.propose(1);
     await replica.snapshot();
     await replica.close();
+    await client.kv.put("color", "blue");
+    onTestFinished(async () => {
+      await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    });
     const consumer = fixture.start(["consume", "audit", "--", "true"]);
-    const text = await until("a consumer is reported", async () => {
-      const scraped = await scrapeText((await fixture.leader()).id);
-      return scraped.includes('consumer="audit"') && scraped;
+    const text = await until("the leader reports a consumer and a request", async () => {
+      // Only the leader reports lags, and only the node that has served the put reports requests.
+      const texts = await Promise.all(fixture.ids.map(scrapeText));
+      const position = texts.findIndex((scraped) => scraped.includes("raft_store_requests_total"));
+      if (position === -1) return false;
+      const scraped = texts[position]!;
+      if (scraped.includes("follower=")) return scraped.includes('consumer="audit"') && scraped;
+      await fixture.run(["transfer-leader", String(fixture.ids[position])]);
+      return false;
     });
     await consumer.stop();
-    const exported = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \1 (\w+)\n\w+(?:\{(\w+)=)?/gm)];
+    const exported = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \1 (\w+)\n\w+(\{.*\})?/gm)];
     const items = page.replaceAll("\n  ", " ").split("\n");
     expect(items.filter((item) => /^- `(raft|process)_/.test(item))).toHaveLength(exported.length);
     expect(text.match(/^# HELP/gm)).toHaveLength(exported.length);
-    for (const [, name, help, type, label = "le"] of exported) {
-      const kind = label === "le" ? type : `${type}, label \`${label}\``;
+    for (const [, name, help, type, labelText = ""] of exported) {
+      const labels = (labelText.match(/\b(?!le=)\w+(?==)/g) ?? []).map((label) => `\`${label}\``);
+      const noun = labels.length === 1 ? "label" : "labels";
+      const kind = labels.length === 0 ? type : `${type}, ${noun} ${labels.join(", ")}`;
       expect(items).toContainEqual(expect.stringContaining(`- \`${name}\` (${kind}): ${help}`));
     }
     const valuesIn = (source: string, pattern: RegExp) => new Set(source.match(pattern));

@@ -64,6 +64,8 @@ async function startOldCluster(size: number) {
     const node = current.up(id, "--etcd", String(port));
     await new EtcdEndpoint(port, () => node).ready();
     await current.waitUntilHealthy();
+    // The old release must still decode a status report that lists services.
+    await old.runUntil(["status"], /healthy:/);
   };
   return { old, current, server, servers, upgrade };
 }

@@ -28,6 +28,7 @@ import {
   type ProcessFixture,
   startCluster,
 } from "../support/e2e/cluster-fixture.ts";
+import { occupyPort } from "../support/e2e/http-fixture.ts";
 
 /** An election timeout so long that a busy machine alone does not cause an election. */
 const STABLE = ["--election-timeout", "1s"];
@@ -66,6 +67,21 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const served = await servePage(fixture, ...flags);
     return { ...served, page: await browser.open(served.url, options) };
   }
+
+  it("shows the size of the store, and a service that is down", async () => {
+    const fixture = createFixture();
+    const { port, release } = await occupyPort();
+    fixture.up(1, "--size", "1", "--etcd", String(port));
+    const { page } = await openPage(fixture);
+    await waitForVerdict(page, "Degraded");
+    await waitForRegion(page, "Services", /store 0% full 0 keys.*store down node 1/);
+    await waitForRegion(page, "Problems and remedies", "The store service of node 1 is down");
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
+    release();
+    await waitForVerdict(page, "Healthy");
+    await waitForRegion(page, "Services", "store serving node 1");
+  });
 
   it("shows the nodes, logs and panels of a cluster, and appends an entry", async () => {
     const fixture = await startCluster(3, ...STABLE);

@@ -67,10 +67,7 @@ export const statusCommand: RaftCommand = {
         "retentionUnset",
         "Null unless user entries or a consumer keep a large log from being trimmed automatically; then {cause, logBytes, suggestedLimitBytes, trimBefore}",
       ],
-      [
-        "state",
-        "A service is starting, loading, waiting (for a quorum), serving or down",
-      ],
+      ["state", "A service is starting, loading, waiting (for a quorum), serving or down"],
       ["store", "The key-value store; null unless a node has loaded it"],
       ["nearlyFull", "True if the store holds at least 80% of its quota"],
       ["full", "True if the largest valid write no longer fits into the store"],

@@ -3,7 +3,12 @@
 import { decode, encode } from "../../base/schema.ts";
 import { isRaftError } from "../../index.ts";
 import { decodeCommand, EMPTY_RANGE, isStoreCommand } from "../../protocol/kv/commands.ts";
-import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
+import {
+  etcdError,
+  type EtcdErrorName,
+  GRPC_STATUS,
+  type GrpcStatus,
+} from "../../protocol/kv/errors.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type { KeyValue } from "../../protocol/kv/messages.ts";
 import {
@@ -16,6 +21,7 @@ import {
   replyBatch,
 } from "../../protocol/kv/queries.ts";
 import { isReadOnlyTxn, validateRange, validateTxn } from "../../protocol/kv/validation.ts";
+import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { sizeOf } from "../store/key-space.ts";
 import type { Store } from "../store/store.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
@@ -29,10 +35,20 @@ const CATCH_UP_TIMEOUT_MS = 2_000;
 /** The most keys that can fit into a page. */
 const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
 
+/** The `method` label of each type of query in the metrics. */
+const METHOD_LABELS = {
+  range: "Range",
+  txn: "Txn",
+  lease: "LeaseTimeToLive",
+  result: "Write",
+  snapshot: "Defragment",
+};
+
 /** The dependencies of `NativeQueries`. */
 export interface NativeQueriesDependencies {
   readonly replica: StoreReplica;
   readonly store: Store;
+  readonly meter: Pick<RequestMeter, "start">;
   readonly results: Pick<RecentResults, "get" | "waitFor">;
   readonly polls: Pick<WatchPolls, "poll">;
   readonly leaseTimers: Pick<LeaseTimers, "remainingMs">;
@@ -51,14 +67,16 @@ export class NativeQueries {
   async handleBatch(body: Uint8Array): Promise<Uint8Array | null> {
     const queries = decode(queryBatch, body);
     if (typeof queries === "string") return null;
+    const records = queries.map((query) => this.#startTiming(query));
     try {
       const evaluate = await this.#prepare(queries.filter((query) => this.#isForThisStore(query)));
       const storeId = this.#deps.replica.id;
       let bytes = 0;
-      const replies = queries.map((query) => {
+      const replies = queries.map((query, position) => {
         // If the client knows a newer store, this server has yet to notice the deletion of its own.
         if (bytes >= BATCH_BYTES || query.storeId > storeId) return null;
         const reply = this.#isForThisStore(query) ? evaluate(query) : this.#error("storeReplaced");
+        records[position]?.(failureOf(reply));
         if (reply === null) return null;
         const encoded = encode(replySchema, reply);
         bytes += encoded.length;
@@ -67,8 +85,15 @@ export class NativeQueries {
       return bytes === 0 ? null : encode(replyBatch, { storeId, replies });
     } catch (error) {
       if (!isRaftError(error)) throw error;
+      for (const record of records) record?.(GRPC_STATUS.unavailable);
       return null;
     }
+  }
+
+  /** Returns null for the poll of a watch and a further page of a result, which are no requests. */
+  #startTiming(query: StoreQuery): RecordResult | null {
+    if (query.type === "watch" || (query.type === "result" && query.skip > 0)) return null;
+    return this.#deps.meter.start("native", METHOD_LABELS[query.type]);
   }
 
   #isForThisStore({ storeId }: StoreQuery): boolean {
@@ -178,4 +203,14 @@ function pageOf(kvs: readonly KeyValue[], start: number): readonly KeyValue[] {
   let end = start;
   for (let bytes = 0; end < kvs.length && bytes < BATCH_BYTES; end++) bytes += sizeOf(kvs[end]!);
   return kvs.slice(start, end);
+}
+
+/** Returns the status with which etcd's API reports the same failure, or null for a success. */
+function failureOf(reply: StoreReply | null): GrpcStatus | null {
+  if (reply === null) return GRPC_STATUS.unavailable;
+  if (reply.type !== "error") return null;
+  if (reply.name === "storeReplaced") return GRPC_STATUS.failedPrecondition;
+  if (reply.name === "diskFull") return GRPC_STATUS.resourceExhausted;
+  if (reply.name === "invalidQuery") return GRPC_STATUS.invalidArgument;
+  return etcdError(reply.name as EtcdErrorName).status;
 }

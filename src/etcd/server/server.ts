@@ -11,7 +11,8 @@ import {
   type StreamHandler,
 } from "../api.ts";
 import {
-  type EtcdError,
+  EtcdError,
+  GRPC_STATUS,
   etcdError,
   type EtcdErrorName,
   unsupportedError,
@@ -49,6 +50,7 @@ import {
   type StoreResult,
 } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
+import { RequestMeter } from "../request-meter.ts";
 import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
 import {
   MAX_TXN_OPERATIONS,
@@ -110,6 +112,8 @@ export interface EtcdServerOptions extends ReplicateOptions {
   readonly name: string;
   /** Called after each command, including those that a starting replica replays. */
   readonly onProgress?: () => void;
+  /** Counts the native requests and the lease renewals. The listener counts all other requests. */
+  readonly meter?: RequestMeter;
   /** Smaller limits for a test. All servers of a cluster must have the same limits. */
   readonly limits?: SizeLimits;
 }
@@ -130,6 +134,7 @@ export class EtcdServer implements EtcdApi {
   readonly #member: EtcdMember;
   readonly #watches: WatchHub;
   readonly #polls: WatchPolls;
+  readonly #meter: RequestMeter;
   readonly #native: NativeQueries;
   readonly #leaseTimers: LeaseTimers;
   readonly #leaderMonitor: LeaderMonitor;
@@ -154,7 +159,9 @@ export class EtcdServer implements EtcdApi {
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
     this.#leaseTimers = new LeaseTimers(clock, replica, store);
     this.#polls = new WatchPolls(store, clock);
+    this.#meter = options.meter ?? new RequestMeter(clock);
     this.#native = new NativeQueries({
+      meter: this.#meter,
       replica,
       store,
       results,
@@ -176,7 +183,7 @@ export class EtcdServer implements EtcdApi {
    *   caller may call this method again after any of them.
    */
   static async start(options: EtcdServerOptions): Promise<EtcdServer> {
-    const { client, clock, clientUrl: _url, name: _name, ...rest } = options;
+    const { client, clock, clientUrl: _url, name: _name, meter: _meter, ...rest } = options;
     const { limits = SIZE_LIMITS, onProgress, ...replicateOptions } = rest;
     let server: EtcdServer | null = null;
     const results = new RecentResults(clock);
@@ -278,8 +285,15 @@ export class EtcdServer implements EtcdApi {
     // The client's timeout is for the whole stream. Renewals bypass the limit on pending calls,
     // because an overloaded server must not let leases expire, and each stream has its own limit.
     const renewalCall = { ...call, timeoutMs: null };
-    const renew = (id: bigint): Promise<LeaseTtlResponse> =>
-      this.#propose<"renew">(encodeCommand({ type: "renew", id }), renewalCall);
+    const renew = (id: bigint): Promise<LeaseTtlResponse> => {
+      const record = this.#meter.start("etcd", "LeaseKeepAlive");
+      const renewal = this.#propose<"renew">(encodeCommand({ type: "renew", id }), renewalCall);
+      renewal.then(
+        () => record(null),
+        (error) => record(error instanceof EtcdError ? error.status : GRPC_STATUS.internal),
+      );
+      return renewal;
+    };
     return this.#open(stream, call, () => new KeepAliveStream(stream, renew));
   }
 

@@ -6,7 +6,14 @@
 import type { Readable, Writable } from "node:stream";
 import type { Clock } from "../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
-import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
+import {
+  deadlineError,
+  EtcdError,
+  etcdError,
+  GRPC_STATUS,
+  type GrpcStatus,
+} from "../../protocol/kv/errors.ts";
+import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
 import type { MessageSchema } from "./schema.ts";
@@ -80,6 +87,7 @@ export class CallRegistry {
   readonly calls = new Set<Call>();
   /** The total size of the unfinished requests and unread responses. */
   bufferedBytes = 0;
+  readonly #meter: RequestMeter;
   readonly #limits: Limits;
   readonly #onInternalError: (error: unknown) => void;
   /** True if a message has been refused for lack of memory since the last `expireCalls`. */
@@ -88,11 +96,13 @@ export class CallRegistry {
 
   constructor(
     api: EtcdApi,
+    meter: RequestMeter,
     clock: Clock,
     limits: Limits,
     onInternalError: (error: unknown) => void,
   ) {
     this.api = api;
+    this.#meter = meter;
     this.clock = clock;
     this.#limits = limits;
     this.#onInternalError = onInternalError;
@@ -100,9 +110,13 @@ export class CallRegistry {
 
   /** Starts a call, or rejects it if too many are open. */
   start(method: Method, channel: Channel, options: EtcdCall): void {
-    if (this.#isStopping) channel.fail(etcdError("stopped"));
-    else if (this.calls.size >= this.#limits.maxCalls) channel.fail(etcdError("tooManyRequests"));
-    else new Call(this, method, channel, options).start();
+    const name = method.grpcPath.slice(method.grpcPath.lastIndexOf("/") + 1);
+    const record = method.kind === "unary" ? this.#meter.start("etcd", name) : null;
+    if (!this.#isStopping && this.calls.size < this.#limits.maxCalls)
+      return new Call(this, method, channel, options, record).start();
+    const refusal = etcdError(this.#isStopping ? "stopped" : "tooManyRequests");
+    record?.(refusal.status);
+    channel.fail(refusal);
   }
 
   /**
@@ -149,6 +163,8 @@ class Call implements ResponseStream<unknown> {
   readonly #method: Method;
   readonly #channel: Channel;
   readonly #options: EtcdCall;
+  /** Null for a stream, whose duration says nothing about the server. */
+  readonly #record: RecordResult | null;
   #handler: StreamHandler<unknown> | null = null;
   /** The request of a unary call, which runs only when the body is complete. */
   #request: object | null = null;
@@ -167,7 +183,14 @@ class Call implements ResponseStream<unknown> {
   #responseSinceMs: number | null = null;
   #cancelDeadline: (() => void) | null = null;
 
-  constructor(registry: CallRegistry, method: Method, channel: Channel, options: EtcdCall) {
+  constructor(
+    registry: CallRegistry,
+    method: Method,
+    channel: Channel,
+    options: EtcdCall,
+    record: RecordResult | null,
+  ) {
+    this.#record = record;
     this.#registry = registry;
     this.#method = method;
     this.#channel = channel;
@@ -335,19 +358,20 @@ class Call implements ResponseStream<unknown> {
 
   #fail(error: unknown): void {
     const failure = this.#registry.toEtcdError(error);
-    if (this.#markEnded()) this.#channel.fail(failure);
+    if (this.#markEnded(failure.status)) this.#channel.fail(failure);
   }
 
   #handleClose(): void {
-    this.#markEnded();
+    this.#markEnded(GRPC_STATUS.canceled);
     this.#setResponseBytes(0);
     this.#registry.calls.delete(this);
   }
 
   /** Stops all work for the call. Returns false if the call had already ended. */
-  #markEnded(): boolean {
+  #markEnded(failure: GrpcStatus | null = null): boolean {
     if (this.#hasEnded) return false;
     this.#hasEnded = true;
+    this.#record?.(failure);
     this.#stopReading();
     this.#cancelDeadline?.();
     const handler = this.#handler;

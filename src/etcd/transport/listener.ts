@@ -9,6 +9,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from "node:n
 import { type Clock, sleep, systemClock } from "../../os/clock.ts";
 import { ListenError } from "../../service/listen.ts";
 import type { EtcdApi } from "../api.ts";
+import { RequestMeter } from "../request-meter.ts";
 import { CallRegistry, type Limits, REQUEST_TIMEOUT_MS } from "./call.ts";
 import { createGrpcServer } from "./grpc.ts";
 import { createJsonServer } from "./json.ts";
@@ -33,6 +34,8 @@ export interface ListenOptions {
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
   readonly api: EtcdApi;
+  /** Counts the unary calls. */
+  readonly meter?: RequestMeter;
   /** Receives errors that `api` should not have thrown. The client gets the status "internal". */
   readonly onInternalError?: (error: unknown) => void;
   /** The source of the timeouts. The default is the system's clock. */
@@ -59,7 +62,8 @@ export interface EtcdListener {
 export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> {
   const { api, clock = systemClock, onInternalError = ignore } = options;
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
-  const registry = new CallRegistry(api, clock, limits, onInternalError);
+  const meter = options.meter ?? new RequestMeter(clock);
+  const registry = new CallRegistry(api, meter, clock, limits, onInternalError);
   const connections = new Connections(registry, limits.maxConnections);
   const servers = await listenOnLoopback(options.port, (socket) => connections.accept(socket));
   const expire = (): void => {

@@ -1,6 +1,7 @@
 /** Starts HTTP gateways and sends requests to them, for the end-to-end tests. */
 
-import { connect, type Socket } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
 import { freePorts } from "../../bench/free-ports.ts";
 import { childPids } from "../../bench/process-use.ts";
@@ -108,4 +109,13 @@ export function gatewayPid(node: RunningProcess): number {
   const [pid] = childPids(node.pid);
   if (pid === undefined) throw new Error(`process ${node.pid} has no gateway process`);
   return pid;
+}
+
+/** Listens on a free TCP port, as another program would, until `release` or the end of the test. */
+export async function occupyPort(): Promise<{ port: number; release: () => void }> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const release = (): void => void server.close();
+  onTestFinished(release);
+  return { port: (server.address() as AddressInfo).port, release };
 }
