@@ -87,8 +87,8 @@ const SIDE_EFFECTS: readonly Restriction[] = [
     properties: ["Bun.udpSocket"],
   },
   {
-    message: "Only the servers and raft kv may use HTTP or TCP.",
-    except: ["http/gateway.ts", "ui/server.ts", "etcd/transport/", "cli/kv/connection.ts"],
+    message: "Only the servers may use HTTP or TCP.",
+    except: ["http/gateway.ts", "ui/server.ts", "etcd/transport/"],
     modules: { regex: "^(node:)?(https?|net|http2|tls)$" },
     properties: ["Bun.serve", "Bun.listen", "Bun.connect"],
   },

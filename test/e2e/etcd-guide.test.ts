@@ -1,8 +1,9 @@
-/** Runs the commands and programs of `raft help etcd` as the guide prints them. */
+/** Runs the commands and programs of `raft help kv` and `raft help etcd` as the guides print
+ *  them. */
 
 import { spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { commandsOf, partsOf, readDocument, root, sectionOf } from "../support/guides.ts";
 
@@ -13,17 +14,24 @@ const PYTHON = "/usr/bin/python3";
 const hasPythonClient = spawnSync(PYTHON, ["-c", "import etcd3gw"]).status === 0;
 if (!hasPythonClient) console.warn("skipped: the guide's Python program (needs python3-etcd3gw)");
 
-describe("the etcd guide", () => {
+describe("the guide to the store", () => {
   it("has a working example of each kind of write from the shell", async () => {
-    const { fixture } = await startEtcdCluster(createFixture(), 1);
-    const commands = commandsOf(sectionOf(guide, "Use it from the shell"));
+    const fixture = await startCluster(1);
+    fixture.env["RAFT_TIMEOUT"] = "20s";
+    const commandsIn = (title: string) =>
+      commandsOf(sectionOf(readDocument("src/docs/kv.md"), title));
+    const commands = commandsIn("Use it from the shell");
     let output = "";
     for (const args of commands.filter(([, action]) => action !== "watch"))
       output += await fixture.mustRun(args);
     expect(output).toContain("app/color\tred\napp/owner\tana\n");
-    expect(await fixture.mustRun(["kv", "get", "--prefix", ""])).toBe("");
+    expect(await fixture.mustRun(["kv", "list"])).toBe("");
+    const [undo = []] = commandsIn("Get back deleted keys");
+    expect(await fixture.mustRun(undo)).toBe("app/color\tred\napp/owner\tana\n");
   });
+});
 
+describe("the etcd guide", () => {
   it.for([
     { language: "Python", program: PYTHON, flags: ["-c"] },
     { language: "Node.js", program: "node", flags: ["--input-type=module", "-e"] },

@@ -72,15 +72,11 @@ describe("raft etcd", () => {
   it("refuses requests until the cluster starts, and then serves them", async () => {
     const fixture = createFixture();
     const server = await startEtcdServer(fixture);
-    const early = await fixture.run(["kv", "put", "color", "red", "--timeout", "1s"]);
-    expect([early.code, early.stderr]).toEqual([
-      4,
-      expect.stringContaining("cannot reach a leader"),
-    ]);
+    await expect(server.post("kv/put", BLUE)).rejects.toThrow("no leader");
     await server.owner.waitForLine(/etcd\.cluster_unavailable/);
-    const waiting = fixture.mustRun(["kv", "put", "color", "blue", "--if-absent"]);
     fixture.up(1, "--size", "1");
-    await waiting;
+    await server.ready();
+    await server.post("kv/put", BLUE);
     expect(await server.owner.stop()).toBe(0);
   });
 
@@ -91,7 +87,8 @@ describe("raft etcd", () => {
     await fixture.bootstrap(1);
     const server = await startEtcdServer(fixture);
     await server.owner.waitForLine(/etcd\.insecure.*every user of this machine/);
-    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await server.ready();
+    await server.post("kv/put", BLUE);
     const watch = fixture.start(["kv", "watch", "color", "--from", "1"]);
     await watch.waitForLine(/blue/);
 
@@ -99,16 +96,19 @@ describe("raft etcd", () => {
     writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/^former .*\n/m, ""));
     await fixture.node(1).stop();
     await fixture.restart(1).ready();
-    await fixture.mustRun(["kv", "put", "color", "red"]);
+    await server.ready();
+    await server.post("kv/put", { ...COLOR, value: btoa("red") });
+    await watch.waitForLine(/\tred$/);
 
     await fixture.node(1).stop();
     expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "etcd"');
     await fixture.mustRun(["recover", "--yes"]);
     await fixture.restart(1).ready();
     await server.owner.waitForLine(/etcd\.replica_stopped/);
-    expect(await fixture.mustRun(["kv", "get", "color"])).toBe("red\n");
+    await server.ready();
+    expect(await server.post("kv/range", COLOR)).toMatchObject({ kvs: [{ value: btoa("red") }] });
     expect(await watch.exited).toMatchObject({ code: 8 });
-    expect(watch.stderrLines.join("\n")).toContain("the store has been replaced");
+    expect(watch.stderrLines.join("\n")).toContain("start a new watch");
   });
 
   it("uses no revision twice after the restore of an older backup", async () => {
@@ -144,8 +144,9 @@ describe("raft etcd", () => {
       await old.bootstrap(1);
       const server = await startEtcdServer(fixture);
       await server.owner.waitForLine(/etcd\.start_blocked.*node 1 runs 1\.0\.0/);
-      const { code, stderr } = await fixture.run(["kv", "put", "color", "red", "--timeout", "1s"]);
+      const { code, stderr } = await fixture.run(["kv", "put", "color", "red", "--timeout", "3s"]);
       expect([code, stderr]).toEqual([8, expect.stringContaining("node 1 runs 1.0.0")]);
+      await expect(server.post("kv/put", BLUE)).rejects.toThrow("node 1 runs 1.0.0");
       await old.node(1).stop();
       fixture.up(1, "--size", "1");
       await server.ready();

@@ -32,7 +32,7 @@ const COMMANDS_LIKE_ONCE = ["lock", "consume"];
 
 describe("--json output", () => {
   it("has exactly the fields that the command's --help lists", async () => {
-    const fixture = await startCluster(1, "--etcd", "0");
+    const fixture = await startCluster(1);
     const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
     const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
     expect([...Object.keys(ARGS_BY_COMMAND), ...COMMANDS_LIKE_ONCE].toSorted()).toEqual(

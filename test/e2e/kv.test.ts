@@ -1,34 +1,26 @@
-/** Tests `raft kv` against a real node and its etcd server. */
+/** Tests `raft kv` against real nodes. package.test.ts runs it between machines that fail. */
 
-import { once } from "node:events";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { createServer, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import type { KvClient } from "../../src/index.ts";
+import { childPids, noProcReason } from "../bench/process-use.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { canTrace, injectSyscallFault } from "../support/e2e/strace.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
-import {
-  type EtcdEndpoint,
-  startEtcdCluster,
-  startEtcdServer,
-} from "../support/etcd/etcd-fixture.ts";
 
-/** Runs an HTTP server until the test ends, and returns its port. */
-async function serve(listener: RequestListener): Promise<string> {
-  const server = createServer(listener).listen(0, "127.0.0.1");
-  onTestFinished(() => void server.close());
-  await once(server, "listening");
-  return String((server.address() as AddressInfo).port);
-}
+/** A timeout within which even a busy machine starts the store service. */
+const PATIENT = { RAFT_TIMEOUT: "20s" };
 
 describe("raft kv", () => {
   // The tests share one cluster, and each uses its own keys.
   let fixture: ProcessFixture;
-  let server: EtcdEndpoint;
+  let store: KvClient;
   beforeAll(async () => {
-    fixture = new ProcessFixture();
-    server = (await startEtcdCluster(fixture, 1)).server(1);
+    fixture = new ProcessFixture({ env: PATIENT });
+    await fixture.bootstrap(1);
+    store = (await fixture.client({ timeoutMs: 20_000 })).kv;
   });
   afterAll(() => fixture.end());
 
@@ -36,11 +28,7 @@ describe("raft kv", () => {
   const mustKv = (...args: string[]) => fixture.mustRun(["kv", ...args]);
   const json = async (...args: string[]) =>
     JSON.parse((await kv(...args, "--json")).stdout) as { revision: number };
-  const put = async (key: string, value: string) => {
-    const request = { key: btoa(key), value: btoa(value) };
-    const { header } = await server.post<{ header: { revision: string } }>("kv/put", request);
-    return Number(header.revision);
-  };
+  const put = async (key: string, value: string) => (await store.put(key, value)).revision;
   const shell = async (script: string) => {
     const wrapper = ["sh", "-c", `raft() { "$0" "$@"; }; ${script}`];
     return fixture.run([], { wrapper });
@@ -59,6 +47,7 @@ describe("raft kv", () => {
     for (const key of ["app", "app0", "app/b"]) await put(key, "x\ny");
     const revision = await put("app/a", "1");
     expect(await mustKv("get", "--prefix", "app/")).toBe("app/a\t1\napp/b\tx\\ny\n");
+    expect(await mustKv("list", "app/")).toBe("app/a\t1\napp/b\tx\\ny\n");
     const first = { key: "app/a", value: "1", revision, createRevision: revision, version: 1 };
     expect(await json("get", "--prefix", "app/a")).toEqual({
       revision,
@@ -85,12 +74,44 @@ describe("raft kv", () => {
     expect((await kv("put", "cas", "x", "--if-value", "")).code).toBe(10);
   });
 
-  it("deletes a key after its time to live", async () => {
-    await mustKv("put", "brief", "x", "--ttl", "2s");
-    await until("the key has expired", async () => {
-      const { kvs } = await server.post<{ kvs?: unknown }>("kv/range", { key: btoa("brief") });
-      return kvs === undefined;
+  it("deletes a key after its time to live, although the command has exited", async () => {
+    const { revision } = await json("put", "brief", "x", "--ttl", "2s");
+    expect(await json("watch", "brief", "--from", `${revision + 1}`, "--count", "1")).toEqual({
+      type: "delete",
+      key: "brief",
+      revision: revision + 1,
     });
+  });
+
+  it("reads keys as they were at an earlier revision", async () => {
+    const revision = await put("past/a", "old");
+    await Promise.all([put("past/a", "new"), put("past/b", "new")]);
+    const flag = `--revision=${revision}`;
+    expect(await mustKv("get", "past/a", flag)).toBe("old\n");
+    expect(await json("list", "past/", flag)).toMatchObject({ revision, keys: [{ value: "old" }] });
+    await expectFailure(fixture, ["kv", "get", "past/b", flag], 9, "did not exist at revision");
+  });
+
+  it("names a compacted or future revision, and suggests a command that works", async () => {
+    const revision = await put("gone", "current");
+    await store.compact(revision);
+    const [past, future] = [`--revision=${revision - 1}`, `--revision=${revision + 1}`];
+    expect(await json("list", past)).toMatchObject({ code: "COMPACTED", oldestRevision: revision });
+    expect(await json("get", "gone", future)).toMatchObject({
+      code: "FUTURE_REVISION",
+      currentRevision: revision,
+    });
+    const message = await expectFailure(fixture, ["kv", "get", "gone", past], 8, "compacted");
+    expect(await fixture.mustRun(/kv get .*/.exec(message)![0].split(" "))).toBe("current\n");
+  });
+
+  it("keeps the value if a program names an unknown lease", async () => {
+    await put("leased", "kept");
+    await expect(store.put("leased", "x", { lease: "12345" })).rejects.toMatchObject({
+      code: "LEASE_NOT_FOUND",
+      advice: expect.stringMatching(/new lease/),
+    });
+    expect(await mustKv("get", "leased")).toBe("kept\n");
   });
 
   it("keeps binary values intact in pipes, and escapes them on a terminal and in JSON", async () => {
@@ -104,12 +125,16 @@ describe("raft kv", () => {
     await until(terminal.text, () => terminal.text() === "\\x1b[\\xff\\x00\\x0a\r\n");
   });
 
-  it("rejects a value that is too large", async () => {
+  it("rejects a value that is too large, and keeps the previous one", async () => {
+    const value = "x".repeat(999_000);
+    await fixture.mustRun(["kv", "put", "large", "-"], { stdin: value });
     for (const bytes of [1_000_000, 2_000_000]) {
       const stdin = new Uint8Array(bytes);
-      const result = await fixture.run(["kv", "put", "large", "-"], { stdin });
-      expect(result).toMatchObject({ code: 8, stderr: expect.stringContaining("too large") });
+      const { code, stdout } = await fixture.run(["kv", "put", "large", "-", "--json"], { stdin });
+      const error = expect.stringMatching(/too large[^]*split/i);
+      expect([code, JSON.parse(stdout)]).toEqual([8, { code: "TOO_LARGE", error }]);
     }
+    expect(await mustKv("get", "large")).toBe(`${value}\n`);
   });
 
   it("deletes all keys only after confirmation", async () => {
@@ -129,37 +154,17 @@ describe("raft kv", () => {
     expect(row).toMatchObject({ name: "etcd", snapshot: { bytes: expect.any(Number) } });
   });
 
-  it("ignores an HTTP proxy in the environment", async () => {
-    const env = { HTTP_PROXY: "http://127.0.0.1:1", http_proxy: "http://127.0.0.1:1" };
-    await fixture.mustRun(["kv", "put", "proxy", "x"], { env });
+  it("reaches the cluster with --peers if multicast does not work", async () => {
+    const [address = ""] = /127\.0\.0\.1:\d+/.exec(await fixture.mustRun(["status"]))!;
+    const machine = createFixture({ cluster: fixture.cluster, env: PATIENT });
+    await machine.mustRun(["kv", "put", "remote", "x", "--peers", address]);
+    expect(await store.get("remote")).toMatchObject({ value: "x" });
   });
 
-  it("finds the port of a systemd service in its unit", async () => {
-    const machine = createFixture({ cluster: fixture.cluster });
-    const units = join(machine.directory, "etc/systemd/system");
-    mkdirSync(units, { recursive: true });
-    const print = ["up", "--id", "1", "--etcd", String(server.port), "--print-systemd-unit"];
-    writeFileSync(join(units, `raft-${fixture.cluster}-1.service`), await machine.mustRun(print));
-    mkdirSync(join(machine.directory, "var/lib/raft", fixture.cluster, "1"), { recursive: true });
-    await machine.mustRun(["kv", "put", "service", "x"]);
-  });
-
-  it("sends nothing to the server of another cluster or to another program", async () => {
-    const other = await kv("put", "stray", "x", "--cluster", "other");
-    expect(other.code).toBe(3);
-    expect(other.stderr).toContain(`${server.port} belongs to cluster "${fixture.cluster}"`);
-    expect(other.stderr).toMatch(/raft etcd( 0)? --cluster other\n/);
-    expect((await kv("get", "stray")).code).toBe(9);
-
-    const requests: string[] = [];
-    const port = await serve(({ method, url }, response) => {
-      requests.push(`${method} ${url}`);
-      response.end("{}");
-    });
-    const env = { RAFT_ETCD_PORT: port };
-    const { code, stderr } = await fixture.run(["kv", "put", "stray", "x"], { env });
-    expect([code, stderr]).toEqual([3, expect.stringContaining("belongs to another program")]);
-    expect(requests).toEqual(["GET /raft"]);
+  it("writes nothing to a cluster with another name", async () => {
+    const args = ["kv", "put", "stray", "x", "--cluster", "other", "--timeout", "500ms"];
+    await expectFailure(fixture, args, 3, 'cannot reach cluster "other"');
+    expect(await store.get("stray")).toBeNull();
   });
 
   it("ends a watch when its output is closed", async () => {
@@ -185,21 +190,18 @@ describe("raft kv", () => {
 
   it("fails a watch whose first revision has been compacted", async () => {
     const revision = await put("old", "x");
-    await server.post("kv/compaction", { revision });
+    await store.compact(revision);
     const { code, stderr } = await kv("watch", "old", "--from", String(revision - 1));
     expect([code, stderr]).toEqual([8, expect.stringContaining(`before revision ${revision}`)]);
   });
 
-  it("resumes a watch on another port without losing or repeating an event", async () => {
-    const machine = createFixture({ cluster: fixture.cluster, sameNetworkAs: fixture });
-    const first = await startEtcdServer(machine);
+  it("resumes a watch after a restart without losing or repeating an event", async () => {
     const from = await put("w/a", "1");
-    const watch = machine.start(["kv", "watch", "--prefix", "w/", "--from", String(from)]);
+    const watch = fixture.start(["kv", "watch", "--prefix", "w/", "--from", String(from)]);
     await watch.waitForLine(/w\/a/);
-    await first.owner.kill();
-    await watch.waitForLine(/connection to the etcd server was lost/);
+    await fixture.node(1).kill();
+    await fixture.restart(1).ready();
     await put("w/b", "2");
-    await startEtcdServer(machine);
     await watch.waitForLine(/w\/b/);
     await mustKv("delete", "--prefix", "w/");
     await watch.waitForLine(/delete\tw\/b/);
@@ -210,38 +212,85 @@ describe("raft kv", () => {
       `${from + 2}\tdelete\tw/a`,
       `${from + 2}\tdelete\tw/b`,
     ]);
-    expect(watch.stderrLines.at(-1)).toBe(`Resumed at revision ${from + 1}.`);
   });
+});
 
-  it("exits with 5 and sends a write only once if it is not answered, and with 4 for a read", async () => {
-    const paths: unknown[] = [];
-    const port = await serve(({ url, socket }, response) => {
-      if (url === "/raft") return response.end(JSON.stringify({ raftCluster: fixture.cluster }));
-      paths.push(url);
-      return socket.destroy();
-    });
-    const write = await kv("put", "color", "red", "--etcd", port);
-    expect(write.stderr).toMatch(/the outcome is unknown[^]*raft kv get.* color\n/);
-    expect(write.code).toBe(5);
-    expect((await kv("get", "color", "--etcd", port)).code).toBe(4);
-    expect(paths).toEqual(["/v3/kv/txn", "/v3/kv/range"]);
+describe.runIf(canTrace)("raft kv on a node whose disk is stuck", () => {
+  it("exits with 5 for a put, which is later applied once, and with 4 if only a lease was sent", async () => {
+    const fixture = createFixture({ env: PATIENT });
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    const release = await injectSyscallFault(fixture.node(1), "fdatasync", "delay_enter=60000000");
+    const put = ["kv", "put", "color", "--timeout", "4s"];
+    await Promise.all([
+      expectFailure(fixture, [...put, "red"], 5, /may have been applied[^]*raft kv get.* color\n/),
+      expectFailure(fixture, [...put, "green", "--ttl", "1h"], 4, "safe to retry"),
+    ]).finally(release);
+    const entry = await fixture.runUntil(["kv", "get", "color", "--json"], /"value":"red"/);
+    expect(JSON.parse(entry)).toMatchObject({ version: 2 });
+  });
+});
+
+describe("raft kv in a cluster with a cluster key", () => {
+  it("works with that key or a client key, and with no other", async () => {
+    const fixture = createFixture();
+    const keyFlag = (name: string) => `--key-file=${join(fixture.directory, name)}.key`;
+    await fixture.mustRun(["key", "new", keyFlag("cluster")]);
+    await fixture.mustRun(["key", "new", keyFlag("wrong")]);
+    await fixture.mustRun(["key", "client", keyFlag("cluster")]);
+    await fixture.bootstrap(1, keyFlag("cluster"));
+    const user = createFixture({ cluster: fixture.cluster, sameNetworkAs: fixture, env: PATIENT });
+    // A client key is enough to create the store.
+    await user.mustRun(["kv", "put", "a", "1", keyFlag("client")]);
+    await user.mustRun(["kv", "put", "b", "2", keyFlag("cluster")]);
+    await Promise.all(
+      [
+        ["get", "a"],
+        ["put", "a", "x"],
+        ["delete", "b", keyFlag("wrong")],
+      ].map((args) =>
+        expectFailure(user, ["kv", ...args, "--timeout", "1s"], 3, "cannot reach cluster"),
+      ),
+    );
+    expect(await user.mustRun(["kv", "list", keyFlag("client")])).toBe("a\t1\nb\t2\n");
+  });
+});
+
+describe.skipIf(noProcReason())("raft kv in a cluster without a store", () => {
+  it("starts no process until the first put, and none remains after the store is deleted", async () => {
+    const fixture = createFixture({ env: PATIENT });
+    await fixture.bootstrap(1);
+    const children = () => childPids(fixture.node(1).pid);
+    const watch = fixture.start(["kv", "watch", "color", "--from", "1"]);
+    expect(await fixture.mustRun(["kv", "list"])).toBe("");
+    for (const action of ["get", "delete"])
+      await expectFailure(fixture, ["kv", action, "color"], 9, "does not exist");
+    expect(await fixture.mustRun(["kv", "defrag"])).toContain("Wrote no snapshot");
+    expect(await (await fixture.client()).stateMachines()).toEqual([]);
+    expect(children()).toEqual([]);
+
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await watch.waitForLine(/^2\tput\tcolor\tblue$/);
+    expect(children()).toHaveLength(1);
+
+    await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    await watch.waitForLine(/start a new watch/);
+    expect(await watch.exited).toMatchObject({ code: 8 });
+    await until("the store service has exited", () => children().length === 0);
+    await fixture.mustRun(["kv", "put", "shape", "round"]);
+    expect(await fixture.mustRun(["kv", "list"])).toBe("shape\tround\n");
   });
 });
 
 describe("raft kv with raft up --local", () => {
   it("needs no options, and leaves the log unchanged until it is used", async () => {
-    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const fixture = createFixture({ env: { ...PATIENT, RAFT_CLUSTER: "" } });
     const demo = fixture.start(["up", "--local", "3"]);
     await demo.ready();
     expect(await fixture.mustRun(["send", "hello"])).toMatch(/^2 /);
     expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("blue\n");
-    const wrongPort = await fixture.run(["kv", "get", "color", "--etcd", "1"]);
-    const [, port] = /"local" on port 1\n.* Use --etcd (\d+)\./.exec(wrongPort.stderr) ?? [];
-    expect([wrongPort.code, port]).toEqual([3, expect.any(String)]);
-    await demo.waitForLine(new RegExp(`to etcd clients at http://127.0.0.1:${port}`));
-    await demo.waitForLine(/raft retention 1GB/);
     expect(await demo.stop("SIGINT")).toBe(130);
 
     // The existing store is loaded without a request, so that its leases expire.

@@ -31,13 +31,20 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await neighbor.bootstrap(1);
     const unreachable = new RegExp(`cannot reach cluster "${name}"`);
 
-    const commands = ["send x", "log", "lock", "stop 1", "members add 2", "trim --before 2 --yes"];
+    const commands = [
+      "send x",
+      "kv put a b",
+      "log",
+      "lock",
+      "stop 1",
+      "members add 2",
+      "trim --before 2 --yes",
+    ];
     await Promise.all(
       commands.map((command) =>
         expectFailure(mine, [...command.split(" "), "--timeout", "2s"], 3, unreachable),
       ),
     );
-    await expectFailure(mine, ["kv", "put", "a", "b"], 3, `no etcd server of cluster "${name}"`);
     const servers = [mine.start(["http", "8080"]), mine.start(["etcd"])];
     expect(await mine.mustRun(["-e", PROGRAM], { program: process.execPath })).toMatch(unreachable);
     for (const server of servers) await server.waitForLine(unreachable);
@@ -51,8 +58,13 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await neighbor.bootstrap(1);
     const env = { XDG_STATE_HOME: join(mine.directory, "other-user") };
     await mine.start(["etcd"], { env }).waitForLine(/etcd\.serving/);
-    await expectFailure(mine, ["kv", "put", "a", "b"], 3, /same name.* add --etcd 2379/);
-    expect((await mine.run(["kv", "get", "a", "--etcd", "2379"])).code).toBe(9);
+    await expectFailure(
+      mine,
+      ["kv", "put", "a", "b", "--timeout", "5s"],
+      3,
+      "that name runs at 10.77.0.2",
+    );
+    expect((await neighbor.run(["kv", "get", "a"])).code).toBe(9);
   });
 
   it("writes to its restored cluster, although a neighbor has the same name", async () => {

@@ -67,7 +67,7 @@ describe("the followers of keys and of the log", () => {
     await fixture.node(1).pause();
     await log.waitForLine(/waiting for the cluster/, TIMEOUT_MS);
     expect((await response.text()).trim().split("\n").at(-1)).toMatch(/"error".*"next":/);
-    await watch.waitForLine(/cannot reach a leader/, TIMEOUT_MS);
+    await watch.waitForLine(/The watch is waiting/, TIMEOUT_MS);
     fixture.node(1).resume();
     await server(1).ready();
     await write("second");
@@ -83,7 +83,7 @@ describe("raft kv watch", () => {
     const watch = fixture.start(["kv", "watch", "k", "--from", "1"]);
     await watch.waitForLine(/put/);
     await server(1).pause();
-    await watch.waitForLine(/does not respond/, TIMEOUT_MS).finally(() => server(1).resume());
+    await watch.waitForLine(/The watch is waiting/, TIMEOUT_MS).finally(() => server(1).resume());
     await watch.waitForLine(/Resumed at revision 3/, TIMEOUT_MS);
     expect(watch.stdoutLines).toHaveLength(1);
   });

@@ -230,6 +230,11 @@ export const FLAGS = {
   raw: booleanFlag("Print only the bytes of each entry, unescaped and followed by a newline"),
   // Options of `raft kv`.
   prefix: booleanFlag("For get, delete and watch: select all keys that start with KEY"),
+  revision: valueFlag(
+    "REVISION",
+    "For get and list: read the store as it was at this revision",
+    "the current revision",
+  ),
   "if-absent": booleanFlag("For put: store the value only if the key does not exist"),
   "if-value": valueFlag(
     "VALUE",

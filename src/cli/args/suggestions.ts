@@ -23,7 +23,7 @@ export const COMMAND_GUESSES: Guesses = {
   log: "get, read, cat, logs, dump, show, range, entries",
   "kv put KEY VALUE": "put, set, kv set, kv write, kv add, kv create, kv update",
   "kv get KEY": "get, kv read, kv show, kv cat",
-  'kv get --prefix ""': "keys, kv list, kv ls, kv keys, kv range",
+  "kv list": "keys, kv ls, kv keys, kv range",
   "kv delete KEY": "del, kv del, kv rm, kv remove",
   "kv watch KEY": "watch, kv follow",
   "kv defrag": "defrag, defragment, kv defragment, kv snapshot",
@@ -120,10 +120,10 @@ const OPTION_ADVICE: Guesses = {
     "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",
   "A node logs to standard error. To write to a file, redirect it with '2>> FILE'. Alternatively, use '-d' to run the node in the background, with a log file next to its data directory.":
     "up --log-file, up --logfile, up --log-output, up --log-outputs",
-  "To read an earlier revision, use 'etcdctl get KEY --rev REVISION'. To watch from one, use 'kv watch KEY --from REVISION'.":
+  "To read an earlier revision, use 'kv get KEY --revision REVISION'. To watch from one, use 'kv watch KEY --from REVISION'.":
     "kv --rev",
-  "This command uses only a server on this machine, and finds its port by itself. To choose the port, use '--etcd PORT'.":
-    "kv --endpoints, kv --endpoint",
+  "This command finds the cluster by itself, and needs no etcd port. To choose a cluster, use '--cluster NAME'. On a network without multicast, use '--peers HOST'.":
+    "kv --etcd, kv --endpoints, kv --endpoint",
   "For JSON output, use '--json'. Its fields differ from those of etcdctl.":
     "kv -w, kv --write-out",
   "'kv get KEY' already prints only the value. To omit the final newline, add '--raw'.":

@@ -1,10 +1,11 @@
-/** `raft kv` reads, writes and watches the key-value store, through a local etcd server. */
+/** `raft kv` reads, writes and watches the key-value store. */
 
-import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
+import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
+import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
-import { createServerFinder } from "../kv/find-server.ts";
+import { explainKvError } from "../kv/failures.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
 import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
 import { watchKeys } from "../kv/watch.ts";
@@ -18,6 +19,7 @@ const DASH_ADVICE =
 const ACTIONS = {
   put: putKey,
   get: getKeys,
+  list: getKeys,
   delete: deleteKeys,
   watch: watchKeys,
   defrag: defragment,
@@ -28,17 +30,18 @@ export const kvCommand: RaftCommand = {
   name: "kv",
   summary: "Read, write and watch the key-value store",
   notes: [
-    "This command needs an etcd server of the cluster on this machine. `raft up --etcd PORT` and `raft etcd` start one, and so does `raft up --local 3` without a key. The command finds the port by itself, and never uses a real etcd or the server of another cluster.",
+    "This command works on any machine that can reach the cluster, and needs the cluster key or a client key if the cluster has one. The first write creates the store. If a node fails, the command retries through another node, and a write is still applied only once. See `raft help kv`.",
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, including any final newline. Every change to the store gets the next revision number.",
     "A put without --ttl makes an expiring key permanent, as in etcd. To renew a key, put it again with --ttl before it expires. Add --if-value with the same value, so that you do not overwrite another client's change.",
-    "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal. With --prefix, it prints one line per key: the key, a tab and the value, always escaped. Reads are linearizable.",
+    "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal. Reads are linearizable. With --revision, it prints an earlier value, until that revision is compacted.",
+    "`kv list [PREFIX]` prints all keys, or those that start with PREFIX, one per line: the key, a tab and the value, always escaped. `kv get --prefix PREFIX` does the same.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
-    "`kv watch KEY` prints one line per change until you press Ctrl-C or --count is reached: the revision, put or delete, the key and the new value, escaped and separated by tabs. If the server restarts, stops responding or cannot reach a leader, the watch says so on standard error, and later resumes without losing or repeating a change. If that is impossible, it exits with code 8.",
-    "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. Servers also do this automatically.",
+    "`kv watch KEY` prints one line per change until you press Ctrl-C or --count is reached: the revision, put or delete, the key and the new value, escaped and separated by tabs. If a node fails, the watch resumes through another one, without losing or repeating a change. While no node can serve it, it says so on standard error and waits. If it would miss a change, it exits with code 8.",
+    "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. The cluster also does this automatically.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
-    usage: "put|get|delete|watch|defrag [KEY [VALUE]]",
+    usage: "put|get|list|delete|watch|defrag [KEY [VALUE]]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
@@ -46,7 +49,7 @@ export const kvCommand: RaftCommand = {
     dashAdvice: DASH_ADVICE,
   },
   args: {
-    prefix: FLAGS.prefix,
+    ...pickFlags("prefix", "revision"),
     ttl: customFlag(
       "ttl",
       "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s",
@@ -66,11 +69,10 @@ export const kvCommand: RaftCommand = {
       "json",
       "Print the result, or the error, as one JSON object; one per line for watch",
     ),
-    etcd: customFlag("etcd", "Port of the etcd server on this machine", "found automatically"),
-    ...pickFlags("cluster", "key-file", "verbose"),
+    ...CLIENT_FLAGS,
     timeout: customFlag(
       "timeout",
-      "Time to wait for the server to respond to each request",
+      "Time to wait for the cluster to respond to each request",
       `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, or ${formatDurationArgument(DEFRAG_TIMEOUT_MS)} for defrag`,
     ),
   },
@@ -82,11 +84,15 @@ export const kvCommand: RaftCommand = {
       ["version", "Number of times that the key was written since then"],
       ["lease", "ID of the lease with which the key expires, as a string, or null"],
       ["keyBase64, valueBase64", "Replace a key or a value that is not valid UTF-8"],
-      ["get --prefix", "Prints {revision, keys}: the store's revision and a list of such objects"],
+      [
+        "list, get --prefix",
+        "Prints {revision, keys}: the store's revision and a list of such objects",
+      ],
       ["watch", 'Adds type, which is "put" or "delete"; a delete has only key and revision'],
       ["put", "Prints {key, revision, lease}"],
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
-      ["defrag", "Prints {snapshot: true}"],
+      ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
+      ["code", "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv`"],
       ["current", "In the error of a failed condition: the key as get prints it, or null"],
     ],
   },
@@ -96,19 +102,30 @@ export const kvCommand: RaftCommand = {
     ["kv put color red --if-value blue", "Change the value only if it is still blue"],
     ["kv put owner ana --if-absent --ttl 30s", "Create a key that expires, unless it exists"],
     ["kv put app/logo - < logo.png", "Store the contents of a file"],
-    ['kv get --prefix ""', "List all keys"],
+    ["kv list", "List all keys and their values"],
+    ["kv get color --revision 2", "Print the value that the key had at revision 2"],
     ["kv watch --prefix app/", 'Print every change to the keys that start with "app/"'],
     ["kv watch color --count 1", "Wait for the next change to the key"],
     ["kv delete color", "Delete the key"],
   ],
   exitCodes: [3, 4, 5, 8, 9, 10, 130],
   hasSideEffects: true,
-  readOnlySubcommands: ["get", "watch"],
+  readOnlySubcommands: ["get", "list", "watch"],
   async run(args, context) {
     const request = readKvRequest(args, context);
-    const defaultMs = request.action === "defrag" ? DEFRAG_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS;
-    const timeoutMs = args.read("timeout", parseTimeout, defaultMs);
-    const findServer = await createServerFinder(args, timeoutMs, context);
-    return ACTIONS[request.action](request, findServer, context);
+    const { action } = request;
+    return withClient(
+      args,
+      context,
+      ({ client, timeoutMs, explain, suggestions }) =>
+        ACTIONS[action](request, client.kv, context, timeoutMs).catch((error: unknown) => {
+          throw explainKvError(error, request, { explain, suggestions });
+        }),
+      {
+        defaultTimeoutMs: action === "defrag" ? DEFRAG_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS,
+        // A watch reports its own interruptions, and a put may be waiting for its input.
+        reportsLongWait: action !== "watch" && request.value !== null,
+      },
+    );
   },
 };

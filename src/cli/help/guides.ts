@@ -38,8 +38,13 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/concepts.md", { with: { type: "text" } }),
   },
   {
+    name: "kv",
+    description: "The key-value store, from the shell and from a program",
+    load: () => import("../../docs/kv.md", { with: { type: "text" } }),
+  },
+  {
     name: "etcd",
-    description: "The key-value store, and how it differs from etcd",
+    description: "Use etcd clients with the store, and how it differs from etcd",
     load: () => import("../../docs/etcd.md", { with: { type: "text" } }),
   },
   {

@@ -3,6 +3,7 @@
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
+import type { KvCondition, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FLAGS } from "../args/options.ts";
@@ -12,6 +13,7 @@ import type { CommandContext } from "../command.ts";
 export const KV_ARGUMENTS = {
   put: ["KEY", "VALUE"],
   get: ["KEY"],
+  list: ["[PREFIX]"],
   delete: ["KEY"],
   watch: ["KEY"],
   defrag: [],
@@ -21,7 +23,8 @@ type Action = keyof typeof KV_ARGUMENTS;
 
 /** The options that only some subcommands accept. */
 const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]])[] = [
-  ["prefix", ["get", "delete", "watch"]],
+  ["prefix", ["get", "list", "delete", "watch"]],
+  ["revision", ["get", "list"]],
   ["ttl", ["put"]],
   ["if-absent", ["put"]],
   ["if-value", ["put", "delete"]],
@@ -32,20 +35,21 @@ const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]
   ["yes", ["delete"]],
 ];
 
+/** The options that the user probably means by --revision, in the subcommands that lack it. */
+const REVISION_HINTS: Readonly<Partial<Record<Action, string>>> = {
+  put: "\nTo make the put conditional, use --if-revision.",
+  delete: "\nTo make the deletion conditional, use --if-revision.",
+  watch: "\nTo watch from a revision, use --from.",
+};
+
 const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 
-/** The shortest lease that the server grants. */
+/** The shortest lease that the store grants. */
 const MIN_TTL_MS = 2_000;
 const MAX_TTL_MS = 365 * 24 * 3_600_000;
 const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { m: 60, h: 3_600, d: 86_400 };
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
 const REPLACEMENT_CHARACTER = "\ufffd";
-
-/** What must be true of a key for a put or a delete to take effect. */
-export type Condition =
-  | { readonly type: "absent" }
-  | { readonly type: "value"; readonly value: string }
-  | { readonly type: "revision"; readonly revision: number };
 
 /** The validated command line of `raft kv`. */
 export interface KvRequest {
@@ -55,8 +59,11 @@ export interface KvRequest {
   /** The value for `put`. Null if it comes from standard input. */
   readonly value: string | null;
   readonly isPrefix: boolean;
-  readonly condition: Condition | null;
+  /** What must be true of the key for a put or a delete to take effect. */
+  readonly condition: KvCondition | null;
   readonly ttlSeconds: number | null;
+  /** The revision at which `get` and `list` read. Null for the current one. */
+  readonly revision: number | null;
   /** The first revision that `watch` prints. Null to start with the next change. */
   readonly fromRevision: number | null;
   /** The number of changes after which `watch` exits. Null for no limit. */
@@ -78,7 +85,8 @@ export function readKvRequest(
   for (const [flag, actions] of ACTIONS_BY_FLAG) {
     if (!args.isSpecified(flag) || actions.includes(action)) continue;
     const commands = actions.map((each) => `'kv ${each}'`);
-    args.problems.push(`--${flag} can be used only with ${formatList(commands, "or")}`);
+    const hint = flag === "revision" ? (REVISION_HINTS[action] ?? "") : "";
+    args.problems.push(`--${flag} can be used only with ${formatList(commands, "or")}${hint}`);
   }
   for (const exclusive of [
     ["prefix", ...CONDITION_FLAGS],
@@ -92,14 +100,20 @@ export function readKvRequest(
     action,
     key,
     value: value === "-" && literals.length === 0 ? null : value,
-    isPrefix: args.isEnabled("prefix"),
-    condition: readCondition(args),
+    isPrefix: action === "list" || args.isEnabled("prefix"),
+    condition: readCondition(args, key),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),
+    revision: args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER),
     fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
     count: args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER),
     format: args.isEnabled("json") ? "json" : args.isEnabled("raw") ? "raw" : "text",
     isConfirmed: args.isEnabled("yes"),
   };
+}
+
+/** Returns the keys that a request selects. */
+export function selectorOf({ key, isPrefix }: KvRequest): KvSelector {
+  return isPrefix ? { prefix: key } : key;
 }
 
 /** Checks the key and the value. `literals` holds the arguments after "--". */
@@ -111,6 +125,7 @@ function checkPositionals(
 ): void {
   const names: readonly string[] = KV_ARGUMENTS[action];
   const given = args.positionals.slice(1);
+  if (action === "list" && given.length === 0) return;
   const [key, value] = given;
   const usage = advice("Usage:", [executable, "kv", action, ...names].join(" "));
   const fromInput = `${executable} kv put KEY - < FILE`;
@@ -121,16 +136,20 @@ function checkPositionals(
     const hint = isLateOption ? '\nOptions must come before "--".' : quoteHint;
     args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
   } else if (key === undefined && names.length > 0) {
-    const all = advice("To select all keys:", `${executable} kv ${action} --prefix ""`);
+    const command = action === "get" ? "list" : `${action} --prefix ""`;
+    const all = advice("To select all keys:", `${executable} kv ${command}`);
     const isReadOnly = action === "get" || action === "watch";
     args.problems.push(`missing key\n${usage}${isReadOnly ? `\n${all}` : ""}`);
   } else if (given.length < names.length)
     args.problems.push(
       `missing value\n${usage}\n${advice("To read the value from standard input:", fromInput)}`,
     );
-  else if (key === "" && !args.isEnabled("prefix")) args.problems.push("the key is empty");
+  else if (key === "" && action !== "list" && !args.isEnabled("prefix"))
+    args.problems.push("the key is empty");
   if (key?.includes(REPLACEMENT_CHARACTER) === true)
-    args.problems.push("the key is not valid UTF-8\nUse an etcd client for binary keys.");
+    args.problems.push(
+      "the key is not valid UTF-8\nUse the library or an etcd client for binary keys.",
+    );
   if (value?.includes(REPLACEMENT_CHARACTER) === true)
     args.problems.push(
       advice(
@@ -140,12 +159,12 @@ function checkPositionals(
     );
 }
 
-function readCondition(args: ArgumentReader): Condition | null {
+function readCondition(args: ArgumentReader, key: string): KvCondition | null {
   const value = args.text("if-value");
   const revision = args.read("if-revision", parseConditionRevision, null);
-  if (value !== null) return { type: "value", value };
-  if (revision !== null) return { type: "revision", revision };
-  return args.isEnabled("if-absent") ? { type: "absent" } : null;
+  if (value !== null) return { key, value };
+  if (revision !== null) return { key, revision };
+  return args.isEnabled("if-absent") ? { key, version: 0 } : null;
 }
 
 function parseConditionRevision(text: string): Parsed<number> {

@@ -138,7 +138,8 @@ export class DatabaseMachine {
 
   /** Waits until the etcd server can serve a linearizable read. */
   async waitForServer(): Promise<void> {
-    const isServing = async () => (await this.host.run(["kv", "get", "--prefix", "/"])).code === 0;
+    const request = ["-fsS", "http://127.0.0.1:2379/health"];
+    const isServing = async () => (await this.host.run(request, { program: "curl" })).code === 0;
     await until(`the etcd server on ${this.name} is up to date`, isServing, STEP_TIMEOUT_MS, 1_000);
   }
 

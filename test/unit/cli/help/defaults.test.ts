@@ -20,7 +20,7 @@ const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   send: ["hello"],
   simulate: ["--ui"],
   http: ["8080"],
-  kv: ["get", "key", "--etcd", "1"],
+  kv: ["get", "key"],
   trim: ["--before", "5"],
   backup: ["/backup"],
   restore: ["/backup", "--id", "1"],
@@ -41,8 +41,7 @@ async function effectOf(command: RaftCommand, option: string, argv: readonly str
     const connect = vi.spyOn(RaftClient, "connect").mockRejectedValue(new Error("no cluster"));
     const read = vi.spyOn(args, "read");
     await outcomeOf(command.run(args, context));
-    // `raft kv` is a client of the etcd server, and does not connect to the cluster.
-    if (option === "timeout" && command.name !== "kv")
+    if (option === "timeout")
       return connect.mock.lastCall?.[0]?.timeoutMs ?? DEFAULT_CALL_TIMEOUT_MS;
     return read.mock.results[read.mock.calls.findIndex(([name]) => name === option)]
       ?.value as unknown;

@@ -18,8 +18,9 @@ async function read(line: string) {
 
 describe("an unknown option of raft kv", () => {
   it.each([
-    ["get k --rev=2", "etcdctl get KEY --rev"],
-    ["get k --endpoints 127.0.0.1:2379", "--etcd PORT"],
+    ["get k --rev=2", "--revision"],
+    ["get k --endpoints 127.0.0.1:2379", "--peers HOST"],
+    ["get k --etcd 2379", "needs no etcd port"],
     ["get k -w json", "use '--json'"],
     ["get k --print-value-only", "already prints only the value"],
     ["put -x 1", "starts with a dash"],
@@ -35,6 +36,9 @@ describe("readKvRequest", () => {
     ["put  v", "the key is empty"],
     ["put k \ufffd", "raft kv put KEY - < FILE"],
     ["delete --prefix", "missing key"],
+    ["list a b", 'unexpected argument "b"'],
+    ["watch k --revision 2", "use --from"],
+    ["put k v --revision 2", "use --if-revision"],
     ["defrag k", 'unexpected argument "k"'],
     ["put k v --prefix", "--prefix can be used only with"],
     ["delete k --prefix --if-value v", "--prefix cannot be used with --if-value"],
@@ -52,6 +56,9 @@ describe("readKvRequest", () => {
   });
 
   it.each([
+    ["list", { key: "", isPrefix: true, revision: null }],
+    ["list ", { key: "", isPrefix: true }],
+    ["list app/ --revision 7", { key: "app/", isPrefix: true, revision: 7 }],
     ["put k ", { value: "" }],
     ["put k -", { value: null }],
     ["put -- k -", { value: "-" }],
@@ -60,7 +67,7 @@ describe("readKvRequest", () => {
     ["put k v --ttl 1d", { ttlSeconds: 86_400 }],
     ["put -- -k --json", { key: "-k", value: "--json", format: "text" }],
     ["put k v --ttl 3000ms", { ttlSeconds: 3 }],
-    ["delete k --if-value=", { condition: { type: "value", value: "" } }],
+    ["delete k --if-value=", { condition: { key: "k", value: "" } }],
   ])("accepts the command line %j", async (line, request) => {
     expect(await read(line)).toMatchObject({ request, problems: [] });
   });

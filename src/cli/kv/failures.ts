@@ -1,0 +1,51 @@
+/** Turns the errors of `client.kv` into those of `raft kv`, with commands as their remedies. */
+
+import { shellQuote } from "../../base/text.ts";
+import { RaftError } from "../../client/errors.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
+import { CommandError } from "../exit-codes.ts";
+import type { KvRequest } from "./request.ts";
+
+/** Converts a `RaftError` to a `CommandError` that has its code. Returns any other error
+ *  unchanged. */
+export function explainKvError(
+  error: unknown,
+  request: KvRequest,
+  { explain, suggestions }: Pick<CommandClient, "explain" | "suggestions">,
+): unknown {
+  if (!(error instanceof RaftError)) return error;
+  const remedy = formatRemedy(error, request, suggestions);
+  const { message, exitCode, details } = explain(error, remedy === null) as CommandError;
+  return new CommandError(lines(message, remedy ?? false), exitCode, {
+    ...details,
+    code: error.code,
+    ...((error.code === "COMPACTED" || error.code === "FUTURE_REVISION") && error.details),
+  });
+}
+
+/** Returns the advice that replaces the library's, or null to keep the library's. */
+function formatRemedy(
+  { code }: RaftError,
+  { action, key, isPrefix }: KvRequest,
+  suggestions: CommandSuggestions,
+): string | null {
+  const command = suggestions.command(isPrefix ? "kv list" : "kv get");
+  const read = `${command}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
+  if (code === "OUTCOME_UNKNOWN" && action !== "defrag")
+    return advice(
+      "The change may have been applied, or may still be applied later. To check:",
+      read,
+    );
+  if (action === "watch" && ["COMPACTED", "STORE_REPLACED", "CLUSTER_REPLACED"].includes(code))
+    return advice("Read the current keys, then start a new watch:", read);
+  if (code === "COMPACTED" || code === "FUTURE_REVISION")
+    return advice("To read at the current revision:", read);
+  if (code === "STORE_FULL")
+    return advice(
+      "Nothing was changed. Reads and deletions still work. To free space:",
+      `${suggestions.command("kv delete")} KEY`,
+    );
+  return null;
+}
