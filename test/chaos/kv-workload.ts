@@ -1,17 +1,11 @@
 /** Runs clients of the key-value store, and records what they see for kv-history.ts. */
-import type * as rpc from "etcd3";
 import type { Random } from "../../src/base/random.ts";
 import { between, pick } from "../../src/sim/random-streams.ts";
 import { sleep, until } from "../support/e2e/wait.ts";
-import {
-  DEADLINE_EXCEEDED,
-  type GrpcClient,
-  GrpcError,
-  UNAVAILABLE,
-} from "../support/etcd/grpc-client.ts";
+import { type CampaignClient, LeaseMissing, NotApplied, Outage } from "./kv-client.ts";
+import type { EtcdCampaignClient } from "./kv-etcd-client.ts";
 import {
   EMPTY_REVISION,
-  type KeyVersion,
   type KvHistory,
   type KvOperation,
   type KvRequest,
@@ -23,9 +17,9 @@ import { KEYS, KvRequests, READ_ALL } from "./kv-requests.ts";
 import { nowNs } from "./recorder.ts";
 import { RECOVERY_TIMEOUT_MS } from "./round.ts";
 
-/** The prefixes that are watched through each server: all keys, and one key. */
+/** The prefixes that are watched by each client: all keys, and one key. */
 const WATCHED_PREFIXES = ["/", "/key/a"];
-const CALLERS_PER_SERVER = 4;
+const CALLERS_PER_CLIENT = 3;
 const LEASE_HOLDERS = 4;
 /** The shortest TTL that the server grants. */
 const LEASE_TTL_SECONDS = 2;
@@ -36,15 +30,13 @@ const SHORT_TIMEOUT_MS = 100;
 const TIMEOUTS_MS = [SHORT_TIMEOUT_MS, 500, 3_000];
 const MAX_DELAY_MS = 30;
 const RETRY_DELAY_MS = 100;
-const PROGRESS_REQUEST_INTERVAL_MS = 100;
-/** The gRPC status code with which a server rejects a lease that has expired. */
-const NOT_FOUND = 5;
 
 /** Concurrent callers, watchers and lease holders, which run until `stop` is called. */
 export class KvWorkload {
-  readonly #servers: readonly GrpcClient[];
+  readonly #etcdClients: readonly EtcdCampaignClient[];
+  /** The etcd clients, followed by the native clients. */
+  readonly #clients: readonly CampaignClient[];
   readonly #random: Random;
-  readonly #isSerializable: boolean;
   readonly #operations: KvOperation[] = [];
   readonly #watches: { readonly prefix: string; readonly messages: WatchMessage[] }[] = [];
   readonly #leases: LeaseRecord[] = [];
@@ -52,55 +44,63 @@ export class KvWorkload {
   readonly #watchers: Loops;
   readonly #requests: KvRequests;
 
-  /**
-   * Starts the clients. The store must be empty.
-   *
-   * @param isSerializable - True to allow stale gets, which makes the history invalid under faults.
-   */
-  constructor(servers: readonly GrpcClient[], random: Random, isSerializable = false) {
-    this.#servers = servers;
+  /** Starts the clients, which all use the same keys and leases. The store must be empty. */
+  constructor(
+    etcdClients: readonly EtcdCampaignClient[],
+    nativeClients: readonly CampaignClient[],
+    random: Random,
+  ) {
+    const clients = [...etcdClients, ...nativeClients];
+    this.#etcdClients = etcdClients;
+    this.#clients = clients;
     this.#random = random;
     this.#requests = new KvRequests(random);
-    this.#isSerializable = isSerializable;
-    const callerOf = (server: GrpcClient) => async () => {
-      await this.#call(server, this.#requests.next());
+    const callerOf = (client: CampaignClient) => async () => {
+      await this.#call(client, this.#requests.next());
       await sleep(random() * MAX_DELAY_MS);
     };
     // Keep reading from a server that is cut off, while its other callers wait for their writes.
-    const readerOf = (server: GrpcClient) => async () => {
-      await this.#call(server, READ_ALL, SHORT_TIMEOUT_MS);
+    const readerOf = (client: CampaignClient) => async () => {
+      await this.#call(client, READ_ALL, SHORT_TIMEOUT_MS);
       await sleep(random() * MAX_DELAY_MS);
     };
     this.#callers = new Loops([
-      ...servers.map(readerOf),
-      ...servers.flatMap((server) => Array<Step>(CALLERS_PER_SERVER).fill(callerOf(server))),
+      ...clients.map(readerOf),
+      ...clients.flatMap((client) => Array<Step>(CALLERS_PER_CLIENT).fill(callerOf(client))),
       ...Array<Step>(LEASE_HOLDERS).fill((signal) => this.#holdLease(signal)),
     ]);
     this.#watchers = new Loops(
-      servers.flatMap((server) =>
+      clients.flatMap((client) =>
         WATCHED_PREFIXES.map((prefix): Step => {
           const messages: WatchMessage[] = [];
           this.#watches.push({ prefix, messages });
-          // Also resume through other servers, which may be behind the previous one.
+          // A native watch resumes by itself. An etcd watch also resumes through other servers,
+          // which may be behind the previous one.
+          const isNative = nativeClients.includes(client);
           return (signal) =>
-            watch(random() < 0.5 ? server : pick(random, servers), prefix, messages, signal);
+            watch(
+              isNative || random() < 0.5 ? client : pick(random, etcdClients),
+              prefix,
+              messages,
+              signal,
+            );
         }),
       ),
     );
   }
 
-  /** Waits until every server has acknowledged a new put. */
+  /** Waits until every client has completed a new put. */
   async waitForProgress(): Promise<void> {
     await Promise.all(
-      this.#servers.map((server, i) => {
+      this.#clients.map((client, i) => {
         const put = () =>
           this.#call(
-            server,
+            client,
             { conditions: [], steps: [this.#requests.put(KEYS[0]!)] },
             RECOVERY_TIMEOUT_MS,
           );
         return until(
-          `server ${i + 1} acknowledges a put`,
+          `client ${i + 1} completes a put`,
           () => put().catch(ignoreOutage),
           RECOVERY_TIMEOUT_MS,
         );
@@ -116,25 +116,27 @@ export class KvWorkload {
    */
   async finish(): Promise<KvHistory> {
     await this.#callers.stop();
-    for (const server of this.#servers) {
+    for (const client of this.#etcdClients) {
       const isExpired = async () =>
-        (await server.call("Lease/LeaseLeases", {})).leases.length === 0 &&
-        (await this.#call(server, READ_ALL)).results[0]!.every(({ key }) => KEYS.includes(key));
+        (await client.countLeases()) === 0 &&
+        (await this.#call(client, READ_ALL)).results[0]!.every(({ key }) => KEYS.includes(key));
       await until(
         "abandoned leases expire",
         () => isExpired().catch(ignoreOutage),
         RECOVERY_TIMEOUT_MS,
       );
     }
-    const server = this.#servers[0]!;
-    const { revision } = await this.#call(server, READ_ALL, RECOVERY_TIMEOUT_MS);
+    const client = this.#clients[0]!;
+    // Change a key that every watch selects, because native watches have no progress notifications.
+    const put = { conditions: [], steps: [this.#requests.put(KEYS[0]!)] };
+    const { revision } = await this.#call(client, put, RECOVERY_TIMEOUT_MS);
     const isCaughtUp = () => this.#watches.every(({ messages }) => reachedBy(messages) >= revision);
     await until(`every watch reaches revision ${revision}`, isCaughtUp, RECOVERY_TIMEOUT_MS);
     await this.#watchers.stop();
     // An operation without a response may have taken effect in the meantime.
-    const last = await this.#call(server, READ_ALL, RECOVERY_TIMEOUT_MS);
+    const last = await this.#call(client, READ_ALL, RECOVERY_TIMEOUT_MS);
     const messages: WatchMessage[] = [];
-    const reader = new Loops([(signal) => watch(server, "/", messages, signal)]);
+    const reader = new Loops([(signal) => watch(client, "/", messages, signal)]);
     const isRead = () => reachedBy(messages) >= last.revision;
     try {
       await until("a new watch returns all changes", isRead);
@@ -152,57 +154,52 @@ export class KvWorkload {
 
   /** Sends a request, and records it whether or not it gets a response. */
   async #call(
-    server: GrpcClient,
+    client: CampaignClient,
     request: KvRequest,
     timeoutMs = pick(this.#random, TIMEOUTS_MS),
-    lease = "0",
+    lease: string | null = null,
   ): Promise<KvResponse> {
     const callNs = nowNs();
-    let response: KvResponse | null = null;
     try {
-      const serializable = this.#isSerializable;
-      response = await send(server, request, { timeoutMs, lease, serializable });
+      const response = { ...(await client.send(request, timeoutMs, lease)), returnNs: nowNs() };
       this.#requests.handleResponse(request, response);
-      return response;
-    } finally {
       this.#operations.push({ ...request, callNs, response });
+      return response;
+    } catch (error) {
+      // Omit a request that must have no effect, so that nothing explains a change that it makes.
+      if (!(error instanceof NotApplied))
+        this.#operations.push({ ...request, callNs, response: null });
+      throw error;
     }
   }
 
-  /** Attaches a key to a new lease, renews the lease through random servers, and abandons it. */
+  /** Attaches a key to a new lease, renews the lease through random clients, and abandons it. */
   async #holdLease(signal: AbortSignal): Promise<void> {
     const random = this.#random;
-    const anyServer = () => pick(random, this.#servers);
+    const anyClient = () => pick(random, this.#clients);
     const endOfTtl = () => nowNs() + LEASE_TTL_SECONDS * 1e9;
     const validUntilNs = endOfTtl();
-    const { ID } = await anyServer().call(
-      "Lease/LeaseGrant",
-      { TTL: LEASE_TTL_SECONDS },
-      pick(random, TIMEOUTS_MS),
-    );
-    const lease = { key: `/lease/${ID}`, validUntilNs, missingNs: null as number | null };
+    const id = await anyClient().grant(LEASE_TTL_SECONDS, pick(random, TIMEOUTS_MS));
+    const lease = { key: `/lease/${id}`, validUntilNs, missingNs: null as number | null };
     this.#leases.push(lease);
     try {
       await this.#call(
-        anyServer(),
+        anyClient(),
         { conditions: [], steps: [this.#requests.put(lease.key)] },
         undefined,
-        ID,
+        id,
       );
     } catch (error) {
-      if (!(error instanceof GrpcError) || error.code !== NOT_FOUND) throw error;
+      if (!(error instanceof LeaseMissing)) throw error;
       lease.missingNs = nowNs();
     }
     for (let left = between(random, 0, MAX_RENEWALS); left > 0; left--) {
       await sleep(random() * MAX_RENEWAL_INTERVAL_MS);
       if (signal.aborted) return;
       const renewedUntilNs = endOfTtl();
-      const stream = anyServer().stream("Lease/LeaseKeepAlive");
-      stream.send({ ID });
-      const response = await stream.next(pick(random, TIMEOUTS_MS)).catch(ignoreOutage);
-      stream.cancel();
-      if (response?.TTL === "0") lease.missingNs ??= nowNs();
-      else if (response !== null) lease.validUntilNs = renewedUntilNs;
+      const exists = await anyClient().renew(id, pick(random, TIMEOUTS_MS)).catch(ignoreOutage);
+      if (exists === false) lease.missingNs ??= nowNs();
+      else if (exists === true) lease.validUntilNs = renewedUntilNs;
     }
   }
 }
@@ -234,96 +231,25 @@ class Loops {
 
 /** Returns null if a fault explains the error, and throws the error otherwise. */
 function ignoreOutage(error: unknown): null {
-  if (error instanceof GrpcError && [UNAVAILABLE, DEADLINE_EXCEEDED].includes(error.code))
-    return null;
+  if (error instanceof Outage) return null;
   throw error;
 }
 
 /** Continues a watch after its last message, until the stream fails or `signal` is aborted. */
-async function watch(
-  server: GrpcClient,
+function watch(
+  client: CampaignClient,
   prefix: string,
   messages: WatchMessage[],
   signal: AbortSignal,
 ): Promise<void> {
-  const stream = server.stream("Watch/Watch");
-  stream.send({ create_request: { ...rangeOf(prefix), start_revision: reachedBy(messages) + 1 } });
-  const timer = setInterval(
-    () => (signal.aborted ? stream.cancel() : stream.send({ progress_request: {} })),
-    PROGRESS_REQUEST_INTERVAL_MS,
+  return client.watch(
+    prefix,
+    reachedBy(messages) + 1,
+    (message) => messages.push({ ...message, returnNs: nowNs() }),
+    signal,
   );
-  try {
-    for (let response; (response = await stream.next(Infinity)) !== null;) {
-      if (response.canceled) throw new Error(`a watch was canceled: ${JSON.stringify(response)}`);
-      if (response.created) continue;
-      const events = response.events.map(({ kv }) => toVersion(kv));
-      const revision = events.at(-1)?.modRevision ?? Number(response.header.revision);
-      messages.push({ returnNs: nowNs(), revision, events });
-    }
-  } finally {
-    clearInterval(timer);
-    stream.cancel();
-  }
 }
 
 function reachedBy(messages: readonly WatchMessage[]): number {
   return messages.at(-1)?.revision ?? EMPTY_REVISION;
-}
-
-/** Sends a request as a Range, Put or DeleteRange if it is one, and otherwise as a Txn. */
-async function send(
-  server: GrpcClient,
-  { conditions, steps }: KvRequest,
-  { timeoutMs, lease, serializable }: { timeoutMs: number; lease: string; serializable: boolean },
-): Promise<KvResponse> {
-  const success = steps.map((step): rpc.IRequestOp => {
-    if (step.type === "get") return { request_range: { ...rangeOf(step.key), serializable } };
-    const write = { key: Buffer.from(step.key), prev_kv: true };
-    if (step.type !== "put") return { request_delete_range: write };
-    return { request_put: { ...write, value: Buffer.from(step.value), lease } };
-  });
-  const compare = conditions.map(({ key, modRevision }): rpc.ICompare => ({
-    key: Buffer.from(key),
-    target: "Mod",
-    mod_revision: modRevision,
-  }));
-  const only = compare.length === 0 && success.length === 1 ? success[0]! : {};
-  const response = await (only.request_range
-    ? server.call("KV/Range", only.request_range, timeoutMs)
-    : only.request_put
-      ? server.call("KV/Put", only.request_put, timeoutMs)
-      : only.request_delete_range
-        ? server.call("KV/DeleteRange", only.request_delete_range, timeoutMs)
-        : server.call("KV/Txn", { compare, success }, timeoutMs));
-  const parts =
-    "responses" in response
-      ? response.responses.map(
-          (op) => op.response_range ?? op.response_put ?? op.response_delete_range,
-        )
-      : [response];
-  const revision = Number(response.header.revision);
-  return { returnNs: nowNs(), revision, results: parts.map(versionsIn) };
-}
-
-function versionsIn(
-  response: rpc.IRangeResponse | rpc.IPutResponse | rpc.IDeleteRangeResponse,
-): readonly KeyVersion[] {
-  if ("kvs" in response) return response.kvs.map(toVersion);
-  if ("prev_kvs" in response) return response.prev_kvs.map(toVersion);
-  return response.prev_kv ? [toVersion(response.prev_kv)] : [];
-}
-
-function toVersion(kv: rpc.IKeyValue): KeyVersion {
-  return {
-    key: kv.key.toString(),
-    value: kv.value.toString(),
-    createRevision: Number(kv.create_revision),
-    modRevision: Number(kv.mod_revision),
-    version: Number(kv.version),
-  };
-}
-
-/** Returns the range of the ASCII keys that start with `prefix`. */
-function rangeOf(prefix: string): { key: Buffer; range_end: Buffer } {
-  return { key: Buffer.from(prefix), range_end: Buffer.from(`${prefix}\x7f`) };
 }

@@ -1,9 +1,12 @@
 /**
- * The `kv` campaign: records the operations, watches and leases of etcd clients while nodes and
- * their etcd servers are killed, paused and cut off, and checks the history with kv-history.ts.
+ * The `kv` campaign: records the operations, watches and leases of native clients (`client.kv`) and
+ * etcd clients on the same keys, while nodes and their store services are killed, paused and cut
+ * off. It checks the history with kv-history.ts.
  *
- * Each node runs with its server in a network namespace. The clients reach the servers through Unix
- * sockets, so they keep calling a server that is cut off from the other machines.
+ * Each node runs with its server in a network namespace. The etcd clients reach the servers through
+ * Unix sockets, so they keep calling a server that is cut off from the other machines. One native
+ * client shares the machine of node 1, and is cut off with it. The other has a fourth machine, from
+ * which it reaches both sides of a partition.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +19,9 @@ import { sleep } from "../../support/e2e/wait.ts";
 import { EtcdEndpoint } from "../../support/etcd/etcd-fixture.ts";
 import { GrpcClient } from "../../support/etcd/grpc-client.ts";
 import { type Campaign, formatNumber, runTrials, SafetyViolation } from "../campaign.ts";
+import { createEtcdClient } from "../kv-etcd-client.ts";
 import { checkKvHistory, type KvHistory } from "../kv-history.ts";
+import { NativeCampaignClient } from "../kv-native-client.ts";
 import { KvWorkload } from "../kv-workload.ts";
 import { type FaultContext, NODE_FAULTS, pickVictim } from "../node-faults.ts";
 import { saveForDebugging } from "../round.ts";
@@ -50,7 +55,7 @@ const FAULTS: readonly KvFault[] = [
 export const kvCampaign: Campaign = {
   name: "kv",
   title: "The key-value store under faults",
-  description: `Records the gets, puts, deletes, transactions, watches and leases of concurrent etcd clients on three servers. Each history has ${FAULTS.length} faults, in which nodes and servers are killed, paused or cut off by a partition.`,
+  description: `Records the gets, puts, deletes, transactions, watches and leases of native clients and etcd clients that use the same keys on three servers. Each history has ${FAULTS.length} faults, in which nodes and servers are killed, paused or cut off by a partition.`,
   unit: "histories",
   targets: { ci: 1, hour: 4 },
   requirement:
@@ -87,10 +92,11 @@ export async function checkUnderFaults(
   faults = FAULTS,
   isSerializable = false,
 ): Promise<KvHistory> {
-  const lan = buildLan(3);
+  const lan = buildLan(4);
   // One fixture starts all nodes, because the faults of the other campaigns expect that.
   const nodes = new ProcessFixture({ env: { RAFT_LOOPBACK: "" } });
-  const hosts = lan.machines;
+  const hosts = lan.machines.slice(0, 3);
+  const nativeClients: NativeCampaignClient[] = [];
   const clients: GrpcClient[] = [];
   let workload: KvWorkload | undefined;
   try {
@@ -100,7 +106,10 @@ export async function checkUnderFaults(
       clients.push(new GrpcClient(PORT, await host.relayPort(PORT)));
     }
     await nodes.ready();
-    workload = new KvWorkload(clients, seededRandom(seed), isSerializable);
+    for (const { wrapper } of [lan.machines[0]!, lan.machines[3]!])
+      nativeClients.push(new NativeCampaignClient(wrapper, nodes.env));
+    const etcdClients = clients.map((client) => createEtcdClient(client, isSerializable));
+    workload = new KvWorkload(etcdClients, nativeClients, seededRandom(seed));
     const random = seededRandom(seed);
     await workload.waitForProgress();
     for (const fault of shuffled(random, faults)) {
@@ -122,7 +131,7 @@ export async function checkUnderFaults(
     throw error;
   } finally {
     await workload?.stop().catch(() => {});
-    for (const client of clients) client.close();
+    for (const client of [...clients, ...nativeClients]) client.close();
     await endAll([nodes, lan]);
   }
 }
