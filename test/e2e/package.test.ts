@@ -4,6 +4,8 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { waitForLeader } from "../support/e2e/process-fixture.ts";
 import { readDocument, root } from "../support/guides.ts";
 import {
   sampleModules,
@@ -20,6 +22,7 @@ const TUTORIAL = "src/docs/state-machines.md";
 const DOCUMENTS = [
   "README.md",
   TUTORIAL,
+  "src/docs/kv.md",
   "src/docs/library.md",
   "src/docs/locks.md",
   "src/client/README.md",
@@ -128,6 +131,56 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
       runtime === "bun" ? /^appended at index 2$/ : /^UNSUPPORTED_RUNTIME: .* needs Bun/,
     );
   });
+});
+
+describe("the key-value store", () => {
+  it("runs the program of its guide", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    const [example = ""] = samplesInDocument(readDocument("src/docs/kv.md"));
+    const patient = example.replace("connect()", "connect({ timeoutMs: 30_000 })");
+    project.write("guide", { "store.mjs": patient });
+    const program = project.start("node", ["guide/store.mjs"], fixture.env);
+    expect(await outputOf(program)).toBe("red\nworkers/ana ready");
+  });
+
+  it.skipIf(noLanReason !== null)(
+    "serves raft kv and Node.js on a fourth machine while each machine fails in turn",
+    async () => {
+      const machines = createLan(4);
+      for (const { env } of machines) env["RAFT_CLUSTER"] = "";
+      const user = machines.pop()!;
+      user.env["RAFT_TIMEOUT"] = "30s";
+      await bootstrapLan(machines);
+      const watch = user.start(["kv", "watch", "shell", "--from", "1", "--count", "5"]);
+      const program = project.start("node", ["programs/store.js"], user.env, user.wrapper);
+      const written: string[] = [];
+      const writeAndRead = async (value: string) => {
+        const [revision] = /\d+/.exec(await user.mustRun(["kv", "put", "shell", value]))!;
+        written.push(`${revision}\tput\tshell\t${value}`);
+        expect(await user.mustRun(["kv", "get", "shell"])).toBe(`${value}\n`);
+        await watch.waitForLine(new RegExp(value));
+        await program.waitForLine(/^round/, 60_000, program.lines.length);
+      };
+      await writeAndRead("first");
+
+      // The leader fails first. Whichever machine serves a client is among the three.
+      const { id } = await waitForLeader(machines);
+      for (const machine of [...machines.slice(id - 1), ...machines.slice(0, id - 1)]) {
+        // A machine that loses power does not even report that its ports are closed.
+        machine.setLinkUp(false);
+        await machine.node(machine.id).kill();
+        await writeAndRead(`without machine ${machine.id}`);
+        machine.setLinkUp(true);
+        await machine.restart(machine.id).ready();
+      }
+      await writeAndRead("last");
+      program.end();
+      expect(await outputOf(program)).toMatch(/done on node$/);
+      expect(await watch.exited).toMatchObject({ code: 0 });
+      expect(watch.stdoutLines).toEqual(written);
+    },
+  );
 });
 
 describe("the state machine tutorial", () => {

@@ -4,7 +4,12 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type * as Library from "../../src/index.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import {
+  createFixture,
+  type ProcessFixture,
+  type RunningProcess,
+  until,
+} from "../support/e2e/cluster-fixture.ts";
 import {
   buildRelease,
   extractRelease,
@@ -90,6 +95,14 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.1.0", () =
         );
       }
     })();
+    await expectFailure(current, ["kv", "put", "native", "early"], 8, "1.2.0");
+    const nativeRevisions: number[] = [];
+    const writeNatively = async () => {
+      // Unlike the puts of etcd clients, none of these may fail.
+      while (load.isRunning) nativeRevisions.push((await client.kv.put("native", "x")).revision);
+    };
+    let writingNatively: Promise<void> | undefined;
+    let watch: RunningProcess | undefined;
     for (const id of [1, 2, 3]) {
       await expect(client.replicate("bank", BANK_2)).rejects.toMatchObject({
         code: "UPGRADE_REQUIRED",
@@ -100,12 +113,20 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.1.0", () =
       // The servers of both releases must also work under an upgraded leader.
       await current.run(["transfer-leader", String(id)]);
       for (const each of servers) await put(each, `after node ${id}`);
+      // One upgraded node is enough for native clients, and old servers apply their writes.
+      writingNatively ??= writeNatively();
+      watch ??= current.start(["kv", "watch", "native", "--from", "1", "--timeout", "30s"]);
+      expect(await client.kv.get(`after node ${id}`)).toMatchObject({ version: 3 });
+      await client.kv.put(`native after node ${id}`, "x");
+      expect(await keysOf(server(3))).toContain(`native after node ${id}`);
     }
     await current.runUntil(["log", "--all"], /require raft 1\.2\.0/);
     const { rounds } = load;
     await until("both libraries have written in the new format", () => load.rounds > rounds + 3);
     load.isRunning = false;
-    await writing;
+    await Promise.all([writing, writingNatively]);
+    await watch!.waitForLine(new RegExp(`^${nativeRevisions.at(-1)}\t`));
+    expect(watch!.stdoutLines).toEqual(nativeRevisions.map((each) => `${each}\tput\tnative\tx`));
     await expectFailure(old, ["backup", "copy"], 8, "raft 1.2.0 or later");
 
     expect(await (await client.replicate("bank", BANK_2)).propose("bonus")).toBe(load.rounds + 100);

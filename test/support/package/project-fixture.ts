@@ -100,14 +100,19 @@ export class ProjectFixture {
    *
    * @param args - The path of the program in the project, followed by its arguments.
    * @param env - The complete environment, usually that of a `ProcessFixture`.
+   * @param wrapper - The command that runs the program on a simulated machine.
    */
-  start(runtime: Runtime, args: readonly string[], env: Record<string, string>): RunningProcess {
+  start(
+    runtime: Runtime,
+    args: readonly string[],
+    env: Record<string, string>,
+    wrapper: readonly string[] = [],
+  ): RunningProcess {
     const options = { cwd: this.directory, env: { ...env, PATH } };
-    const program = new RunningProcess(
-      runtime === "bun"
-        ? spawn(process.execPath, ["--no-install", ...args], options)
-        : spawn("node", ["--no-addons", ...args], options),
-    );
+    const launcher =
+      runtime === "bun" ? [process.execPath, "--no-install"] : ["node", "--no-addons"];
+    const [command = "", ...commandArgs] = [...wrapper, ...launcher, ...args];
+    const program = new RunningProcess(spawn(command, commandArgs, options));
     onTestFinished(() => program.kill());
     return program;
   }
