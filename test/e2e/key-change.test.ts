@@ -27,7 +27,7 @@ describe("raft key rotate", () => {
       const { code, stdout, stderr } = await fixture.run(rotate);
       expect([code, stdout]).toEqual([0, `${path}\n`]);
       expect(stderr).toContain(
-        changes === 0 ? "clients without a key" : "previous key remains valid",
+        changes === 0 ? "clients without a cluster key" : "previous key remains valid",
       );
       expect(stderr).toMatch(
         /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"former"/,

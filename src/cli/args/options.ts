@@ -163,8 +163,8 @@ export const FLAGS = {
   ),
   etcd: valueFlag(
     "PORT",
-    `Serve a key-value store to the etcd clients of this machine on this port, usually ${DEFAULT_ETCD_PORT}; 0 means any free port`,
-    "none; with --local and without a key, a free port",
+    `Open this port for the etcd clients of this machine. Without PORT, it is ${DEFAULT_ETCD_PORT}; 0 means any free port`,
+    "none",
   ),
   ui: booleanFlag(
     "Serve the page of `raft ui` to this machine, and log its address. No browser is opened",

@@ -25,7 +25,7 @@ export const httpCommand: RaftCommand = {
   notes: [
     "Starts an HTTP gateway, through which programs in any language can append to the log and read it. The gateway is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a gateway together with a node, use `raft up --http` instead.",
     "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-token-file.",
-    "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if the cluster has a key.",
+    "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
     "Run `raft help http` for the API reference.",
   ],
   positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
