@@ -9,6 +9,7 @@ import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { DEFAULT_CLUSTER, chooseOnlyCluster } from "../../lookup/cluster-choice.ts";
 import { absolutePath } from "../../lookup/paths.ts";
+import { CLUSTER_VARIABLE } from "../../lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory } from "../../storage/directory/wipe.ts";
@@ -208,17 +209,24 @@ function wipeNode(node: LocalNode, context: CommandContext): void {
   terminal.printMessage(
     `Wiped node ${node.id} of cluster "${node.cluster}". If you start it again, it will be a new, empty node.`,
   );
+  for (const line of describeNextStart(node, context)) terminal.printMessage(line);
+}
+
+/** Says which options a wiped node keeps, and which it needs again. */
+function describeNextStart(node: LocalNode, context: CommandContext): readonly string[] {
   const stored = readOptionsFile(node.directory);
-  if (stored === null || typeof stored === "string" || belongsToUnit(node, context.machine)) return;
-  const names = Object.keys(stored.options).filter(
-    (name) => !["cluster", "size", "voters"].includes(name),
-  );
-  if (names.length === 0) return;
-  const options = formatList(names.map((name) => `--${name}`));
-  terminal.printMessage(
-    advice(
-      `It still remembers ${options}, unless you delete ${optionsPath(node.directory)}. To start it:`,
-      formatStartCommand(node, context),
-    ),
-  );
+  if (stored === null || typeof stored === "string" || belongsToUnit(node, context.machine))
+    return [];
+  const lines: string[] = [];
+  const kept = Object.keys(stored.options)
+    .filter((name) => !["cluster", "size", "voters"].includes(name))
+    .map((name) => `--${name}`);
+  if (kept.length > 0)
+    lines.push(
+      `It still remembers ${formatList(kept)}, unless you delete ${optionsPath(node.directory)}.`,
+    );
+  const impliedCluster = context.machine.environment[CLUSTER_VARIABLE] || DEFAULT_CLUSTER;
+  if (node.cluster !== impliedCluster || node.dataDir !== null)
+    lines.push(advice("To start it in the same cluster:", formatStartCommand(node, context)));
+  return lines;
 }
