@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { boundSocket, freePort } from "../support/sockets.ts";
 
@@ -49,6 +49,20 @@ describe("raft up without the options of the previous start", () => {
     expect(unit).toContain(` up --id 2 --http ${http} --cluster lab `);
   });
 
+  it("keeps the node and the option while the port of a service is in use", async () => {
+    // The services must not take the value off for the name of a file.
+    const fixture = createFixture({ env: { RAFT_KEY_FILE: "off" } });
+    const port = await freePort();
+    await fixture.up(1, "--size", "1", "--http", String(port)).ready();
+    await fixture.node(1).stop();
+    const occupant = Bun.serve({ hostname: "127.0.0.1", port, fetch: () => new Response() });
+    onTestFinished(() => occupant.stop(true));
+    const node = fixture.up(1);
+    await waitForText(node, /EADDRINUSE[^]*--http off/);
+    await occupant.stop(true);
+    await waitUntilOpen(String(port));
+  });
+
   it("brings back the services of --local", async () => {
     const fixture = createMachine();
     const http = String(await freePort());
@@ -88,6 +102,11 @@ describe("raft up without the options of the previous start", () => {
     await fixture.mustRun(["-c", move], { program: "sh" });
     await fixture.start(start.split(" ")).ready();
     expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
+
+    await fixture.node(1).stop();
+    expect((await fixture.run(["wipe", "1", "--yes"])).stderr).toMatch(
+      / up --id 1 --cluster lab$/m,
+    );
   });
 
   it.skipIf(noPreviousReleaseReason)("leaves a directory that release 1.1.0 can use", async () => {

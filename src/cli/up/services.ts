@@ -14,6 +14,7 @@ import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
+import { FLAG_VARIABLES } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
@@ -36,7 +37,7 @@ export interface ServiceSettings {
 
 /** The settings that `raft up` passes on to each of its services. */
 interface InheritedSettings {
-  /** The nodes to contact directly. If there are none, the service's environment decides. */
+  /** The nodes to contact directly. */
   readonly peers: readonly string[];
   readonly loopbackOnly: boolean;
   readonly logLevel: LogLevel;
@@ -151,6 +152,8 @@ function spawnService(
     env: {
       ...context.machine.environment,
       [PARENT_VARIABLE]: JSON.stringify(parent),
+      // The arguments have the final values. A variable may have been overridden, or be "off".
+      ...Object.fromEntries(Object.values(FLAG_VARIABLES).map((name) => [name, ""])),
       RAFT_LOG_FORMAT: "json",
       RAFT_LOG_LEVEL: logLevel,
       ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
