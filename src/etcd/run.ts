@@ -72,7 +72,7 @@ export interface StoreServiceOptions {
   readonly clock: Clock;
   /** Called after the status has changed accordingly. */
   readonly onEvent: (event: EtcdEvent) => void;
-  /** Called after each command that the replica has applied. */
+  /** Called for each command that the replica applies, and for each read. */
   readonly onProgress: () => void;
 }
 

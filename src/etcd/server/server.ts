@@ -110,7 +110,7 @@ export interface EtcdServerOptions extends ReplicateOptions {
   readonly clientUrl: string;
   /** The name in the member list, such as the host name. With the URL, it determines the ID. */
   readonly name: string;
-  /** Called after each command, including those that a starting replica replays. */
+  /** Called for each read and each command, including those that a starting replica replays. */
   readonly onProgress?: () => void;
   /** Counts the native requests and the lease renewals. The listener counts all other requests. */
   readonly meter?: RequestMeter;
@@ -138,6 +138,7 @@ export class EtcdServer implements EtcdApi {
   readonly #native: NativeQueries;
   readonly #leaseTimers: LeaseTimers;
   readonly #leaderMonitor: LeaderMonitor;
+  readonly #onProgress: EtcdServerOptions["onProgress"];
   readonly #streams = new Set<OpenStream>();
   #pendingCalls = 0;
   #pendingBytes = 0;
@@ -152,6 +153,7 @@ export class EtcdServer implements EtcdApi {
     const { clock, name, clientUrl } = options;
     this.#replica = replica;
     this.#store = store;
+    this.#onProgress = options.onProgress;
     this.#clusterId = hashToId(`${options.client.clusterId} ${replica.id}`);
     // A server has no address for peers, but clients expect every member to list one.
     const urls = { clientUrls: [clientUrl], peerUrls: [clientUrl] };
@@ -386,8 +388,13 @@ export class EtcdServer implements EtcdApi {
     // A stale read never waits, so an overloaded server still reports its status.
     if (!stale && this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
     this.#pendingCalls++;
+    // One confirmation by the leader can release thousands of reads, which run without a pause.
+    const run = (store: Store): Response | EtcdErrorName => {
+      this.#onProgress?.();
+      return select(store);
+    };
     try {
-      return this.#respond(await this.#replica.read(select, { stale, timeoutMs: timeoutOf(call) }));
+      return this.#respond(await this.#replica.read(run, { stale, timeoutMs: timeoutOf(call) }));
     } catch (error) {
       throw toEtcdError(error, call);
     } finally {
