@@ -1,13 +1,12 @@
 /** Tests how `raft up` starts, probes and reports its services. */
 
-import { once } from "node:events";
 import { copyFileSync, rmSync, symlinkSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { ServiceReport } from "../../src/protocol/status-report.ts";
 import { childPids, noProcReason } from "../bench/process-use.ts";
 import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { occupyPort } from "../support/e2e/http-fixture.ts";
 import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { executable as currentBuild } from "../support/e2e/process-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
@@ -23,13 +22,6 @@ async function untilReported(fixture: ProcessFixture, state: ServiceReport["stat
     const services = status?.reports.flatMap((report) => report.services ?? []);
     return services?.find((service) => service.state === state);
   });
-}
-
-async function occupyPort(): Promise<string> {
-  const occupant = createServer().listen(0, "127.0.0.1");
-  onTestFinished(() => void occupant.close());
-  await once(occupant, "listening");
-  return String((occupant.address() as AddressInfo).port);
 }
 
 /** Starts a node with `original`, replaces that file, and kills the node's etcd server. */
@@ -59,7 +51,7 @@ describe.skipIf(noProcReason())("the services of raft up", () => {
 
   it("are reported by a node of a local cluster if they cannot start", async () => {
     const fixture = createFixture();
-    fixture.start(["up", "--local", "1", "--http", await occupyPort()]);
+    fixture.start(["up", "--local", "1", "--http", String((await occupyPort()).port)]);
     const { problem } = await untilReported(fixture, "down");
     expect(problem).toMatch(/already in use[^]*--http off/);
   });
@@ -93,15 +85,19 @@ describe.skipIf(noProcReason())("the store service", () => {
 
     await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
     await until("the services have exited", () => services().length === 0);
-    const { kv: next } = await fixture.client();
-    await next.put("new", "value", TIMEOUT);
-    expect(await next.get("old", TIMEOUT)).toBeNull();
+    const client = await fixture.client();
+    // A service that starts during the deletion makes this call, which must not create the store.
+    const options = { ...TIMEOUT, allowReserved: true, mustExist: true };
+    const late = client.replicate("etcd", { initial: () => ({}), apply: () => null }, options);
+    await expect(late).rejects.toMatchObject({ code: "STATE_MACHINE_NOT_FOUND" });
+    await client.kv.put("new", "value", TIMEOUT);
+    expect(await client.kv.get("old", TIMEOUT)).toBeNull();
     expect(parent.lines.join("\n")).not.toMatch(/etcd\.(restarting|listening|failed)/);
   });
 
   it("serves the node's clients although its etcd port is taken", async () => {
     const fixture = createFixture();
-    await fixture.up(1, "--size", "1", "--etcd", await occupyPort()).ready();
+    await fixture.up(1, "--size", "1", "--etcd", String((await occupyPort()).port)).ready();
     const { kv } = await fixture.client();
     await kv.put("color", "blue", TIMEOUT);
     expect((await untilReported(fixture, "down")).problem).toContain("already in use");
