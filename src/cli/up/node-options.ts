@@ -181,6 +181,7 @@ export function readUpSettings(
     version: context.version,
   });
   const [first = id, ...others] = isParent ? initialVoters : [id];
+  const wanted = { http, etcdPort, isParent, isChild };
   return {
     nodes: [settingsOf(first), ...others.map(settingsOf)],
     isParent,
@@ -193,12 +194,7 @@ export function readUpSettings(
       usesCustomDirectories: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
     }),
-    services: readServices(
-      reader,
-      machine,
-      { http, etcdPort, isParent, isChild },
-      { cluster, keyPath },
-    ),
+    services: readServices(reader, machine, wanted, { cluster, keyPath }),
   };
 }
 
