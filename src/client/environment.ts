@@ -43,6 +43,8 @@ export interface ClientNetwork {
   send(connection: Connection, frame: Frame): void;
   /** Reports whether a request that is larger than a datagram still has unacknowledged chunks. */
   isSending(connection: Connection, attemptId: number): boolean;
+  /** Returns the time since which a frame of several chunks has been arriving, or Infinity. */
+  receivingSinceMs(connection: Connection): MonotonicMs;
   /**
    * Sends a discovery query. The nodes that respond are reported to `NetworkListener.onDiscovered`.
    */

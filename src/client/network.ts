@@ -156,6 +156,7 @@ function assembleNetwork(
       driver.scheduleFlush();
     },
     isSending: (connection, attemptId) => endpoint.isSending(connection, attemptId),
+    receivingSinceMs: (connection) => endpoint.receivingSinceMs(connection),
     query() {
       // The user may have wiped the local data that has excluded a node.
       for (const node of network.unrelatedNodes())

@@ -389,7 +389,7 @@ export class RpcClient {
     // instead of "outcome unknown".
     if (isUnsentWrite(call) && this.#detector.isDown(to, nowMs))
       return this.#probe(call, to, nowMs);
-    if (this.#pollUpload(call, to, nowMs))
+    if (this.#pollUpload(call, to, nowMs) || this.#mayBeDownloading(call, nowMs))
       return this.#scheduleAttempt(call, nowMs + this.#retransmitDelayMs(call, to, nowMs));
     const longPollEndMs = this.#longPollEndMs(call, to);
     if (nowMs < longPollEndMs) return this.#scheduleAttempt(call, longPollEndMs);
@@ -446,6 +446,24 @@ export class RpcClient {
     const isReceiving = lastReceiver === to && nowMs - to.lastContactMs < SUSPICION_MS.down;
     call.isUploading = isReceiving && this.#network.isSending(to, call.lastAttemptId);
     return isReceiving && (call.isUploading || wasUploading);
+  }
+
+  /**
+   * Reports whether the response to a store request may be arriving in chunks. On a slow link, each
+   * retransmission would fetch another copy and delay the first. Chunks do not name their request,
+   * so only a frame that began in time counts, and other traffic cannot postpone the call forever.
+   */
+  #mayBeDownloading({ request, lastAttemptId, openAttemptIds }: Call, nowMs: MonotonicMs): boolean {
+    if (request.type !== "store") return false;
+    return openAttemptIds.some((id) => {
+      const attempt = this.#attempts.get(id);
+      if (attempt === undefined || nowMs - attempt.to.lastContactMs >= SUSPICION_MS.missing)
+        return false;
+      const { sentMs } = this.#attempts.get(lastAttemptId) ?? attempt;
+      return (
+        this.#network.receivingSinceMs(attempt.to) < sentMs + request.waitMs + SUSPICION_MS.missing
+      );
+    });
   }
 
   /** Returns the time by which a node must have responded to a long poll that it has received.

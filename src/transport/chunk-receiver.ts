@@ -29,6 +29,8 @@ interface Reassembly extends InboundStream {
   /** The buffer for the frame. It is empty until flow control admits the stream. */
   bytes: Uint8Array;
   readonly chunkCount: number;
+  /** The time at which the first chunk arrived. */
+  readonly firstChunkMs: MonotonicMs;
   /** A bitmap of the chunks that have arrived. */
   readonly received: Uint8Array;
   receivedCount: number;
@@ -66,6 +68,13 @@ export class ChunkReceiver {
   /** Whether `takeAcks` has acknowledgments to emit. */
   get hasPendingAcks(): boolean {
     return this.#toAcknowledge.size > 0;
+  }
+
+  /** The time at which the oldest unfinished frame began to arrive, or Infinity if there is
+   *  none. */
+  get receivingSinceMs(): MonotonicMs {
+    const [oldest] = this.#streams.values();
+    return oldest?.firstChunkMs ?? Infinity;
   }
 
   /**
@@ -166,6 +175,7 @@ export class ChunkReceiver {
       chunkBytes,
       chunkCount,
       received: new Uint8Array(Math.ceil(chunkCount / 8)),
+      firstChunkMs: nowMs,
       receivedCount: 0,
       base: 0,
       end: 0,

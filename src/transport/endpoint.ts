@@ -220,6 +220,11 @@ export class Endpoint {
     return this.#openPeer(connection)?.isSending(attemptId) ?? false;
   }
 
+  /** Returns the time since which a frame of several chunks has been arriving, or Infinity. */
+  receivingSinceMs(connection: Connection): MonotonicMs {
+    return this.#openPeer(connection)?.receiver.receivingSinceMs ?? Infinity;
+  }
+
   /**
    * Encrypts and transmits all queued frames, and the acknowledgments and retransmissions that are
    * due.

@@ -105,6 +105,17 @@ describe("client.kv", () => {
       expect(read.map((entry) => entry?.value)).toEqual(keys.map(valueOf));
   });
 
+  it("requests a large value only once while it arrives over a slow link", async () => {
+    const { sim, kv, program, relayedBy } = await SimulatedKvFixture.start();
+    await sim.wait(kv.put("a", new Uint8Array(200_000)));
+    const { machines, network } = sim.scenario.cluster;
+    for (const { host } of machines.values())
+      network.setQuality(host, program.simClient.host, { ...network.quality, bytesPerMs: 500 });
+    relayedBy.length = 0;
+    expect((await sim.wait(kv.get("a")))?.valueBytes.length).toBe(200_000);
+    expect(relayedBy).toHaveLength(1);
+  });
+
   it("expires a lease after its client has closed, but not while it is kept alive", async () => {
     const { sim, kv, program } = await SimulatedKvFixture.start();
     const other = sim.admin.kv;

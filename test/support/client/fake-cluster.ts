@@ -305,6 +305,7 @@ export class FakeCluster {
       },
       unrelatedNodes: () => [],
       isSending: (_, attemptId) => this.isSending(attemptId),
+      receivingSinceMs: () => Infinity,
       query: () => {
         for (const node of this.nodes.values()) {
           if (node.alive && node.reachesClient)
