@@ -73,6 +73,8 @@ export interface StartOptions {
  * up to 6 s if a process was suspended while it inspected the lock. For this reason, run each node
  * of a production cluster in a process of its own.
  *
+ * The node does not serve the key-value store, so `client.kv` needs a member that `raft up` runs.
+ *
  * @throws {StartError} If the data directory or the port cannot be used, or the runtime is not Bun.
  * @throws {RaftError} `INVALID_ARGUMENT` if an option is invalid.
  *

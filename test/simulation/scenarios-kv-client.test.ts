@@ -6,6 +6,7 @@ import { toCommand, toTxn } from "../../src/client/kv/conversions.ts";
 import type { KvCondition } from "../../src/client/kv/types.ts";
 import { queryBatch, reply, replyBatch } from "../../src/protocol/kv/queries.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+import { JournalFixture } from "../support/simulator/journal-fixture.ts";
 
 const numbered = (count: number): string[] =>
   Array.from({ length: count }, (_, at) => `k${String(at).padStart(5, "0")}`);
@@ -194,6 +195,16 @@ describe("client.kv in a cluster without a store", () => {
     expect([etcd.lastIndex, fixture.relayedBy]).toEqual([lastIndex, []]);
     await fixture.startServices();
     expect(await sim.wait(callAll())).toEqual(outcomes);
+  });
+
+  it("creates no store if the nodes have no services, like those of startNode", async () => {
+    const sim = await JournalFixture.start();
+    const error = await sim.failure(sim.admin.kv.put("a", "1"));
+    expect(error).toMatchObject({
+      code: "STORE_UNAVAILABLE",
+      hint: expect.stringMatching(/startNode/),
+    });
+    expect(await sim.wait(sim.admin.stateMachines())).toEqual([]);
   });
 
   it("creates the store with the first put, which an earlier watch reports", async () => {

@@ -141,7 +141,7 @@ export type KvEvent =
 export interface KvWatchOptions {
   /** The first revision to report. Default: the next change after the watch has started. */
   readonly from?: number | undefined;
-  /** The time after which the start fails or an outage is reported, as in `KvCallOptions`. */
+  /** The timeout of the start. An outage is reported after the same time, but at least 3 s. */
   readonly timeoutMs?: number | undefined;
   /** Ends the watch without an error. */
   readonly signal?: AbortSignal | undefined;
