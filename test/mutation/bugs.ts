@@ -432,8 +432,8 @@ export const BUGS: readonly Bug[] = [
     name: "snapshot-detaches-leased-keys",
     description: "A server that starts from a snapshot keeps the keys of a lease that has expired.",
     file: "src/etcd/store/snapshot.ts",
-    find: "writer.leaseId(kv.lease);",
-    replace: "writer.leaseId(0n);",
+    find: "writer.keyValue(kv);",
+    replace: "writer.keyValue({ ...kv, lease: 0n });",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
