@@ -18,7 +18,8 @@ export function diagnoseServices(
 ): readonly ServiceDiagnostic[] {
   const { id, userHost, dataDir, services = [], leaderSinceMs } = node;
   const peer = { id, userHost, dataDir, address: node.address };
-  return services.flatMap(({ kind, state, address, problem }): ServiceDiagnostic | [] => {
+  const diagnostics = services.flatMap((service): ServiceDiagnostic | [] => {
+    const { kind, state, address, restarts, problem } = service;
     if (state === "down") return { type: "service down", peer, kind, problem };
     // No service can work without a leader, and other diagnostics explain why there is none.
     if (state === "serving" || leaderSinceMs === null) return [];
@@ -27,9 +28,13 @@ export function diagnoseServices(
       const reason = "it gets no response from the leader, although its node does";
       return { type: "service down", peer, kind, problem: problem ?? reason };
     }
-    // Only the clients of a port depend on this node. `client.kv` uses any node that is ready.
-    return kind === "store" && address !== null ? { type: "store loading", peer } : [];
+    // Only the clients of a port depend on this node, because `client.kv` uses any node that is
+    // ready. A restarted service counts too, because it may be crashing every time that it loads.
+    const isMissed = kind === "store" && (address !== null || restarts > 0);
+    return isMissed ? { type: "store loading", peer } : [];
   });
+  // One node of `--local` also reports the shared etcd port, which can have the same problem.
+  return [...new Map(diagnostics.map((each) => [JSON.stringify(each), each])).values()];
 }
 
 /** Returns the size of the store according to the first node that has loaded it, or null. */

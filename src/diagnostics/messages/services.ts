@@ -19,7 +19,7 @@ export interface ServiceDownDiagnostic extends Pick<ServiceReport, "kind" | "pro
   readonly peer: PeerName;
 }
 
-/** Reports a node whose etcd port does not serve requests yet. */
+/** Reports a store service that does not serve requests yet. */
 export interface StoreLoadingDiagnostic {
   readonly type: "store loading";
   readonly peer: PeerName;
@@ -38,7 +38,7 @@ export interface StoreSizeDiagnostic<Type> extends Pick<StoreUsage, "dataBytes" 
 }
 
 const UNAVAILABLE_CAUSES = {
-  loading: "The store services are still loading it. No action is needed.",
+  loading: "The store services are still loading it. If they keep restarting, see the nodes' logs.",
   down: "The store service of every reachable node is down. The data remains in the log.",
   embedded:
     "Nodes that a program has started with startNode() run no store service. Start at least one member with 'raft up'.",
@@ -49,14 +49,14 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
   "service down": ({ peer, kind, problem }, { self }) =>
     lines(
       `the ${kind} service of node ${peer.id} is down`,
-      problem !== null && asParagraph(problem),
+      problem !== null && problem.replace(/^.*/, asParagraph),
       self !== peer.id && `For details, see the node's log ${onHost(peer, false)}.`,
     ),
 
   "store loading": ({ peer }) =>
     lines(
       `node ${peer.id} is still loading the key-value store`,
-      "Requests to its etcd port wait or fail until it has finished. No action is needed.",
+      "Its store service serves no requests until it has finished.",
     ),
 
   "store unavailable": ({ cause }) =>

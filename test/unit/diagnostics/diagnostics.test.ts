@@ -164,7 +164,7 @@ const EXAMPLES: readonly Diagnostic[] = [
     type: "service down",
     peer: LAB_NODES[3],
     kind: "store",
-    problem: "its process does not respond",
+    problem: "its process does not respond\nIt may be busy.",
   },
   { type: "store loading", peer: LAB_NODES[3] },
   { type: "store unavailable", cause: "loading" },

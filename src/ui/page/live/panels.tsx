@@ -71,7 +71,10 @@ export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" |
     (a, b) => Number(a.state === "serving") - Number(b.state === "serving"),
   );
   const rows = [...groupBy(sorted, ({ kind, state }) => `${kind} ${state}`)].map(
-    ([name, group]): [string, string] => [name, formatNodes(group.map(({ node }) => node))],
+    ([name, group]): [string, string] => [
+      name,
+      formatNodes([...new Set(group.map(({ node }) => node))]),
+    ],
   );
   if (store !== null) {
     const percent = Math.floor((100 * store.dataBytes) / store.quotaBytes);

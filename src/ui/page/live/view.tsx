@@ -93,7 +93,8 @@ function Panels({ update }: { readonly update: LiveUpdate }): VNode {
       />
       <LocksPanel commands={commands} locks={update.locks} />
       <StateMachinesPanel commands={commands} stateMachines={update.stateMachines} />
-      {update.services.length > 0 && (
+      {/* The page's own server alone is not worth the space. */}
+      {update.services.some(({ kind }) => kind !== "ui") && (
         <ServicesPanel services={update.services} store={update.store} />
       )}
     </div>
