@@ -39,7 +39,7 @@ export class NativeCampaignClient implements CampaignClient {
 
   /** @param wrapper - The command that runs a program on the simulated machine. */
   constructor(wrapper: readonly string[], env: Record<string, string>) {
-    const [command = "", ...args] = [...wrapper, process.execPath, PROGRAM];
+    const [command, ...args] = [...wrapper, process.execPath, PROGRAM];
     this.#child = spawn(command, args, { env, stdio: ["pipe", "pipe", "inherit"] });
     this.#exited = new Promise((resolve) => this.#child.once("close", () => resolve()));
     // A failed write means that the program has exited, which each call reports.

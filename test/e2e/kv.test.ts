@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { KvClient } from "../../src/index.ts";
 import { childPids, noProcReason } from "../bench/process-use.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -221,11 +221,13 @@ describe.runIf(canTrace)("raft kv on a node whose disk is stuck", () => {
     await fixture.bootstrap(1);
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     const release = await injectSyscallFault(fixture.node(1), "fdatasync", "delay_enter=60000000");
+    onTestFinished(release);
     const put = ["kv", "put", "color", "--timeout", "4s"];
     await Promise.all([
       expectFailure(fixture, [...put, "red"], 5, /may have been applied[^]*raft kv get.* color\n/),
       expectFailure(fixture, [...put, "green", "--ttl", "1h"], 4, "safe to retry"),
-    ]).finally(release);
+    ]);
+    await release();
     const entry = await fixture.runUntil(["kv", "get", "color", "--json"], /"value":"red"/);
     expect(JSON.parse(entry)).toMatchObject({ version: 2 });
   });
