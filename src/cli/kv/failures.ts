@@ -1,7 +1,7 @@
 /** Turns the errors of `client.kv` into those of `raft kv`, with commands as their remedies. */
 
 import { shellQuote } from "../../base/text.ts";
-import { RaftError } from "../../client/errors.ts";
+import { RaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -47,5 +47,6 @@ function formatRemedy(
       "Nothing was changed. Reads and deletions still work. To free space:",
       `${suggestions.command("kv delete")} KEY`,
     );
-  return null;
+  // The library's advice is about its abort signal, which here stands for Ctrl-C.
+  return code === "ABORTED" ? SAFE_TO_RETRY : null;
 }
