@@ -47,7 +47,7 @@ describe("--json output", () => {
     await fixture.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
     const client = await fixture.client();
     await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
-    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await fixture.mustRun(["kv", "put", "color", "blue", "--timeout", "20s"]);
     for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
       const command = [name, "--json", ...args];
       // `raft ui` keeps running after it has printed its result.
