@@ -191,7 +191,7 @@ export class StoreServers {
     return { program, kill };
   }
 
-  /** Starts a new server whenever the previous one has stopped, as `runEtcd` does. */
+  /** Starts a new server whenever the previous one has stopped, as `StoreService` does. */
   async #serve(program: SimClient, killed: Promise<void>): Promise<void> {
     const client = await program.connect();
     const identity = { name: program.host, clientUrl: "http://127.0.0.1:2379" };
