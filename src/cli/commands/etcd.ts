@@ -27,7 +27,7 @@ export const etcdCommand: RaftCommand = {
     "Starts a server that speaks version 3 of etcd's API, over gRPC and JSON. The server is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a server together with a node, use `raft up --etcd` instead.",
     "PORT 0 means any free port. Only this machine can connect, so run a server on each machine that has clients. All servers of a cluster serve the same keys.",
     "Every user of this machine can read and write all keys through the server, even if there is a cluster key.",
-    "The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails. The keys are stored in the state machine `etcd`, which the first server creates. If you delete that state machine, the server exits with code 8.",
+    "The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails. The keys are stored in the state machine `etcd`, which the server creates if necessary. If you delete that state machine, the server exits with code 8.",
     "`raft help etcd` has examples, and lists the limits and the differences from etcd.",
   ],
   positionals: { usage: "[PORT]", min: 0, max: 1 },

@@ -143,7 +143,7 @@ function formatRemoval(
   const removedReports = removed.flatMap(({ reports }) => reports);
   if (removedReports.some(({ stateMachines = [] }) => stateMachines.length > 0))
     lines.push(
-      "  The saved files omit state machines and etcd keys. To keep them, copy each data directory before you delete it.",
+      "  The saved files omit state machines and the key-value store. To keep them, copy each data directory before you delete it.",
     );
   const step = (node: PeerName, action: string, ...commands: string[]): void =>
     void lines.push(

@@ -104,7 +104,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
         ...stopCommands(location),
         `${logCommand} --json > ${oldId}-${id}.jsonl`,
       ),
-      "That file omits state machines and etcd keys. To keep them, copy the data directory.",
+      "That file omits state machines and the key-value store. To keep them, copy the data directory.",
       entries !== 0 &&
         advice(
           `To read the entries that cluster ${newId} ${entries === null ? "may lack" : "lacks"}:`,
