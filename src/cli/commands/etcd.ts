@@ -145,7 +145,7 @@ class EventReporter {
       this.#log({
         event: "etcd.insecure",
         message:
-          "every user of this machine can read and write the key-value store without the cluster key\nThe etcd server has no authentication. The key protects only the traffic between machines.",
+          "every user of this machine can read and write the key-value store without the cluster key\nThe etcd server has no authentication. The cluster key protects only the traffic between machines.",
       });
   }
 

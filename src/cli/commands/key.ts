@@ -50,11 +50,11 @@ export const keyCommand: RaftCommand = {
   summary: "Create, show or rotate the cluster key",
   notes: [
     "Without a cluster key, a cluster has no authentication: anyone on the network can read, write and falsify its data. With a cluster key, all traffic is encrypted and authenticated.",
-    "The key is stored in a file named raft.key. Copy the same file to every machine, into the directory of the raft executable. The file also contains the cluster name, so you do not need --cluster.",
+    "The cluster key is stored in a file named raft.key. Copy the same file to every machine, into the directory of the raft executable. The file also contains the cluster name, so you do not need --cluster.",
     "`key new` creates a cluster key and writes it to raft.key next to the executable. If the cluster is installed as a systemd service, it writes /etc/raft/CLUSTER/raft.key instead. To choose another path, use --key-file.",
     "Create the cluster key before you start the nodes, because a command that uses a cluster key cannot reach nodes that were started without one. To add a cluster key to a cluster that is already running, use `key rotate`.",
     "`key rotate` changes the cluster key of a running cluster without downtime, or gives a running cluster its first key. It adds a new key to the key file, keeps the previous key there, and prints the remaining steps. The file is rewritten in place, so its owner, mode and links are preserved.",
-    "`key client` creates a client key in the file client.key, next to the cluster key. A client key allows appending and reading, but not running a node, stopping a node or changing the cluster. Copy client.key to each client machine and rename it to raft.key.",
+    "`key client` creates a client key in the file client.key, next to the cluster key. A client key allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster. Copy client.key to each client machine and rename it to raft.key.",
     "During a key rotation, run `key client` again to update an existing client.key for the new cluster key.",
     "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
     "Some file systems, such as FAT on a USB stick, have no file permissions. Anyone who can open a directory there can read a key file in it.",
@@ -69,7 +69,7 @@ export const keyCommand: RaftCommand = {
   args: {
     yes: customFlag(
       "yes",
-      "Do not ask for confirmation before creating a key while nodes on this machine are running without a cluster key",
+      "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one",
     ),
     ...TARGET_FLAGS,
     "key-file": customFlag(
@@ -81,11 +81,11 @@ export const keyCommand: RaftCommand = {
   examples: [
     [
       "key new",
-      'Create a key for the cluster that runs on this machine, or for the default cluster "raft"',
+      'Create a cluster key for the nodes on this machine, or for the default cluster "raft"',
     ],
-    ["key new --cluster g4", 'Create a key for cluster "g4"'],
-    ["key rotate", "Start changing the key of a running cluster"],
-    ["key client", "Create a client key, which can only append and read"],
+    ["key new --cluster g4", 'Create a cluster key for "g4"'],
+    ["key rotate", "Start changing the cluster key without downtime"],
+    ["key client", "Create a client key, which cannot administer the cluster"],
     ["key show", "Show which key file is in use"],
   ],
   exitCodes: [4, 8, 130],
@@ -238,7 +238,7 @@ function formatRotationSteps(
     copy,
     `${restart}\n${check}`,
     advice(
-      `Copy ${path} to every client machine. If a client should only append and read, give it a client key instead. To create one:`,
+      `Copy ${path} to every client machine. If a client should not administer the cluster, give it a client key instead. To create one:`,
       command("key client"),
     ),
     `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
@@ -297,7 +297,7 @@ async function createClientKey(
     );
   await terminal.writeOutput(`${path}\n`);
   terminal.printMessage(
-    `Created a client key for cluster "${found.key.cluster}". It allows appending and reading, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+    `Created a client key for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. Name the copy raft.key, and put it in the same directory as the raft executable.`,
   );
   return 0;
 }
@@ -357,7 +357,7 @@ async function showKey(
 
 /** Formats a short fingerprint that identifies a key without revealing its secret. */
 function formatFingerprint(key: ClusterKey): string {
-  const scope = key.node === null ? ", client key (append and read only)" : "";
+  const scope = key.node === null ? ", client key (no administration)" : "";
   return `fingerprint ${keyTagOf({ ...key, previous: null })
     .toString(16)
     .padStart(8, "0")}${scope}`;
