@@ -8,7 +8,7 @@ import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
-import { KEY_FILE_VARIABLE, LOOPBACK_VARIABLE, PEERS_VARIABLE } from "../../lookup/variables.ts";
+import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
 import type { NodeServices, RunningNode } from "../../node/types.ts";
 import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
@@ -151,9 +151,6 @@ function spawnService(
   return spawnSameBuild(context, [SERVICES[kind].command, ...args, ...peerArgs], {
     env: {
       ...context.machine.environment,
-      // The arguments have the node's values of these options, which may have been turned off.
-      [KEY_FILE_VARIABLE]: undefined,
-      [PEERS_VARIABLE]: undefined,
       [PARENT_VARIABLE]: JSON.stringify(parent),
       // The arguments have the final values. A variable may have been overridden, or be "off".
       ...Object.fromEntries(Object.values(FLAG_VARIABLES).map((name) => [name, ""])),
