@@ -11,12 +11,12 @@
 import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { EtcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
+import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import { ListenError } from "../service/listen.ts";
 import type { Service, ServiceStatus } from "../service/service.ts";
 import { ApiGate } from "./gate.ts";
 import { RequestMeter } from "./request-meter.ts";
 import { EtcdServer } from "./server/server.ts";
-import { STATE_MACHINE_NAME } from "./store/definition.ts";
 import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
 
 /** The time after which a starting server reports that the cluster does not respond. */
@@ -207,7 +207,7 @@ export class StoreService implements Service {
     while (!signal.aborted) {
       try {
         const rows = await this.#orAbort(client.stateMachines({ timeoutMs: PROBE_TIMEOUT_MS }));
-        const exists = rows.some(({ name }) => name === STATE_MACHINE_NAME);
+        const exists = rows.some(({ name }) => name === RESERVED_NAME);
         // A replica that a trim has overtaken may have missed the deletion of its state machine.
         if (mustExist && !exists) {
           this.#handleDeletion();

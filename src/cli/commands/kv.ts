@@ -1,6 +1,7 @@
 /** `raft kv` reads, writes and watches the key-value store. */
 
 import { formatDurationArgument } from "../../base/parse.ts";
+import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
@@ -9,9 +10,6 @@ import { explainKvError } from "../kv/failures.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
 import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
 import { watchKeys } from "../kv/watch.ts";
-
-/** The default timeout of `defrag`, which appends the whole store to the log. */
-const DEFRAG_TIMEOUT_MS = 60_000;
 
 const DASH_ADVICE =
   'To use a key or a value that starts with a dash, put "--" after all options and before the key.';
@@ -73,7 +71,7 @@ export const kvCommand: RaftCommand = {
     timeout: customFlag(
       "timeout",
       "Time to wait for the cluster to respond to each request",
-      `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, or ${formatDurationArgument(DEFRAG_TIMEOUT_MS)} for defrag`,
+      `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, or ${formatDurationArgument(DEFRAGMENT_TIMEOUT_MS)} for defrag`,
     ),
   },
   json: {
@@ -122,7 +120,7 @@ export const kvCommand: RaftCommand = {
           throw explainKvError(error, request, { explain, suggestions });
         }),
       {
-        defaultTimeoutMs: action === "defrag" ? DEFRAG_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS,
+        defaultTimeoutMs: action === "defrag" ? DEFRAGMENT_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS,
         // A watch reports its own interruptions, and a put may be waiting for its input.
         reportsLongWait: action !== "watch" && request.value !== null,
       },

@@ -5,6 +5,7 @@ import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../ba
 import { quoted } from "../../base/text.ts";
 import type { KvCondition, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
+import { MIN_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FLAGS } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
@@ -44,8 +45,7 @@ const REVISION_HINTS: Readonly<Partial<Record<Action, string>>> = {
 
 const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 
-/** The shortest lease that the store grants. */
-const MIN_TTL_MS = 2_000;
+const MIN_TTL_MS = MIN_LEASE_TTL_SECONDS * 1_000;
 const MAX_TTL_MS = 365 * 24 * 3_600_000;
 const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { m: 60, h: 3_600, d: 86_400 };
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */

@@ -59,7 +59,8 @@ const RETRY_DELAY_MS = 200;
 /** The shortest timeout of a poll, in which it can move from a frozen service to a working one. */
 const MIN_POLL_TIMEOUT_MS = 3 * WATCH_POLL_MS;
 const RENEWALS_PER_TTL = 3;
-const DEFRAGMENT_TIMEOUT_MS = 60_000;
+/** The default timeout of `defragment`, which appends the whole store to the log. */
+export const DEFRAGMENT_TIMEOUT_MS = 60_000;
 /** The time that one service gets for a snapshot before the client also asks the next. */
 const SNAPSHOT_WAIT_MS = 10_000;
 

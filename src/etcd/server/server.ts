@@ -51,7 +51,8 @@ import {
 } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
 import { RequestMeter } from "../request-meter.ts";
-import { createStoreDefinition, STATE_MACHINE_NAME } from "../store/definition.ts";
+import { RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { createStoreDefinition } from "../store/definition.ts";
 import {
   MAX_TXN_OPERATIONS,
   MAX_REQUEST_BYTES,
@@ -195,7 +196,7 @@ export class EtcdServer implements EtcdApi {
       if (server !== null) server.#handleChange(change);
     };
     const definition = createStoreDefinition({ onApplied, limits });
-    const replica = await client.replicate(STATE_MACHINE_NAME, definition, {
+    const replica = await client.replicate(RESERVED_NAME, definition, {
       ...replicateOptions,
       allowReserved: true,
     });

@@ -6,9 +6,6 @@ import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
-/** The name of the state machine in the cluster. The library refuses it to other programs. */
-export const STATE_MACHINE_NAME = "etcd";
-
 /** The result of a foreign command. No server has proposed it, so no client receives this. */
 const SKIPPED: StoreResult = { header: { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 } };
 
