@@ -72,10 +72,10 @@ interface Receivers {
 }
 
 type Foundation = ReturnType<typeof createFoundation>;
-type Services = ReturnType<typeof createServices>;
+type Handlers = ReturnType<typeof createHandlers>;
 
 /** All components of a node, except for the replica and its `MemberWatch`. */
-export type Components = Readonly<Foundation & Services & ReturnType<typeof createDrivers>>;
+export type Components = Readonly<Foundation & Handlers & ReturnType<typeof createDrivers>>;
 
 /** Creates the components of a node and connects them. */
 export function createComponents(
@@ -84,9 +84,9 @@ export function createComponents(
   hooks: NodeHooks,
 ): Components {
   const foundation = createFoundation(options, resources, hooks, () => components);
-  const services = createServices(options, resources, hooks, foundation);
-  const drivers = createDrivers(options, resources, hooks, foundation, services);
-  const components: Components = { ...foundation, ...services, ...drivers };
+  const handlers = createHandlers(options, resources, hooks, foundation);
+  const drivers = createDrivers(options, resources, hooks, foundation, handlers);
+  const components: Components = { ...foundation, ...handlers, ...drivers };
   return components;
 }
 
@@ -146,7 +146,7 @@ function createFoundation(
 }
 
 /** Creates the components that bootstrap the node, describe it, serve requests and shut it down. */
-function createServices(
+function createHandlers(
   options: NodeOptions,
   { env, directory, socket, self, emit }: NodeResources,
   { replica, core, log, discovery }: NodeHooks,
@@ -223,7 +223,7 @@ function createDrivers(
   { env, directory, socket, emit }: NodeResources,
   { replica, core, discovery, startReplica, diagnose, onCoreEvent }: NodeHooks,
   { endpoint, scheduler, pauses, outgoing, peers, diagnostics }: Foundation,
-  { announcer, shutdown, bootstrapper, router }: Services,
+  { announcer, shutdown, bootstrapper, router }: Handlers,
 ) {
   const { clock } = env;
   const maintenance = new Maintenance({
