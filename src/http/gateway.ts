@@ -76,8 +76,7 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
       // Bun would reject a large body without an explanation, so body.ts enforces the limit.
       maxRequestBodySize: Number.MAX_SAFE_INTEGER,
       fetch(request, server) {
-        // Skip the address lookup on a loopback socket, because only local clients can connect to
-        // it.
+        // Skip the address lookup on a loopback socket, because all its clients are local.
         const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
         return handle(request, remoteHost, {
           isActive: () => server.requestIP(request) !== null,

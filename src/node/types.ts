@@ -77,8 +77,8 @@ export interface NodeServices {
   reports(): readonly ServiceReport[];
   /**
    * Passes the body of a `store` request to the store service, and calls `respond` at most once:
-   * with the body of the response, or with null if the service cannot serve it. It may be a long
-   * poll.
+   * with the body of the response, or with null if the service cannot serve it. The response to a
+   * watch or a snapshot can take seconds.
    */
   callStore(body: Uint8Array, respond: (body: Uint8Array | null) => void): void;
 }
@@ -124,8 +124,7 @@ export interface RunningNode {
   /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
   /**
-   * Reports whether the cluster has a key-value store, as far as this node knows it to be
-   * committed.
+   * Reports whether the cluster has a key-value store, according to this node's committed log.
    *
    * @internal
    */

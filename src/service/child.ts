@@ -49,7 +49,7 @@ export class ParentLink implements ParentInfo {
   readonly closed: Promise<void>;
   readonly #clock: Clock;
   readonly #pipe: Pipe<ServiceMethods, ParentMethods>;
-  /** The pending `describeNode` requests by their argument. */
+  /** The pending `describeNode` requests, by the value of `withMetrics`. */
   readonly #descriptions = new Map<boolean, Promise<unknown>>();
   #service: Service | null = null;
   #lastProgressMs = -Infinity;

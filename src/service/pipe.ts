@@ -9,7 +9,7 @@ import { deserialize, serialize } from "node:v8";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;
-/** The size of the unwritten messages at which a pipe sends null instead of further bytes. */
+/** The size of the unwritten messages at which a relayed request gets null as its response. */
 const MAX_UNSENT_BYTES = 64 << 20;
 
 /** The requests that a service handles. */

@@ -70,8 +70,7 @@ export class ChunkReceiver {
     return this.#toAcknowledge.size > 0;
   }
 
-  /** The time at which the oldest unfinished frame began to arrive, or Infinity if there is
-   *  none. */
+  /** The time at which the oldest unfinished frame began to arrive, or else Infinity. */
   get receivingSinceMs(): MonotonicMs {
     const [oldest] = this.#streams.values();
     return oldest?.firstChunkMs ?? Infinity;

@@ -8,8 +8,7 @@ import type { CommandClient } from "../cluster/with-client.ts";
 import { CommandError } from "../exit-codes.ts";
 import type { KvRequest } from "./request.ts";
 
-/** Converts a `RaftError` to a `CommandError` that has its code. Returns any other error
- *  unchanged. */
+/** Converts a `RaftError` to a `CommandError` with its code. Returns other errors unchanged. */
 export function explainKvError(
   error: unknown,
   request: KvRequest,

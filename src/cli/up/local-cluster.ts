@@ -95,7 +95,7 @@ export function followParent(services: Services, stop: () => void): void {
     .on("error", stop);
 }
 
-/** Has the first running node report the parent's services, so that `raft status` shows them. */
+/** Sends the state of the parent's services to the first running node, for `raft status`. */
 async function shareReports(
   services: Services,
   children: readonly NodeProcess[],

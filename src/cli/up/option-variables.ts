@@ -27,8 +27,8 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   for (const name of Object.keys(UP_FLAGS) as FlagName[]) {
     const variable = variableOf(name);
     const text = machine.environment[variable] ?? "";
-    const isRead = args.isSpecified(name) || FLAG_VARIABLES[name] === variable;
-    if (text !== "" && !isRead && !excluded.includes(name))
+    const isAlreadyVisible = args.isSpecified(name) || FLAG_VARIABLES[name] === variable;
+    if (text !== "" && !isAlreadyVisible && !excluded.includes(name))
       result = result.with(name, text, `the environment variable ${variable}`);
   }
   // Validate the switches now, because some of them are used only after the other options.

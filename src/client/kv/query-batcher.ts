@@ -31,7 +31,10 @@ interface PendingQuery extends PendingCall {
   abandon: (() => void) | null;
 }
 
-/** The pending queries of one kind. A batch is as slow as its slowest query. */
+/**
+ * Combines concurrent queries into requests. A batch is as slow as its slowest query, so reads and
+ * the results of writes use separate instances.
+ */
 export class QueryBatcher {
   readonly #rpc: RpcClient;
   readonly #pending: PendingCalls<PendingQuery>;

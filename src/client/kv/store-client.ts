@@ -154,8 +154,7 @@ export class StoreClient implements KvClient {
       const query = { type: "txn", storeId: ANY_STORE, command } as const;
       const served = await this.#reads.send(query, "result", limits);
       if (served === null) return resultWithoutStore(request);
-      // Only the result of a command can be fetched in pages, so a larger read goes through the
-      // log.
+      // A larger read goes through the log, because only a command's result has pages.
       if (isComplete(served.reply)) return toTransactionResult(served.reply);
     }
     const createsStore = [...request.success, ...request.failure].some((op) => op.requestPut);
@@ -168,8 +167,7 @@ export class StoreClient implements KvClient {
     const range = toRange(keys);
     const { signal } = options;
     try {
-      // The read is linearizable, so that a lagging service reports no change from before the
-      // start.
+      // The read is linearizable, so that a lagging service reports no change from the past.
       const { storeId, reply: current } = await this.#readPage(REVISION_QUERY, limits);
       let position = { storeId, from: options.from ?? current.revision + 1, skip: 0 };
       options.onStart?.(position.from);

@@ -114,11 +114,9 @@ export const reply = variants({
       kvs: keyValues,
     },
   ],
-  /** Also the result of a grant or renewal. `ttl` is in seconds, and 0 if there is no such
-   *  lease. */
+  /** A lease that was read, granted or renewed. `ttl` is in seconds, or 0 if it does not exist. */
   lease: [3, { id: leaseId, ttl: uint, remainingMs: uint }],
-  /** The new versions, in which a deletion has the version 0, and the position of the next
-   *  query. */
+  /** The changed keys, and the position of the next query. A deleted key has the version 0. */
   events: [4, { kvs: keyValues, ...watchPosition }],
 });
 
