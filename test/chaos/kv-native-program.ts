@@ -1,9 +1,10 @@
 /** A program that runs the calls of kv-native-client.ts with `client.kv`, until its input ends. */
 import { createInterface } from "node:readline";
-import { isRaftError, type KvEntry, type KvOperation, RaftClient } from "../../src/index.ts";
+import { isRaftError, RaftClient } from "../../src/index.ts";
 import type { CampaignClient } from "./kv-client.ts";
-import type { KeyVersion, KvStep } from "./kv-history.ts";
+import type { KeyVersion } from "./kv-history.ts";
 import type { ProgramCall, ProgramReply } from "./kv-native-client.ts";
+import { toTransaction, toVersion } from "./kv-native-requests.ts";
 
 const { kv } = await RaftClient.connect();
 
@@ -14,10 +15,7 @@ const client: CampaignClient = {
       const { revision, entries } = await kv.list(first.key, { timeoutMs });
       return { revision, results: [entries.map(toVersion)] };
     }
-    const transaction = {
-      conditions: conditions.map(({ key, modRevision }) => ({ key, revision: modRevision })),
-      success: steps.map((step) => toOperation(step, lease)),
-    };
+    const transaction = toTransaction({ conditions, steps }, lease);
     const { revision, results } = await kv.transaction(transaction, { timeoutMs });
     return { revision, results: results.map(({ entries }) => entries.map(toVersion)) };
   },
@@ -48,16 +46,6 @@ const client: CampaignClient = {
     }
   },
 };
-
-function toOperation(step: KvStep, lease: string | null): KvOperation {
-  if (step.type === "put") return { put: step.key, value: step.value, lease, previous: true };
-  return step.type === "get" ? { get: { prefix: step.key } } : { delete: step.key, previous: true };
-}
-
-function toVersion(entry: Pick<KvEntry, "key" | "revision"> & Partial<KvEntry>): KeyVersion {
-  const { key, value = "", createRevision = 0, revision, version = 0 } = entry;
-  return { key, value, createRevision, modRevision: revision, version };
-}
 
 function classify(error: unknown): ProgramReply["type"] {
   if (!isRaftError(error)) return "unexpected";

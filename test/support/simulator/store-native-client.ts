@@ -1,16 +1,16 @@
 /** Runs `client.kv` in a simulated process, on the same keys as the clients of etcd's API. */
 
 import { isRaftError } from "../../../src/client/errors.ts";
-import type { KvClient, KvEntry, KvEvent, KvOperation } from "../../../src/client/kv/types.ts";
+import type { KvClient, KvEvent } from "../../../src/client/kv/types.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import {
   EMPTY_REVISION,
-  type KeyVersion,
   type KvRequest,
   type KvResponse,
   type WatchMessage,
   type WatchRecord,
 } from "../../chaos/kv-history.ts";
+import { toTransaction, toVersion } from "../../chaos/kv-native-requests.ts";
 import type { Outage, StoreObserver } from "./store-servers.ts";
 
 /** One client, with one watch of all keys. */
@@ -59,15 +59,7 @@ export class NativeStoreClient {
         const { revision, entries } = await kv.list(steps[0]!.key, { timeoutMs });
         return { revision, results: [entries.map(toVersion)] };
       }
-      const transaction = {
-        conditions: conditions.map(({ key, modRevision }) => ({ key, revision: modRevision })),
-        success: steps.map((step): KvOperation => {
-          if (step.type === "put") return { put: step.key, value: step.value, previous: true };
-          return step.type === "get"
-            ? { get: { prefix: step.key } }
-            : { delete: step.key, previous: true };
-        }),
-      };
+      const transaction = toTransaction({ conditions, steps }, null);
       const { revision, results } = await kv.transaction(transaction, { timeoutMs });
       this.#observer.count("native transaction");
       return { revision, results: results.map(({ entries }) => entries.map(toVersion)) };
@@ -107,14 +99,9 @@ export class NativeStoreClient {
     const { revision } = event;
     const { messages } = this.records.at(-1)!;
     const earlier = messages.at(-1)?.revision === revision ? messages.pop()!.events : [];
-    const events = [...earlier, toVersion({ value: "", createRevision: 0, version: 0, ...event })];
+    const events = [...earlier, toVersion(event)];
     messages.push({ returnNs: this.#observer.nowNs(), revision, events });
     this.#reachedRevision = revision;
     this.#observer.count("native watch event");
   }
-}
-
-function toVersion(entry: Omit<KvEntry, "valueBytes" | "lease">): KeyVersion {
-  const { key, value, createRevision, revision, version } = entry;
-  return { key, value, createRevision, modRevision: revision, version };
 }
