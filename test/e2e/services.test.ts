@@ -36,9 +36,9 @@ async function replaceExecutable(original: string, replacement: string) {
 }
 
 describe.skipIf(noProcReason())("the services of raft up", () => {
-  it("are reported and then restarted if they are frozen, but not if they lack a quorum", async () => {
+  it("are reported and then restarted if they are frozen, but not if their node was", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 2);
-    const withoutQuorum = server(2).pid;
+    const pidUnderFrozenNode = server(2).pid;
     await fixture.node(2).pause();
     await untilReported(fixture, "waiting");
     await server(1).pause();
@@ -46,7 +46,7 @@ describe.skipIf(noProcReason())("the services of raft up", () => {
     await fixture.node(1).waitForLine(/etcd\.restarting.*because it was suspended/);
     fixture.node(2).resume();
     await Promise.all([server(1).ready(), server(2).ready()]);
-    expect(server(2).pid).toBe(withoutQuorum);
+    expect(server(2).pid).toBe(pidUnderFrozenNode);
   });
 
   it("are reported by a node of a local cluster if they cannot start", async () => {

@@ -5,18 +5,20 @@ import { ParentLink, runService } from "../../../src/service/child.ts";
 import { servingAt } from "../../../src/service/service.ts";
 
 const parent = new ParentLink({ nodeId: 1, clusterId: null }, systemClock);
+let status = servingAt("echo");
 
 async function call(body: Uint8Array): Promise<Uint8Array> {
   const text = Buffer.from(body).toString("latin1");
   if (text === "exit") process.exit(3);
   if (text === "hold") await new Promise(() => {});
   if (text === "work") for (;;) parent.reportProgress();
+  if (text === "waiting" || text === "loading") status = { ...status, state: text };
   return body;
 }
 
 const service = {
   ended: new Promise(() => {}),
-  status: () => servingAt("echo"),
+  status: () => status,
   call,
   close: async () => {},
 };

@@ -9,6 +9,7 @@ import { isSuspended } from "../../../src/os/process.ts";
 import {
   HangDetector,
   MAX_IDLE_PROBES,
+  MAX_UNOBSERVED_PROBES,
   UNRESPONSIVE_PROBES,
 } from "../../../src/service/hang-detector.ts";
 import { type HostOptions, ServiceHost } from "../../../src/service/host.ts";
@@ -106,6 +107,17 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
     expect(host.report()?.problem).toContain("suspended or blocked for 10 s");
     tick();
     await serving();
+  });
+
+  it.each(["waiting", "loading"])("never restarts a service that responds as %s", async (state) => {
+    const { host, call, tick } = await start();
+    await call(state);
+    for (let probe = 0; probe <= MAX_UNOBSERVED_PROBES; probe++) {
+      tick();
+      // The pipe keeps the order, so this response follows that of the probe.
+      expect(await call("hello")).not.toBeNull();
+    }
+    expect(host.report()).toMatchObject({ state, restarts: 0 });
   });
 
   it("learns of the progress of a process whose event loop is blocked", async () => {
