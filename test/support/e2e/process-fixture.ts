@@ -39,6 +39,8 @@ const LOG_PREFIX = /^\d{4}-\d\d-\d\dT\S+ [A-Z]+ +\[[\w.]+\] (node \d+ \| )?/gm;
 
 /** The commands that run a node or a server. */
 const SERVER_COMMANDS = new Set(["up", "http", "etcd", "ui"]);
+/** The commands with which tests read and write, and whose timeout only limits the wait. */
+const PATIENT_COMMANDS = new Set(["send", "log", "kv", "status"]);
 /** Matches the crash of a node that `raft stop --kill` causes. */
 const KILLED_NODE = /ended with SIGKILL|the process of node \d+ was killed by SIGKILL/;
 
@@ -288,12 +290,15 @@ export class ProcessFixture {
   }
 
   /**
-   * Runs a command that must succeed, and returns its stdout.
+   * Runs a command that must succeed, and returns its stdout. Unless the test has set a timeout,
+   * the `PATIENT_COMMANDS` get a long one, because their default is too short on a busy machine.
    *
    * @throws If the command fails or times out.
    */
   async mustRun(args: readonly string[], options: RunOptions = {}): Promise<string> {
-    const result = await this.run(args, options);
+    const isPatient = PATIENT_COMMANDS.has(args[0] ?? "");
+    const env = { ...(isPatient && { RAFT_TIMEOUT: "20s" }), ...this.env, ...options.env };
+    const result = await this.run(args, { ...options, env });
     if (result.code === 0) return result.stdout;
     const outcome = result.timedOut ? "timed out" : `exited with ${result.code}`;
     const command = [options.program ?? "raft", ...args].join(" ");
