@@ -288,8 +288,8 @@ describe("raft up --ui", () => {
           health.level === "degraded" &&
           events.some((event) => event.type === "down" && event.cause === cause),
       );
-      const [, ...paragraphs] = (await fixture.mustRun(["status"])).split("\n\n");
-      expect(linesOf(health)).toEqual(normalize(paragraphs.join("\n")));
+      const status = await fixture.mustRun(["status"]);
+      expect(linesOf(health)).toEqual(normalize(status.slice(status.search(/^degraded: /m))));
       // With `up --id`, the node would also listen on the network.
       const [, ...restart] = message.split("\n").at(-1)!.trim().split(" ");
       expect(restart).toEqual(["up", "--local", "3", "--cluster", fixture.cluster]);
