@@ -167,6 +167,7 @@ describe("client.kv", () => {
       () => kv.transaction({ conditions: [{ key: "a", revision: undefined } as never] }),
       () => kv.transaction({ conditions: [{ key: "a", revision: 3, value: "1" }] }),
       () => kv.transaction({ success: [{ get: "a", delete: "a" }] }),
+      () => kv.grantLease(30),
       () => kv.grantLease(NaN),
     ])
       expect((await sim.failure(call())).code, String(call)).toBe("INVALID_ARGUMENT");

@@ -1,7 +1,7 @@
 /** Implements `client.kv`. types.ts documents the methods. */
 
 import { sleep } from "../../os/clock.ts";
-import { MAX_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
+import { MAX_LEASE_TTL_SECONDS, MIN_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
 import {
   ANY_STORE,
   EMPTY_REVISION,
@@ -68,7 +68,8 @@ const CREATING = { createsStore: true };
 const NOT_CREATING = { createsStore: false };
 
 const REVISION = integerBetween(1);
-const TTL_MS = integerBetween(1, MAX_LEASE_TTL_SECONDS * 1_000);
+/** A shorter TTL is rejected instead of raised, because the caller probably means seconds. */
+const TTL_MS = integerBetween(MIN_LEASE_TTL_SECONDS * 1_000, MAX_LEASE_TTL_SECONDS * 1_000);
 const CALL_RULES: Rules<KvCallOptions> = { timeoutMs: RULES.duration, signal: RULES.signal };
 const GET_RULES: Rules<KvGetOptions> = { ...CALL_RULES, revision: REVISION };
 const PUT_RULES: Rules<KvPutOptions> = { ...CALL_RULES, lease: LEASE_OPTION };

@@ -243,7 +243,7 @@ export interface KvClient {
    * Creates a lease. When it expires, the cluster deletes its keys, even if this program has
    * exited.
    *
-   * @param ttlMs - The time to live. It is rounded up to whole seconds, and to at least 2 s.
+   * @param ttlMs - The time to live in milliseconds, at least 2,000. Rounded up to whole seconds.
    * @throws {RaftError} `STORE_FULL`.
    *
    * @example
