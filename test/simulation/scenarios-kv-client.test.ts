@@ -176,6 +176,11 @@ describe("client.kv", () => {
 });
 
 describe("client.kv in a cluster without a store", () => {
+  it("rejects a watch with a callback, although the caller never iterates", async () => {
+    const { kv } = await SimulatedKvFixture.withoutStore();
+    expect(() => kv.watch("a", (() => null) as never)).toThrow("options must be an object");
+  });
+
   it("gives the results of an empty store, and appends nothing", async () => {
     const fixture = await SimulatedKvFixture.withoutStore();
     const { sim, kv, etcd } = fixture;

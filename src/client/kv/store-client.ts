@@ -2,6 +2,7 @@
 
 import { sleep } from "../../os/clock.ts";
 import { MAX_LEASE_TTL_SECONDS, MIN_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
+import type { KeyRange } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
   EMPTY_REVISION,
@@ -163,9 +164,14 @@ export class StoreClient implements KvClient {
     return reply === null ? resultWithoutStore(request) : toTransactionResult(reply);
   }
 
-  async *watch(keys: KvSelector, options: KvWatchOptions = {}): AsyncGenerator<KvEvent, void> {
+  watch(keys: KvSelector, options: KvWatchOptions = {}): AsyncGenerator<KvEvent, void> {
+    // Check outside the generator, because a caller that passes a callback never iterates.
+    checkOptions(options, WATCH_RULES);
+    return this.#watch(toRange(keys), options);
+  }
+
+  async *#watch(range: KeyRange, options: KvWatchOptions): AsyncGenerator<KvEvent, void> {
     const limits = this.#begin(options, WATCH_RULES);
-    const range = toRange(keys);
     const { signal } = options;
     try {
       // The read is linearizable, so that a lagging service reports no change from the past.

@@ -231,6 +231,7 @@ export interface KvClient {
    *
    * @throws {RaftError} As `get` does if the watch cannot start. Later only if it cannot continue
    *   without missing a change: `COMPACTED`, `STORE_REPLACED`, `CLUSTER_REPLACED` or `CLOSED`.
+   *   `INVALID_ARGUMENT` is thrown by the call itself, before the iteration.
    *
    * @example
    * const { revision } = await client.kv.list("app/");
