@@ -7,6 +7,7 @@ import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { validateClusterName } from "../../transport/key.ts";
+import { DEFAULT_ETCD_PORT, OFF } from "./options.ts";
 
 /** Parses a node ID, which is an integer from 1 to 999. */
 export function parseNodeId(text: string): Parsed<NodeId> {
@@ -91,8 +92,14 @@ export function parseHttpAddress(text: string): Parsed<Address> {
   return parseFailure("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
 }
 
-/** Parses the port of the etcd server. 0 stands for any free port. */
+/** Parses the port of the etcd server. 0 stands for any free port, and "on" for the default. */
 export function parseEtcdPort(text: string): Parsed<number> {
+  if (text === "on") return { ok: true, value: DEFAULT_ETCD_PORT };
+  // RAFT_UI=1 turns the page on, so RAFT_ETCD=1 is unlikely to mean port 1.
+  if (["1", "true", "false"].includes(text))
+    return parseFailure(
+      `expected a port, such as ${DEFAULT_ETCD_PORT}\nTo start a node without the port, use the value ${OFF}.`,
+    );
   if (text.includes(":"))
     return parseFailure(
       "expected only a port, such as 2379\nThe etcd server has no authentication, so it listens only on this machine's loopback address. Run one on each machine that has clients.",

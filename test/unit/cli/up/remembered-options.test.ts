@@ -243,6 +243,13 @@ describe("withVariables", () => {
     expect((await machine.resolve("--local 3", environment)).settings.nodes).toHaveLength(3);
   });
 
+  it("takes RAFT_ETCD=on as --etcd, and does not take RAFT_ETCD=1 as port 1", async () => {
+    const machine = new Machine();
+    const { settings } = await machine.resolve("--id 1", { RAFT_ETCD: "on" });
+    expect(settings).toEqual((await machine.resolve("--id 1 --etcd")).settings);
+    await expect(machine.resolve("--id 1", { RAFT_ETCD: "1" })).rejects.toThrow("such as 2379");
+  });
+
   it.each(["RAFT_PORT", "RAFT_UI", "RAFT_DETACH"])("names an invalid %s", async (variable) => {
     await expect(new Machine().resolve("--id 1", { [variable]: "x" })).rejects.toThrow(variable);
   });
