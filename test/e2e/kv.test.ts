@@ -60,6 +60,14 @@ describe("raft kv", () => {
     expect(await mustKv("get", "--prefix", "app/")).toBe("");
   });
 
+  it("lists keys without their values with --keys-only", async () => {
+    await Promise.all([put("names/a", "1"), put("names/b", "2")]);
+    expect(await mustKv("list", "names/", "--keys-only")).toBe("names/a\nnames/b\n");
+    expect(await mustKv("list", "names/", "--keys-only", "--json")).toContain(
+      '{"key":"names/a","revision":',
+    );
+  });
+
   it("changes a key only if the condition holds, and otherwise exits with 10", async () => {
     const { revision } = await json("put", "cas", "one", "--if-absent");
     const current = { value: "one", revision };

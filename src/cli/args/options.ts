@@ -235,6 +235,7 @@ export const FLAGS = {
     "For get and list: read the store as it was at this revision",
     "the current revision",
   ),
+  "keys-only": booleanFlag("For list: print the keys without their values"),
   "if-absent": booleanFlag("For put: store the value only if the key does not exist"),
   "if-value": valueFlag(
     "VALUE",

@@ -47,7 +47,7 @@ export const kvCommand: RaftCommand = {
     dashAdvice: DASH_ADVICE,
   },
   args: {
-    ...pickFlags("prefix", "revision"),
+    ...pickFlags("prefix", "revision", "keys-only"),
     ttl: customFlag(
       "ttl",
       "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s",
@@ -101,6 +101,7 @@ export const kvCommand: RaftCommand = {
     ["kv put owner ana --if-absent --ttl 30s", "Create a key that expires, unless it exists"],
     ["kv put app/logo - < logo.png", "Store the contents of a file"],
     ["kv list", "List all keys and their values"],
+    ["kv list app/ --keys-only", 'List only the keys that start with "app/", without values'],
     ["kv get color --revision 2", "Print the value that the key had at revision 2"],
     ["kv watch --prefix app/", 'Print every change to the keys that start with "app/"'],
     ["kv watch color --count 1", "Wait for the next change to the key"],

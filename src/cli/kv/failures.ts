@@ -43,7 +43,8 @@ function formatRemedy(
     return advice("To read at the current revision:", read);
   if (code === "STORE_FULL")
     return advice(
-      "Nothing was changed. Reads and deletions still work. To free space:",
+      "Nothing was changed. Reads and deletions still work. To list the keys, and delete one:",
+      suggestions.command("kv list --keys-only"),
       `${suggestions.command("kv delete")} KEY`,
     );
   // The library's advice is about its abort signal, which here stands for Ctrl-C.

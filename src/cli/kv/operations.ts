@@ -40,17 +40,21 @@ export async function getKeys(
   kv: KvClient,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { key, isPrefix, format } = request;
+  const { key, isPrefix, keysOnly, format } = request;
   const { terminal } = context;
   const options = { revision: request.revision ?? undefined };
   if (isPrefix) {
-    const { revision, entries } = await kv.list(key, options);
+    const { revision, entries } = await kv.list(key, { ...options, keysOnly });
+    const toJson = (entry: KvEntry): object => ({
+      ...keyValueJson(entry),
+      ...(keysOnly && { value: undefined }),
+    });
+    const toLine = ({ keyBytes, valueBytes }: KvEntry): string =>
+      `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatBytes(valueBytes)}`}\n`;
     await terminal.writeOutput(
       format === "json"
-        ? `${printableJson({ revision, keys: entries.map(keyValueJson) })}\n`
-        : entries
-            .map((each) => `${formatBytes(each.keyBytes)}\t${formatBytes(each.valueBytes)}\n`)
-            .join(""),
+        ? `${printableJson({ revision, keys: entries.map(toJson) })}\n`
+        : entries.map(toLine).join(""),
     );
     return EXIT.success;
   }

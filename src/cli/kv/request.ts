@@ -26,6 +26,7 @@ type Action = keyof typeof KV_ARGUMENTS;
 const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]])[] = [
   ["prefix", ["get", "list", "delete", "watch"]],
   ["revision", ["get", "list"]],
+  ["keys-only", ["list"]],
   ["ttl", ["put"]],
   ["if-absent", ["put"]],
   ["if-value", ["put", "delete"]],
@@ -59,6 +60,8 @@ export interface KvRequest {
   /** The value for `put`. Null if it comes from standard input. */
   readonly value: string | null;
   readonly isPrefix: boolean;
+  /** True if `list` omits the values. */
+  readonly keysOnly: boolean;
   /** What must be true of the key for a put or a delete to take effect. */
   readonly condition: KvCondition | null;
   readonly ttlSeconds: number | null;
@@ -101,6 +104,7 @@ export function readKvRequest(
     key,
     value: value === "-" && literals.length === 0 ? null : value,
     isPrefix: action === "list" || args.isEnabled("prefix"),
+    keysOnly: args.isEnabled("keys-only"),
     condition: readCondition(args, key),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),
     revision: args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER),
