@@ -68,6 +68,13 @@ describe("raft kv", () => {
     );
   });
 
+  it("suggests --prefix for a key that ends with a slash", async () => {
+    await expectFailure(fixture, ["kv", "get", "folder/"], 9, "add --prefix");
+    const from = `--from=${await put("folder/", "x")}`;
+    const terminal = runInTerminal(fixture, ["kv", "watch", "folder/", from, "--count=1"]);
+    await until(terminal.text, () => terminal.text().includes("add --prefix"));
+  });
+
   it("changes a key only if the condition holds, and otherwise exits with 10", async () => {
     const { revision } = await json("put", "cas", "one", "--if-absent");
     const current = { value: "one", revision };

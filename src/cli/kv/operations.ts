@@ -11,7 +11,7 @@ import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
 import { keyValueJson } from "./keys.ts";
-import { type KvRequest, selectorOf } from "./request.ts";
+import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 
 /** The maximum number of terminal columns of a value that an error message repeats. */
 const MAX_ECHO_COLUMNS = 60;
@@ -164,10 +164,12 @@ function conditionFailedError(key: string, current: KvEntry | undefined): Comman
   );
 }
 
-function keyNotFoundError({ key, revision }: KvRequest): CommandError {
+function keyNotFoundError(request: KvRequest): CommandError {
+  const { key, revision } = request;
   const state = revision === null ? "does not exist" : `did not exist at revision ${revision}`;
   const details = { code: "KEY_NOT_FOUND" };
-  return new CommandError(`the key ${quoted(key)} ${state}`, EXIT.keyNotFound, details);
+  const message = `the key ${quoted(key)} ${state}${formatPrefixHint(request)}`;
+  return new CommandError(message, EXIT.keyNotFound, details);
 }
 
 /** Reads the value from standard input. An input that is too long is not read to its end. */

@@ -120,6 +120,12 @@ export function selectorOf({ key, isPrefix }: KvRequest): KvSelector {
   return isPrefix ? { prefix: key } : key;
 }
 
+/** Returns a line to append to a message if the user has probably forgotten --prefix, or "". */
+export function formatPrefixHint({ key, isPrefix, condition, format }: KvRequest): string {
+  if (isPrefix || !key.endsWith("/") || condition !== null || format === "raw") return "";
+  return `\nTo select all keys that start with ${quoted(key)}, add --prefix.`;
+}
+
 /** Checks the key and the value. `literals` holds the arguments after "--". */
 function checkPositionals(
   args: ArgumentReader,

@@ -6,7 +6,7 @@ import type { CommandContext } from "../command.ts";
 import { EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
 import { fieldJson, keyValueJson } from "./keys.ts";
-import { type KvRequest, selectorOf } from "./request.ts";
+import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 
 /**
  * Prints the changes to a key or a prefix, until the user interrupts it or `request.count` is
@@ -19,13 +19,14 @@ export async function watchKeys(
   kv: KvClient,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
+  const hint = formatPrefixHint(request);
   let isWaiting = false;
   const events = kv.watch(selectorOf(request), {
     from: request.fromRevision ?? undefined,
     signal,
     onStart(from) {
       if (terminal.stderrIsTerminal)
-        terminal.printMessage(`Watching from revision ${from}. Press Ctrl-C to stop.`);
+        terminal.printMessage(`Watching from revision ${from}. Press Ctrl-C to stop.${hint}`);
     },
     onUnavailable(reason, from) {
       if (reason === null) terminal.printMessage(`Resumed at revision ${from}.`);
