@@ -26,7 +26,7 @@ import { sizeOf } from "../store/key-space.ts";
 import type { Store } from "../store/store.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
 import type { LeaseTimers } from "./lease-timers.ts";
-import { operationsOf, type RecentResult, type RecentResults } from "./recent-results.ts";
+import { type RecentResult, type RecentResults, toRecentResult } from "./recent-results.ts";
 import { catchUp, type StoreReplica } from "./replica.ts";
 import type { WatchPolls } from "./watch-polls.ts";
 
@@ -154,7 +154,8 @@ export class NativeQueries {
     if (command?.type !== "txn" || !isReadOnlyTxn(command.request))
       return this.#error("invalidQuery");
     const { request } = command;
-    return this.#toReply(validateTxn(request) ?? this.#deps.store.readTxn(request), 0);
+    const result = validateTxn(request) ?? this.#deps.store.readTxn(request);
+    return this.#toReply(toRecentResult(result), 0);
   }
 
   async #watch(query: StoreQuery<"watch">): Promise<StoreReply | null> {
@@ -179,17 +180,7 @@ export class NativeQueries {
     if (typeof result === "string") return this.#error(result);
     if (typeof result === "number")
       return { type: "result", revision: result, succeeded: true, operations: [], kvs: [] };
-    if ("ttl" in result)
-      return { type: "lease", id: result.id, ttl: result.ttl, remainingMs: result.ttl * 1_000 };
-    const operations = operationsOf(result);
-    const allKvs = operations.flatMap(({ kvs }) => kvs);
-    return {
-      type: "result",
-      revision: result.header.revision,
-      succeeded: !("succeeded" in result) || result.succeeded,
-      operations: operations.map(({ count, kvs }) => ({ count, kvCount: kvs.length })),
-      kvs: pageOf(allKvs, skip),
-    };
+    return result.type === "lease" ? result : { ...result, kvs: pageOf(result.kvs, skip) };
   }
 
   #error(name: EtcdErrorName | "storeReplaced" | "diskFull" | "invalidQuery"): StoreReply {

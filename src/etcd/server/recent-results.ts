@@ -6,26 +6,30 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { StoreResult } from "../../protocol/kv/commands.ts";
+import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type { KeyValue, ResponseOp, Revision } from "../../protocol/kv/messages.ts";
+import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { sizeOf } from "../store/key-space.ts";
 
 /** The number of results that fill a generation. It is the most that one client has in flight. */
 export const GENERATION_RESULTS = 100_000;
 /** The size of the results that fill a generation, including the versions that they refer to. */
 export const GENERATION_BYTES = 32_000_000;
-/** The approximate memory that the response to one operation takes. */
-const OPERATION_BYTES = 500;
+/** The approximate memory of a reply, of each of its operations, and of a reference to a
+ *  version. */
+const REPLY_BYTES = 200;
+const OPERATION_BYTES = 64;
+const REFERENCE_BYTES = 8;
 
-/** A result. That of a plain put is reduced to its revision, which takes far less memory. */
-export type RecentResult = StoreResult | Revision;
+/** A reply with all of its keys, or an error. The reply to a plain put is only its revision. */
+export type RecentResult = StoreReply<"result" | "lease"> | EtcdErrorName | Revision;
 
-/** Two generations of results by log index. When the newer one is full, the older one is
- *  dropped. */
+/** The results of recent commands, by log index. */
 export class RecentResults {
   readonly #clock: Clock;
-  #newer = new Map<LogIndex, RecentResult>();
-  #older = new Map<LogIndex, RecentResult>();
-  #newerBytes = 0;
+  /** The results that return keys. A few can fill the memory, and must not displace the others. */
+  readonly #withKeys = new Generations();
+  readonly #withoutKeys = new Generations();
   /** The callbacks that wait for the command at each index. */
   readonly #waiting = new Map<LogIndex, Set<() => void>>();
 
@@ -35,25 +39,15 @@ export class RecentResults {
 
   /** Records the result of the command at `index`. */
   add(index: LogIndex, result: StoreResult): void {
-    if (this.#newer.size >= GENERATION_RESULTS || this.#newerBytes >= GENERATION_BYTES) {
-      this.#older = this.#newer;
-      this.#newer = new Map();
-      this.#newerBytes = 0;
-    }
-    if (typeof result !== "string" && "prevKv" in result && result.prevKv === null)
-      this.#newer.set(index, result.header.revision);
-    else {
-      this.#newer.set(index, result);
-      this.#newerBytes += OPERATION_BYTES;
-      for (const { kvs } of operationsOf(result))
-        this.#newerBytes += kvs.reduce((bytes, kv) => bytes + sizeOf(kv), OPERATION_BYTES);
-    }
+    const recent = toRecentResult(result);
+    const hasKeys = typeof recent === "object" && recent.type === "result" && recent.kvs.length > 0;
+    (hasKeys ? this.#withKeys : this.#withoutKeys).add(index, recent);
     this.#waiting.get(index)?.forEach((finish) => finish());
   }
 
   /** Returns undefined if the command is too old, is not applied yet, or precedes the snapshot. */
   get(index: LogIndex): RecentResult | undefined {
-    return this.#newer.get(index) ?? this.#older.get(index);
+    return this.#withoutKeys.get(index) ?? this.#withKeys.get(index);
   }
 
   /** Resolves when the result at `index` is added, or after `timeoutMs`. */
@@ -72,6 +66,53 @@ export class RecentResults {
   }
 }
 
+/** Two generations of results. When the newer one is full, the older one is dropped. */
+class Generations {
+  #newer = new Map<LogIndex, RecentResult>();
+  #older = new Map<LogIndex, RecentResult>();
+  #newerBytes = 0;
+  /** The versions that `#newerBytes` includes. Results share a version, so it counts only once. */
+  readonly #counted = new Set<KeyValue>();
+
+  add(index: LogIndex, result: RecentResult): void {
+    if (this.#newer.size >= GENERATION_RESULTS || this.#newerBytes >= GENERATION_BYTES) {
+      this.#older = this.#newer;
+      this.#newer = new Map();
+      this.#newerBytes = 0;
+      this.#counted.clear();
+    }
+    this.#newer.set(index, result);
+    if (typeof result !== "object") return;
+    this.#newerBytes += REPLY_BYTES;
+    if (result.type === "lease") return;
+    this.#newerBytes += result.operations.length * OPERATION_BYTES;
+    for (const kv of result.kvs) {
+      this.#newerBytes += this.#counted.has(kv) ? REFERENCE_BYTES : sizeOf(kv);
+      this.#counted.add(kv);
+    }
+  }
+
+  get(index: LogIndex): RecentResult | undefined {
+    return this.#newer.get(index) ?? this.#older.get(index);
+  }
+}
+
+/** Reduces a result to the parts that `client.kv` receives, which take far less memory. */
+export function toRecentResult(result: StoreResult): RecentResult {
+  if (typeof result === "string") return result;
+  if ("prevKv" in result && result.prevKv === null) return result.header.revision;
+  if ("ttl" in result)
+    return { type: "lease", id: result.id, ttl: result.ttl, remainingMs: result.ttl * 1_000 };
+  const operations = operationsOf(result);
+  return {
+    type: "result",
+    revision: result.header.revision,
+    succeeded: !("succeeded" in result) || result.succeeded,
+    operations: operations.map(({ count, kvs }) => ({ count, kvCount: kvs.length })),
+    kvs: operations.flatMap(({ kvs }) => kvs),
+  };
+}
+
 /** The number of keys that an operation has read, written or deleted, and the keys that it
  *  returns. */
 interface OperationResult {
@@ -80,9 +121,7 @@ interface OperationResult {
 }
 
 /** Returns the results of the ranges, puts and deletions in a result, in order. */
-export function operationsOf(
-  result: RecentResult | ResponseOp[keyof ResponseOp],
-): OperationResult[] {
+function operationsOf(result: StoreResult | ResponseOp[keyof ResponseOp]): OperationResult[] {
   if (typeof result !== "object") return [];
   if ("kvs" in result) return [result];
   if ("prevKv" in result) return [{ count: 1, kvs: result.prevKv === null ? [] : [result.prevKv] }];

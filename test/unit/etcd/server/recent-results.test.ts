@@ -11,16 +11,35 @@ import { systemClock } from "../../../../src/os/clock.ts";
 
 const header = { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0 };
 
+const value = new Uint8Array(GENERATION_BYTES / 32);
+const plainPut = () => ({ header, prevKv: null });
+const largePut = () => ({ header, prevKv: { ...MISSING_KEY, value } });
+
 describe("RecentResults", () => {
   it.each([
-    ["number", GENERATION_RESULTS, null],
-    ["size", 32, { ...MISSING_KEY, value: new Uint8Array(GENERATION_BYTES / 32) }],
-  ])("retains at least one generation and at most two, by %s", (_, generation, prevKv) => {
+    ["number", GENERATION_RESULTS, plainPut],
+    ["size", 32, largePut],
+  ])("retains at least one generation and at most two, by %s", (_, generation, createResult) => {
     const results = new RecentResults(systemClock);
-    for (let index = 1; index <= 2 * generation; index++) results.add(index, { header, prevKv });
+    for (let index = 1; index <= 2 * generation; index++) results.add(index, createResult());
     expect(results.get(1)).toBeDefined();
-    results.add(2 * generation + 1, "noSpace");
+    results.add(2 * generation + 1, createResult());
     expect(results.get(generation)).toBeUndefined();
     expect(results.get(generation + 1)).toBeDefined();
+  });
+
+  const shared = largePut();
+  const responses = Array.from({ length: 128 }, () => ({ responsePut: plainPut() }));
+  const bulkLoad = { header, succeeded: true, responses };
+  it.each([
+    ["a put while others return large values", plainPut(), largePut],
+    ["a renewal while others return large values", { header, id: 1n, ttl: 2 }, largePut],
+    ["the first of many commands that return the same large value", shared, () => shared],
+    ["the first of many transactions of 128 puts", bulkLoad, () => bulkLoad],
+  ])("retains the result of %s", (_, first, createLater) => {
+    const results = new RecentResults(systemClock);
+    results.add(1, first);
+    for (let index = 2; index <= 2_000; index++) results.add(index, createLater());
+    expect(results.get(1)).toBeDefined();
   });
 });
