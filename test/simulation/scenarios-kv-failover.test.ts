@@ -164,6 +164,21 @@ describe("a watch of client.kv", () => {
 });
 
 describe("KvClient.keepAlive", () => {
+  it("keeps a lease while the client's other writes take longer than the TTL", async () => {
+    const { sim, kv, program } = await SimulatedKvFixture.start();
+    const { machines, network } = sim.scenario.cluster;
+    for (const { host } of machines.values())
+      network.setQuality(program.simClient.host, host, { ...network.quality, bytesPerMs: 200 });
+    const { id } = await sim.wait(kv.grantLease(2_000));
+    const keptAlive = kv.keepAlive(id);
+    await sim.runFor(100);
+    const puts = Array.from({ length: 9 }, () =>
+      kv.put("a", new Uint8Array(100_000), { timeoutMs: 50_000 }),
+    );
+    await sim.wait(Promise.race([keptAlive, Promise.all(puts)]));
+    expect(await sim.wait(kv.getLease(id))).not.toBeNull();
+  });
+
   it("survives an election, and reports a partition before the keys expire", async () => {
     const { sim, kv, program } = await SimulatedKvFixture.start();
     const { id } = await sim.wait(kv.grantLease(3_000));

@@ -67,6 +67,7 @@ const SNAPSHOT_WAIT_MS = 10_000;
 
 const CREATING = { createsStore: true };
 const NOT_CREATING = { createsStore: false };
+const URGENT = { createsStore: false, isUrgent: true };
 
 const REVISION = integerBetween(1);
 /** A shorter TTL is rejected instead of raised, because the caller probably means seconds. */
@@ -208,6 +209,7 @@ export class StoreClient implements KvClient {
     checkOptions(options, { signal: RULES.signal });
     const { signal } = options;
     const { clock } = this.#rpc;
+    const command = toCommand({ type: "renew", id: toLeaseId(id) });
     /** The time until which the lease certainly lasts, or Infinity before the first renewal. */
     let validUntilMs = Infinity;
     for (;;) {
@@ -218,7 +220,8 @@ export class StoreClient implements KvClient {
         // lasted.
         const remainingMs = Math.max(RETRY_DELAY_MS, validUntilMs - sentMs);
         const timeoutMs = Math.min(this.#timeoutMs, remainingMs);
-        const { ttlMs } = await this.renewLease(id, { timeoutMs, signal });
+        const limits = this.#begin({ timeoutMs, signal });
+        const { ttlMs } = toLease(await this.#writer.write(command, "lease", limits, URGENT));
         validUntilMs = sentMs + ttlMs;
         await this.#pause(sentMs + ttlMs / RENEWALS_PER_TTL - clock.monotonicMs(), signal);
       } catch (error) {

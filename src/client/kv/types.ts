@@ -266,7 +266,7 @@ export interface KvClient {
 
   /**
    * Renews a lease now and then three times per TTL. Resolves when `signal` is aborted or the
-   * client is closed, and leaves the lease to expire.
+   * client is closed, and leaves the lease to expire. The renewals do not wait for other writes.
    *
    * @throws {RaftError} As `renewLease` does for the first renewal. Later `LEASE_NOT_FOUND`, or
    *   `LEASE_LOST` as soon as no renewal has been confirmed for a whole TTL.

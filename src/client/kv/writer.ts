@@ -26,13 +26,26 @@ interface WaitingWrite extends PendingCall {
   readonly proceed: (storeId: LogIndex | null) => void;
 }
 
+/** The options of {@link StoreWriter.write}. */
+interface WriteOptions {
+  readonly createsStore: boolean;
+  /** True if the write overtakes the others, as a renewal must during a burst of large puts. */
+  readonly isUrgent?: boolean;
+}
+
+/** The queues in which a write waits, first for its commit and then for its result. */
+interface WriteQueues {
+  readonly session: Session;
+  readonly results: QueryBatcher;
+}
+
 /** The writes of one client. */
 export class StoreWriter {
   readonly #group: SessionGroup;
   readonly #status: TableAccess["status"];
   readonly #reads: QueryBatcher;
-  readonly #results: QueryBatcher;
-  readonly #session: Session;
+  readonly #ordinary: WriteQueues;
+  readonly #urgent: WriteQueues;
   readonly #senderId: number;
   readonly #waiting: PendingCalls<WaitingWrite>;
   #nextCounter = 0;
@@ -42,8 +55,8 @@ export class StoreWriter {
     this.#group = group;
     this.#status = status;
     this.#reads = reads;
-    this.#results = new QueryBatcher(group.rpc);
-    this.#session = new Session(group, "command");
+    this.#ordinary = createQueues(group);
+    this.#urgent = createQueues(group);
     this.#senderId = randomSenderId(group.entropy);
     this.#waiting = new PendingCalls(group.rpc);
   }
@@ -57,11 +70,12 @@ export class StoreWriter {
     command: Uint8Array,
     replyType: Type,
     limits: CallLimits,
-    { createsStore }: { readonly createsStore: boolean },
+    { createsStore, isUrgent = false }: WriteOptions,
   ): Promise<StoreReply<Type> | null> {
+    const queues = isUrgent ? this.#urgent : this.#ordinary;
     return new Promise<StoreReply | null>((resolve, reject) => {
       const proceed = (storeId: LogIndex | null): void =>
-        resolve(storeId === null ? null : this.#apply(storeId, command, replyType, limits));
+        resolve(storeId === null ? null : this.#apply(queues, storeId, command, replyType, limits));
       if (typeof this.#store === "number") return proceed(this.#store);
       this.#waiting.add({ limits, createsStore, proceed, reject });
       if (this.#store === "unknown") void this.#serveWaiting();
@@ -100,6 +114,7 @@ export class StoreWriter {
   }
 
   async #apply(
+    { session, results }: WriteQueues,
     storeId: LogIndex,
     command: Uint8Array,
     replyType: "result" | "lease",
@@ -110,17 +125,13 @@ export class StoreWriter {
     const payload = encodePrefixed(prefix, encodeValue("command", command));
     let index: LogIndex | null = null;
     try {
-      ({ index } = await this.#session.send(payload, this.#remaining(limits)));
+      ({ index } = await session.send(payload, this.#remaining(limits)));
       const query = { type: "result", storeId, index, skip: 0 } as const;
-      const { reply } = (await this.#results.send(query, replyType, limits))!;
+      const { reply } = (await results.send(query, replyType, limits))!;
       if (reply.type === "lease" || isComplete(reply)) return reply;
       const whole = { ...reply, kvs: [...reply.kvs] };
       while (!isComplete(whole)) {
-        const page = await this.#results.send(
-          { ...query, skip: whole.kvs.length },
-          "result",
-          limits,
-        );
+        const page = await results.send({ ...query, skip: whole.kvs.length }, "result", limits);
         whole.kvs.push(...page!.reply.kvs);
       }
       return whole;
@@ -134,6 +145,10 @@ export class StoreWriter {
   #remaining({ deadlineMs, signal }: CallLimits) {
     return { timeoutMs: Math.max(0, deadlineMs - this.#group.rpc.clock.monotonicMs()), signal };
   }
+}
+
+function createQueues(group: SessionGroup): WriteQueues {
+  return { session: new Session(group, "command"), results: new QueryBatcher(group.rpc) };
 }
 
 /** Reports whether a result has the keys of all its operations, and not only the first page. */
