@@ -69,6 +69,8 @@ export interface StoreServiceOptions {
   readonly name: string;
   /** Opens a client. `isReplacement` is true if the previous client's cluster has been replaced. */
   readonly connect: (isReplacement: boolean) => Promise<RaftClient>;
+  /** Returns the cluster ID of the node that relays queries, or null if it has none yet. */
+  readonly clusterIdOfNode: () => Promise<string | null>;
   readonly clock: Clock;
   /** Called after the status has changed accordingly. */
   readonly onEvent: (event: EtcdEvent) => void;
@@ -87,8 +89,8 @@ export class StoreService implements Service {
   #listener: EtcdListener | null = null;
   #listenError: ListenError | null = null;
   #client: RaftClient | null = null;
-  /** True once the client belongs to a successor of the first cluster. */
-  #isReplaced = false;
+  /** The first result of `clusterIdOfNode` that is not null. A running node keeps its ID. */
+  #nodeClusterId: string | null = null;
   #server: EtcdServer | null = null;
   /** The reason why there is no server. */
   #absence: Pick<ServiceStatus, "state" | "problem"> = { state: "starting", problem: null };
@@ -134,8 +136,10 @@ export class StoreService implements Service {
   }
 
   async call(body: Uint8Array): Promise<Uint8Array | null> {
-    // The clients of a superseded node must not get the keys of another cluster.
-    if (this.#server === null || this.#isReplaced) return null;
+    this.#nodeClusterId ??= await this.#options.clusterIdOfNode();
+    // The node's clients must not get the keys of another cluster. This service may have moved to a
+    // successor, or may have found a cluster of the same name before its node joined one.
+    if (this.#server === null || this.#client?.clusterId !== this.#nodeClusterId) return null;
     return this.#server.handleNative(body).catch((error: unknown) => {
       this.#options.onEvent({ type: "internal error", error });
       return null;
@@ -189,10 +193,9 @@ export class StoreService implements Service {
   /** Serves the store of the cluster, and then that of each successor. */
   async #serveClusters(): Promise<void> {
     const { connect, clock } = this.#options;
-    for (;;) {
-      this.#client = await connect(this.#isReplaced);
+    for (let isReplacement = false; ; isReplacement = true) {
+      this.#client = await connect(isReplacement);
       if ((await this.#serve(this.#client)) === "ended") return;
-      this.#isReplaced = true;
       await this.#client.close();
       await sleep(clock, MIN_RETRY_DELAY_MS, this.#closing.signal);
     }

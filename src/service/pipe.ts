@@ -24,7 +24,7 @@ export type ParentMethods = {
   readonly status: (status: ServiceStatus) => void;
   /** Announces that the service is completing work, although it may not respond to probes. */
   readonly progress: () => void;
-  /** Returns the state of the node, for the HTTP gateway. */
+  /** Returns the state of the node. */
   readonly describeNode: (withMetrics: boolean) => unknown;
 };
 

@@ -6,6 +6,7 @@ import type { RaftError } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
+import type { ParentStatus } from "../../http/parent-node.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
@@ -65,6 +66,10 @@ export const etcdCommand: RaftCommand = {
       name: hostname(),
       connect: (isReplacement) =>
         connect(isReplacement ? undefined : (parent?.clusterId ?? undefined)),
+      async clusterIdOfNode() {
+        const node = (await parent?.describeNode(false)) as ParentStatus | null | undefined;
+        return node?.report.clusterId ?? null;
+      },
       clock: context.clock,
       onEvent: (event) => reporter.handleEvent(event),
       onProgress: () => parent?.reportProgress(),

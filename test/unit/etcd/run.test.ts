@@ -24,14 +24,17 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
       close: async () => {},
       usage: () => stub({}),
       hasLeader: true,
+      handleNative: async (body) => body,
     });
   });
   const rows = [{ name: "etcd", id: 2, snapshot: null, retainedBytes: 0, version: 1 }];
-  const client = stub<RaftClient>({ stateMachines: async () => rows, close: async () => {} });
+  const client = { stateMachines: async () => rows, close: async () => {} };
   const events: EtcdEvent[] = [];
   const service = await StoreService.start({
     ...{ port: 0, name: "host", isStandalone: true, clock: systemClock, onProgress: () => {} },
-    connect: async () => client,
+    connect: async (isReplacement) =>
+      stub<RaftClient>({ ...client, clusterId: isReplacement ? "second" : "first" }),
+    clusterIdOfNode: async () => null,
     onEvent: (event) => void events.push(event),
     ...options,
   });
@@ -64,6 +67,19 @@ describe("StoreService", () => {
     expect(events.at(-1)).toEqual({ type: "deleted" });
     expect(replicas).toHaveLength(1);
   });
+
+  it.each(["first", "second"])(
+    "serves a node of the %s cluster only while it has that cluster's store",
+    async (clusterId) => {
+      const { service, replicas, events } = await start({ clusterIdOfNode: async () => clusterId });
+      const isServed = async () => (await service.call(Uint8Array.of(1))) !== null;
+      const first = await isServed();
+      replicas[0]!.reject(new RaftError("CLUSTER_REPLACED", "the cluster has been replaced"));
+      await until("a second server runs", () => events.length === 4);
+      const served = { first, second: await isServed() };
+      expect(served).toEqual({ first: false, second: false, [clusterId]: true });
+    },
+  );
 
   it("opens no port and may not create the store if it has no port", async () => {
     const { service, events, spy } = await start({ port: null, isStandalone: false });
