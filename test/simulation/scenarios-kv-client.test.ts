@@ -203,6 +203,12 @@ describe("client.kv in a cluster without a store", () => {
     expect(await sim.wait(callAll())).toEqual(outcomes);
   });
 
+  it("needs no round trip for each of many concurrent deletions", async () => {
+    const { sim, kv } = await SimulatedKvFixture.withoutStore();
+    const deletions = numbered(1_000).map((key) => kv.delete(key, { timeoutMs: 100 }));
+    expect((await sim.wait(Promise.all(deletions))).at(-1)).toEqual({ revision: 1, deleted: 0 });
+  });
+
   it("creates no store if the nodes have no services, like those of startNode", async () => {
     const sim = await JournalFixture.start();
     const error = await sim.failure(sim.admin.kv.put("a", "1"));

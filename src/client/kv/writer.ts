@@ -86,10 +86,16 @@ export class StoreWriter {
   async #serveWaiting(): Promise<void> {
     this.#store = "searching";
     let storeId: LogIndex | null = null;
+    /** The start of the last search that has ended. Its result is current for earlier writes. */
+    let searchedMs = -Infinity;
     for (const write of this.#waiting) {
       this.#waiting.delete(write);
       try {
-        storeId ??= await this.#findStore(write);
+        if (storeId === null && (write.createsStore || write.limits.startedMs >= searchedMs)) {
+          const nowMs = this.#group.rpc.clock.monotonicMs();
+          storeId = await this.#findStore(write);
+          searchedMs = nowMs;
+        }
         write.proceed(storeId);
       } catch (error) {
         const isAborted = write.limits.signal?.aborted === true;
