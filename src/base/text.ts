@@ -18,6 +18,16 @@ export function printable(text: string): string {
   });
 }
 
+/** The text of each byte in binary data. */
+const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) =>
+  byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${hex(byte, 2)}`,
+);
+
+/** Formats binary data. Printable ASCII characters stay unchanged, and other bytes become \xNN. */
+export function escapeBytes(bytes: Uint8Array): string {
+  return bytes.reduce((text, byte) => text + BYTE_TEXTS[byte]!, "");
+}
+
 /** Encodes a value as JSON in which all characters that could control a terminal are escaped. */
 export function printableJson(value: unknown): string {
   return JSON.stringify(value).replace(

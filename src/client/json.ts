@@ -6,6 +6,7 @@
 import { formatAddress } from "../base/hosts.ts";
 import type { LogIndex } from "../base/types.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
+import { formatCommand } from "../protocol/command-text/command.ts";
 import type { Lease, LeaseChange } from "../protocol/leases.ts";
 import {
   incompleteReasonOf,
@@ -25,8 +26,13 @@ import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./
  *
  * @param withKind - Whether to include the field `kind`, which is useful if internal entries are
  *   listed too.
+ * @param name - The name of the entry's state machine, or null if it is unknown.
  */
-export function entryJson(entry: LogEntry, withKind: boolean): Record<string, unknown> {
+export function entryJson(
+  entry: LogEntry,
+  withKind: boolean,
+  name: string | null = null,
+): Record<string, unknown> {
   const { index, term, timeMs, kind, bytes } = entry;
   const json: Record<string, unknown> = { index, term, timeMs };
   if (withKind) json["kind"] = kind;
@@ -39,24 +45,26 @@ export function entryJson(entry: LogEntry, withKind: boolean): Record<string, un
     if (text === null) json["base64"] = encodeBase64(bytes);
     else json["entry"] = text;
   } else if (entry.change !== undefined) json["change"] = changeJson(entry.change);
-  else if (kind === "command" || kind === "chunk") json["stateMachine"] = payloadJson(entry);
+  else if (kind === "command" || kind === "chunk") json["stateMachine"] = payloadJson(entry, name);
   else if (entry.stateMachineChange !== undefined)
-    json["stateMachine"] = tableChangeJson(entry.stateMachineChange, index);
+    json["stateMachine"] = tableChangeJson(entry.stateMachineChange, index, name);
   return json;
 }
 
-/** Describes a command or chunk without its content. Returns null if the payload is malformed. */
-function payloadJson({ bytes }: LogEntry): object | null {
+/** Describes a command or chunk. Returns null if the payload belongs to no state machine. */
+function payloadJson({ kind, bytes }: LogEntry, name: string | null): object | null {
   const prefix = readPrefix(bytes, 0, bytes.length);
-  return prefix === null ? null : { id: prefix.id, bytes: bytes.length - PREFIX_BYTES };
+  if (prefix === null) return null;
+  const json = { id: prefix.id, name, bytes: bytes.length - PREFIX_BYTES };
+  return kind === "command" ? { ...json, command: formatCommand(bytes, name) } : json;
 }
 
 /** Describes the create, snapshot, upgrade or delete record at `index`. */
-function tableChangeJson(change: StateMachineChange, index: LogIndex): object {
+function tableChangeJson(change: StateMachineChange, index: LogIndex, name: string | null): object {
   if (change.type === "create") return { id: index, name: change.name };
-  if (change.type === "delete") return { id: change.id };
-  if (change.type === "upgrade") return { id: change.id, version: change.version };
-  return { id: change.id, snapshotIndex: change.lastIncludedIndex, bytes: change.bytes };
+  if (change.type === "delete") return { id: change.id, name };
+  if (change.type === "upgrade") return { id: change.id, name, version: change.version };
+  return { id: change.id, name, snapshotIndex: change.lastIncludedIndex, bytes: change.bytes };
 }
 
 /** Returns the JSON form of the holder of a lease, in which the holder's ID is called "process". */

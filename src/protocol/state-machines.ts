@@ -12,7 +12,7 @@
  * The chunks hold the state after index S. The snapshot record at index E declares them complete.
  * A new replica therefore needs every entry after S, and no earlier entry.
  *
- * Nodes maintain the table, but never interpret commands or chunks. The rules are in this folder
+ * Nodes maintain the table, but never apply commands or load chunks. The rules are in this folder
  * because nodes and replicas must reach the same conclusions from the same records.
  */
 
@@ -295,4 +295,21 @@ export function readPrefix(bytes: Uint8Array, from: number, to: number): Payload
     version: readU16(bytes, from + 16),
     counter: readU16(bytes, from + 18) * 2 ** 32 + readU32(bytes, from + 20),
   };
+}
+
+/** The offset of the type in MessagePack's ext 8, ext 16 and ext 32, by their first byte. */
+const EXTENSION_TYPE_OFFSETS = new Map([
+  [0xc7, 2],
+  [0xc8, 3],
+  [0xc9, 5],
+]);
+/** The extension type of msgpackr for typed arrays, and the code that follows it. */
+const TYPED_ARRAY = 0x74;
+const UINT8_ARRAY = 1;
+
+/** Returns the content of a `Uint8Array` that the library has encoded, or null for other values. */
+export function byteArrayIn(value: Uint8Array): Uint8Array | null {
+  const at = EXTENSION_TYPE_OFFSETS.get(value[0] ?? 0);
+  if (at === undefined || value[at] !== TYPED_ARRAY || value[at + 1] !== UINT8_ARRAY) return null;
+  return value.subarray(at + 2);
 }

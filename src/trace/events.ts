@@ -151,8 +151,9 @@ export interface EntryLabel {
   /** "entry" for a client entry. Otherwise the kind that `raft log` shows, such as "noop". */
   readonly kind: string;
   /**
-   * The beginning of a client entry, decoded as UTF-8. Empty for the other kinds. The text comes
-   * from a client, so it may contain markup and control characters.
+   * The beginning of a client entry, decoded as UTF-8, or a command such as "put color = blue".
+   * Empty for the other kinds, and for commands on a node of release 1.1.0. The text comes from a
+   * client, so it may contain markup and control characters.
    */
   readonly text: string;
 }

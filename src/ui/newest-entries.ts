@@ -1,11 +1,12 @@
 /**
- * Follows the newest client entries of the log at a bounded cost. `log({ last })` is unsuitable,
- * because it reads as much as it takes to find that many entries.
+ * Follows the newest client entries and commands of the log at a bounded cost. `log({ last })` is
+ * unsuitable, because it reads as much as it takes to find that many entries.
  */
 
 import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import type { LogEntry } from "../client/types.ts";
+import { formatCommandLabel } from "../protocol/command-text/command.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { LiveUpdate } from "./portable/api.ts";
 
@@ -34,19 +35,20 @@ export class NewestEntries {
   }
 
   /**
-   * Reads one page of the log if the reports show a new client entry. The read needs no leader.
+   * Reads one page of the log if the reports show a new entry. The read needs no leader.
    *
    * @returns The size of the entries that were read, in bytes.
    * @throws {RaftError} If the read fails.
    */
   async refresh(reports: readonly NodeReport[]): Promise<number> {
-    const [source] = reports.toSorted((a, b) => lastClientIndexOf(b) - lastClientIndexOf(a));
+    const [source] = reports.toSorted((a, b) => lastListedIndexOf(b) - lastListedIndexOf(a));
     if (source === undefined) return 0;
     this.entries = this.entries.filter(({ index }) => index >= source.firstIndex);
-    const to = lastClientIndexOf(source);
+    const to = lastListedIndexOf(source);
     const from = Math.max(source.firstIndex, this.#lastIndex + 1, to - this.#span + 1);
     if (from > to) return 0;
-    for await (const page of this.#client.pages({ from, to, node: source.id, stale: true })) {
+    const selection = { from, to, node: source.id, stale: true, all: true };
+    for await (const page of this.#client.pages(selection)) {
       const entries = page.entries();
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
       if (page.next <= to) {
@@ -54,8 +56,9 @@ export class NewestEntries {
         return bytes;
       }
       if (bytes < SMALL_READ_BYTES) this.#span = Math.min(MAX_SPAN, this.#span * SPAN_FACTOR);
-      const added = entries.slice(-MAX_ENTRIES).map(toRow).reverse();
-      this.entries = [...added, ...this.entries].slice(0, MAX_ENTRIES);
+      const listed = entries.filter(({ kind }) => kind === "entry" || kind === "command");
+      const added = listed.slice(-MAX_ENTRIES).map((entry) => toRow(entry, source));
+      this.entries = [...added.reverse(), ...this.entries].slice(0, MAX_ENTRIES);
       this.#lastIndex = to;
       return bytes;
     }
@@ -63,12 +66,23 @@ export class NewestEntries {
   }
 }
 
-/** Returns the last committed index that may hold a client entry. */
-function lastClientIndexOf({ lastClientIndex, commitIndex }: NodeReport): LogIndex {
-  return lastClientIndex ?? commitIndex;
+/** Returns the last committed index that may hold a client entry or a command. */
+function lastListedIndexOf({
+  lastClientIndex,
+  commitIndex,
+  stateMachines = [],
+}: NodeReport): LogIndex {
+  return stateMachines.length > 0 ? commitIndex : (lastClientIndex ?? commitIndex);
 }
 
-function toRow({ index, term, kind, timeMs, bytes }: LogEntry): LiveUpdate["entries"][number] {
+function toRow(
+  { index, term, kind, timeMs, bytes }: LogEntry,
+  { stateMachines = [] }: NodeReport,
+): LiveUpdate["entries"][number] {
+  if (kind === "command") {
+    const text = formatCommandLabel(bytes, stateMachines, MAX_TEXT_BYTES);
+    return { index, term, kind, timeMs, text };
+  }
   const isCut = bytes.length > MAX_TEXT_BYTES;
   // In streaming mode, the decoder omits a character that the cut has split.
   const text = new TextDecoder().decode(bytes.subarray(0, MAX_TEXT_BYTES), { stream: isCut });

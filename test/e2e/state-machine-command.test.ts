@@ -73,7 +73,7 @@ describe("raft state-machine list", () => {
     const bank = await createWithSnapshot(client, "bank");
     const idle = await client.replicate("idle", { ...NOTES, version: 2 });
     expect(await fixture.mustRun(["log", "--all"])).toContain(
-      `(state machine ${idle.id} upgraded to version 2)`,
+      `(state machine "${idle.name}" upgraded to version 2)`,
     );
     expect((await fixture.mustRun(["state-machine", "list"])).split("\n")).toEqual([
       expect.stringMatching(/^NAME +ID +VERSION +SNAPSHOT +AGE +RETAINED LOG +ENTRIES$/),
@@ -230,7 +230,7 @@ describe("the records of state machines", () => {
       expect(await fixture.mustRun(["log", ...flags])).toBe(`${index}  between\n`);
   });
 
-  it("are summarized by raft log --all, without their contents", async () => {
+  it("are summarized by raft log --all, with the beginning of each command", async () => {
     const { fixture, client } = await setUp();
     await createWithSnapshot(client, "bank");
     const { id, snapshot } = await client.deleteStateMachine("bank");
@@ -238,23 +238,43 @@ describe("the records of state machines", () => {
     expect((await fixture.mustRun(["log", "--all"])).split("\n")).toEqual([
       expect.stringMatching(/^1 {2}\(log format: .* also the no-op that started term 1\)$/),
       '2  (state machine 2 created with the name "bank")',
-      expect.stringMatching(/^3 {2}\(state machine 2: command, 3000\d\d bytes\)$/),
-      expect.stringMatching(/^4 {2}\(state machine 2: snapshot chunk 1, 26\d{4} bytes\)$/),
-      expect.stringMatching(/^5 {2}\(state machine 2: snapshot chunk 2, 3\d{4} bytes\)$/),
-      `6  (state machine 2: snapshot up to index 3, ${bytes} bytes)`,
-      "7  (state machine 2 deleted)",
+      `3  (state machine "bank": "${"x".repeat(200)}…")`,
+      expect.stringMatching(/^4 {2}\(state machine "bank": snapshot chunk 1, 26\d{4} bytes\)$/),
+      expect.stringMatching(/^5 {2}\(state machine "bank": snapshot chunk 2, 3\d{4} bytes\)$/),
+      `6  (state machine "bank": snapshot up to index 3, ${bytes} bytes)`,
+      '7  (state machine "bank" deleted)',
       "",
     ]);
     const json = await fixture.mustRun(["log", "--all", "--json", "--from", String(id)]);
-    expect(json.length).toBeLessThan(1_000);
+    expect(json.length).toBeLessThan(1_500);
     expect(parseLog(json)).toMatchObject([
       { kind: "create", stateMachine: { id, name: "bank" } },
-      { kind: "command", stateMachine: { id } },
+      { kind: "command", stateMachine: { id, name: "bank", command: `"${"x".repeat(200)}…"` } },
       { kind: "chunk", stateMachine: { id, bytes: expect.closeTo(260_000, -4) as number } },
       { kind: "chunk", stateMachine: { id, bytes: expect.closeTo(40_000, -4) as number } },
       { kind: "snapshot", stateMachine: { id, snapshotIndex, bytes } },
       { kind: "delete", stateMachine: { id } },
     ]);
+  });
+
+  it("have their names although the output lacks the create records, also offline", async () => {
+    const { fixture, client } = await setUp();
+    const gone = await client.replicate("gone", NOTES);
+    const trimmed = await client.replicate("trimmed", NOTES);
+    await trimmed.propose("old");
+    const deleted = await client.replicate("deleted", NOTES);
+    await trimmed.snapshot();
+    const { index } = await client.send("start");
+    for (const replica of [gone, trimmed, deleted]) await replica.propose("a\nb");
+    for (const name of ["gone", "deleted"]) await client.deleteStateMachine(name);
+    await client.trim(deleted.id);
+    await fixture.mustRun(["backup", "copy"]);
+    const log = ["log", "--all", "--from", `${index + 1}`, "--to", `${index + 3}`];
+    const lines = [gone.id, '"trimmed"', '"deleted"'].map(
+      (name, at) => `${index + 1 + at}  (state machine ${name}: "a\\nb")\n`,
+    );
+    for (const flags of [[], ["--stale"], ["--offline", "copy"]])
+      expect(await fixture.mustRun([...log, ...flags])).toBe(lines.join(""));
   });
 
   it("cannot be forged by sending the same bytes as an entry", async () => {

@@ -1,8 +1,10 @@
 /** `raft log` prints or follows the log. Reads are linearizable unless `--stale` is given. */
 
 import { printableJson } from "../../base/text.ts";
+import type { RaftClient } from "../../client/client.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
+import { type NameSource, StateMachineNames } from "../../client/state-machine/names.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";
@@ -10,7 +12,7 @@ import { parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { type LogSelection, readOfflineLog } from "../host/offline-log.ts";
+import { type LogSelection, openOfflineLog, readOfflineLog } from "../host/offline-log.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
 import { formatEntryLine } from "../output/entries.ts";
 
@@ -24,7 +26,8 @@ export const logCommand: RaftCommand = {
   notes: [
     "Each line shows the index of an entry and then its text. Control characters are escaped, unless you use --raw.",
     "Reads are linearizable: the output includes every entry that was acknowledged before the command started. With --stale, a node answers from its own copy of the log, which works without a leader but may omit the newest entries.",
-    "Indexes can skip numbers, because the cluster also writes internal entries, such as a no-op for each new leader, membership changes, and the commands and snapshots of state machines. Use --all to show them. Of a command or snapshot, it shows only the size.",
+    "Indexes can skip numbers, because the cluster also writes internal entries, such as a no-op for each new leader, membership changes, and the commands and snapshots of state machines. Use --all to show them.",
+    "With --all, a write to the key-value store appears as `put color = blue`, and any other command after the name of its state machine. The log records requests, so a command may have had no effect. Each key, value or string is cut after 200 bytes, and a command after 1,000 characters.",
     "In a new cluster, the first leader begins its term with an entry that sets the log format, instead of a no-op. That entry has index 1.",
     "Without --from, the output starts at the oldest entry that has not been trimmed (deleted). If your program needs every entry, pass --from 1. The command then fails with exit code 8 if any entries have been trimmed, instead of silently skipping them.",
     "With --follow, the command exits with code 8 if entries are trimmed before it has read them. It also exits with code 8 if `raft restore` or `raft recover` replaces the cluster with a new one.",
@@ -56,13 +59,14 @@ export const logCommand: RaftCommand = {
       ],
       [
         "stateMachine",
-        "For the kinds of state machines: an object with the id and, where they apply, the name, the new version, the size in bytes, and the snapshotIndex up to which a snapshot reaches",
+        "For the kinds of state machines: an object with the id, the name (null if unknown) and, where they apply, the command as text for people (null if unreadable), the new version, the size in bytes, and the snapshotIndex up to which a snapshot reaches",
       ],
     ],
   },
   examples: [
     ["log", "Print all entries"],
     ["log -n 10 -f", "Print the last 10 entries, then follow new ones"],
+    ["log --all -n 10", "Include internal entries, such as writes to the key-value store"],
     ["log --from 45 --to 60 --json", "Print a range of entries as JSON"],
     ["log --node 3 --stale", "Read from node 3, even if there is no leader"],
     ["log --offline DIR -n 10", "Print the last 10 entries of a backup or a stopped node"],
@@ -72,8 +76,10 @@ export const logCommand: RaftCommand = {
     const options = readOptions(args);
     const offlineDirectory = args.text("offline");
     args.throwIfInvalid();
-    if (offlineDirectory !== null)
-      return printEntries(readOfflineLog(offlineDirectory, options, context), args, context);
+    if (offlineDirectory !== null) {
+      const pages = readOfflineLog(offlineDirectory, options, context);
+      return printEntries(pages, offlineNameSource(offlineDirectory, context), args, context);
+    }
     const show = (commandClient: CommandClient): Promise<ExitCode> => {
       const { client, timeoutMs } = commandClient;
       const onUnavailable = createAvailabilityReporter(commandClient, context);
@@ -87,6 +93,7 @@ export const logCommand: RaftCommand = {
       };
       return printEntries(
         client.pages({ ...followOptions, follow: args.isEnabled("follow") }),
+        clusterNameSource(client, followOptions),
         args,
         context,
       );
@@ -117,17 +124,42 @@ function readOptions(args: ArgumentReader): LogSelection {
   return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
+/** Returns a source of names that needs a leader only if the read itself does. */
+function clusterNameSource(
+  client: RaftClient,
+  { node, stale, timeoutMs, signal }: FollowOptions,
+): NameSource {
+  return {
+    readEntry: (index) =>
+      client.pages({ from: index, to: index, all: true, node, stale, timeoutMs, signal }),
+    readTable: async () => {
+      const { reports } = await client.status({ timeoutMs });
+      return reports.flatMap(({ stateMachines }) => stateMachines ?? []);
+    },
+  };
+}
+
+function offlineNameSource(path: string, context: CommandContext): NameSource {
+  return {
+    readEntry: (index) => readOfflineLog(path, { from: index, to: index, all: true }, context),
+    readTable: async () => openOfflineLog(path, context).log.stateMachines(),
+  };
+}
+
 /** Prints the entries of all pages to standard output as text, JSON or raw bytes. */
 async function printEntries(
   pages: AsyncIterable<LogPage>,
+  nameSource: NameSource,
   args: ArgumentReader,
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
   const isRaw = args.isEnabled("raw");
+  const names = new StateMachineNames(nameSource);
   let previous: LogEntry | undefined;
   const formatEntry = args.isEnabled("json")
-    ? (entry: LogEntry) => printableJson(entryJson(entry, args.isEnabled("all")))
-    : (entry: LogEntry) => formatEntryLine(entry, previous);
+    ? (entry: LogEntry) =>
+        printableJson(entryJson(entry, args.isEnabled("all"), names.nameOf(entry)))
+    : (entry: LogEntry) => formatEntryLine(entry, previous, names.nameOf(entry));
   // Collect many lines in one string, so that they are encoded and written together.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
@@ -140,7 +172,9 @@ async function printEntries(
   try {
     for await (const page of pages) {
       if (isRaw) await write(page.lines());
-      for (const entry of isRaw ? [] : page.entries()) {
+      const entries = isRaw ? [] : page.entries();
+      await names.load(entries);
+      for (const entry of entries) {
         text += `${formatEntry(entry)}\n`;
         previous = entry;
         if (text.length >= WRITE_BATCH_BYTES) await write();

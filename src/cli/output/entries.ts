@@ -1,15 +1,16 @@
 /** Formats append results for `raft send`, and log entries for `raft log`. Performs no I/O. */
 
 import { formatNodes } from "../../base/lists.ts";
-import { printable } from "../../base/text.ts";
+import { escapeBytes, printable } from "../../base/text.ts";
 import { decodeUtf8 } from "../../client/json.ts";
 import type { LogEntry, AppendResult } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatRetentionPolicy } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
+import { formatCommand } from "../../protocol/command-text/command.ts";
 import { formatToVersion } from "../../protocol/format.ts";
 import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
-import { PREFIX_BYTES, readPrefix } from "../../protocol/state-machines.ts";
+import { PREFIX_BYTES, readPrefix, RESERVED_NAME } from "../../protocol/state-machines.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
 const MAX_ECHO_COLUMNS = 40;
@@ -64,12 +65,21 @@ export function formatAppendSummary(
  * Formats one line of `raft log`: the index and the entry, with control characters escaped.
  *
  * @param previous - The entry on the line before, which shows whether `entry` starts a term.
+ * @param name - The name of the entry's state machine, or null to show its ID.
  */
-export function formatEntryLine(entry: LogEntry, previous?: LogEntry): string {
-  return `${entry.index}  ${formatEntryBody(entry, previous)}`;
+export function formatEntryLine(
+  entry: LogEntry,
+  previous?: LogEntry,
+  name: string | null = null,
+): string {
+  return `${entry.index}  ${formatEntryBody(entry, previous, name)}`;
 }
 
-function formatEntryBody(entry: LogEntry, previous: LogEntry | undefined): string {
+function formatEntryBody(
+  entry: LogEntry,
+  previous: LogEntry | undefined,
+  name: string | null,
+): string {
   switch (entry.kind) {
     case "noop":
       return `(no-op: a new leader started term ${entry.term})`;
@@ -93,10 +103,10 @@ function formatEntryBody(entry: LogEntry, previous: LogEntry | undefined): strin
     case "snapshot":
     case "upgrade":
     case "delete":
-      return `(${formatStateMachineChange(entry)})`;
+      return `(${formatStateMachineChange(entry, name)})`;
     case "command":
     case "chunk":
-      return `(${formatStateMachinePayload(entry)})`;
+      return `(${formatStateMachinePayload(entry, name)})`;
     case "entry":
       return formatBytes(entry.bytes);
   }
@@ -113,21 +123,32 @@ function formatMembers(entry: LogEntry): string {
   return members.map(({ id, role }) => `node ${id} ${role}`).join(", ");
 }
 
-function formatStateMachineChange({ index, stateMachineChange: change }: LogEntry): string {
+function formatStateMachineChange(
+  { index, stateMachineChange: change }: LogEntry,
+  name: string | null,
+): string {
   if (change === undefined) return "state machine change";
   if (change.type === "create")
     return `state machine ${index} created with the name "${change.name}"`;
-  if (change.type === "delete") return `state machine ${change.id} deleted`;
-  if (change.type === "upgrade")
-    return `state machine ${change.id} upgraded to version ${change.version}`;
-  return `state machine ${change.id}: snapshot up to index ${change.lastIncludedIndex}, ${formatCount(change.bytes, "byte")}`;
+  const subject = formatStateMachine(change.id, name);
+  if (change.type === "delete") return `${subject} deleted`;
+  if (change.type === "upgrade") return `${subject} upgraded to version ${change.version}`;
+  return `${subject}: snapshot up to index ${change.lastIncludedIndex}, ${formatCount(change.bytes, "byte")}`;
 }
 
-function formatStateMachinePayload({ kind, bytes }: LogEntry): string {
+function formatStateMachinePayload({ kind, bytes }: LogEntry, name: string | null): string {
   const prefix = readPrefix(bytes, 0, bytes.length);
   if (prefix === null) return `malformed ${kind}, which replicas ignore`;
-  const what = kind === "chunk" ? `snapshot chunk ${prefix.counter + 1}` : "command";
-  return `state machine ${prefix.id}: ${what}, ${formatCount(bytes.length - PREFIX_BYTES, "byte")}`;
+  const subject = formatStateMachine(prefix.id, name);
+  const size = formatCount(bytes.length - PREFIX_BYTES, "byte");
+  if (kind === "chunk") return `${subject}: snapshot chunk ${prefix.counter + 1}, ${size}`;
+  const command = formatCommand(bytes, name);
+  if (command === null) return `${subject}: unreadable command, ${size}`;
+  return name === RESERVED_NAME ? command : `${subject}: ${command}`;
+}
+
+function formatStateMachine(id: number, name: string | null): string {
+  return `state machine ${name === null ? id : `"${name}"`}`;
 }
 
 function formatLeaseChange(change: LeaseChange): string {
@@ -147,12 +168,4 @@ function formatLeaseChange(change: LeaseChange): string {
     case "offset":
       return `consumer ${name} saved offset ${change.offset}`;
   }
-}
-
-/** Formats binary data. Printable ASCII characters stay unchanged, and other bytes become \xNN. */
-function escapeBytes(bytes: Uint8Array): string {
-  const escaped = (byte: number): string => `\\x${byte.toString(16).padStart(2, "0")}`;
-  return Array.from(bytes, (byte) =>
-    byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : escaped(byte),
-  ).join("");
 }

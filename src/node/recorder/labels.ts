@@ -1,12 +1,15 @@
 /** Describes the newest log entries by their kind and the beginning of their text. */
 
 import type { LogIndex } from "../../base/types.ts";
+import { formatCommandLabel } from "../../protocol/command-text/command.ts";
+import { beginningOf } from "../../protocol/command-text/excerpt.ts";
 import {
   ENTRY_KINDS,
   forEachPayload,
   RECORD_KIND,
   recordHeadersOf,
 } from "../../protocol/record.ts";
+import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { type EntryLabel, MAX_LABEL_BYTES } from "../../trace/events.ts";
 
@@ -15,27 +18,31 @@ import { type EntryLabel, MAX_LABEL_BYTES } from "../../trace/events.ts";
  * reads the disk, so it omits the entries that are not in the log's cache.
  */
 export function labelsFrom(
-  log: Pick<LogStore, "lastIndex" | "readCachedRecord">,
+  log: Pick<LogStore, "lastIndex" | "readCachedRecord" | "state">,
   firstIndex: LogIndex,
 ): readonly EntryLabel[] {
   const records: EntryLabel[][] = [];
   for (let index = log.lastIndex; index >= firstIndex;) {
     const record = log.readCachedRecord(index);
     if (record === null) break;
-    records.push(labelsOfRecord(record.bytes, firstIndex));
+    records.push(labelsOfRecord(record.bytes, firstIndex, log.state.summary.stateMachines.rows));
     index = record.firstIndex - 1;
   }
   return records.reverse().flat();
 }
 
-function labelsOfRecord(record: Uint8Array, firstIndex: LogIndex): EntryLabel[] {
+function labelsOfRecord(
+  record: Uint8Array,
+  firstIndex: LogIndex,
+  rows: readonly StateMachineRow[],
+): EntryLabel[] {
   const header = recordHeadersOf(record)[0]!;
   const { term, kind } = header;
   const labels: EntryLabel[] = [];
   let index = header.firstIndex;
   forEachPayload(record, 0, (from, to) => {
     if (index >= firstIndex) {
-      const text = kind === RECORD_KIND.client ? decodeBeginning(record.subarray(from, to)) : "";
+      const text = formatPayload(kind, record.subarray(from, to), rows);
       labels.push({ index, term, kind: ENTRY_KINDS[kind], text });
     }
     index += 1;
@@ -45,13 +52,11 @@ function labelsOfRecord(record: Uint8Array, firstIndex: LogIndex): EntryLabel[] 
 
 const decoder = new TextDecoder();
 
-/** The most bytes that follow the first byte of a character in UTF-8. */
-const MAX_CONTINUATION_BYTES = 3;
-
-/** Decodes at most `MAX_LABEL_BYTES` of a payload, without cutting a character in two. */
-function decodeBeginning(payload: Uint8Array): string {
-  let end = MAX_LABEL_BYTES;
-  const minEnd = end - MAX_CONTINUATION_BYTES;
-  while (end > minEnd && ((payload[end] ?? 0) & 0xc0) === 0x80) end -= 1;
-  return decoder.decode(payload.subarray(0, end));
+function formatPayload(
+  kind: number,
+  payload: Uint8Array,
+  rows: readonly StateMachineRow[],
+): string {
+  if (kind === RECORD_KIND.client) return decoder.decode(beginningOf(payload, MAX_LABEL_BYTES));
+  return kind === RECORD_KIND.command ? formatCommandLabel(payload, rows) : "";
 }

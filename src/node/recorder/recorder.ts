@@ -63,7 +63,7 @@ export interface RecorderDependencies {
     Core,
     "status" | "newestTermRuns" | "pendingEvents" | "commitIndex" | "nowMs"
   >;
-  readonly log: Pick<LogStore, "lastIndex" | "readCachedRecord">;
+  readonly log: Pick<LogStore, "lastIndex" | "readCachedRecord" | "state">;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly listener: TraceListener | undefined;
 }

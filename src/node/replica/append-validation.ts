@@ -6,22 +6,13 @@ import { decodeControlCommand, hasControlCommand } from "../../protocol/control-
 import { checkPayloads, minFormatOf, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
 import {
+  byteArrayIn,
   PREFIX_BYTES,
   readPrefix,
   reservedIdOf,
   VERSIONS_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { LogSummary } from "../../state/summary.ts";
-
-/** The offset of the type in MessagePack's ext 8, ext 16 and ext 32, by their first byte. */
-const EXTENSION_TYPE_OFFSETS = new Map([
-  [0xc7, 2],
-  [0xc8, 3],
-  [0xc9, 5],
-]);
-/** The extension type of msgpackr for typed arrays, and the code that follows it. */
-const TYPED_ARRAY = 0x74;
-const UINT8_ARRAY = 1;
 
 /**
  * Returns the reason why the leader must not append a request, or null if the request is valid.
@@ -65,11 +56,4 @@ export function mayMisuseReservedName(
   if (prefix?.version !== 0 || prefix.id !== reservedIdOf(summary.stateMachines)) return false;
   const bytes = request.kind === "command" ? byteArrayIn(payload.subarray(PREFIX_BYTES)) : null;
   return bytes === null || !isStoreCommand(bytes);
-}
-
-/** Returns the content of a `Uint8Array` that the library has encoded, or null for other values. */
-function byteArrayIn(value: Uint8Array): Uint8Array | null {
-  const at = EXTENSION_TYPE_OFFSETS.get(value[0] ?? 0);
-  if (at === undefined || value[at] !== TYPED_ARRAY || value[at + 1] !== UINT8_ARRAY) return null;
-  return value.subarray(at + 2);
 }

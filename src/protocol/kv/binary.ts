@@ -76,19 +76,32 @@ export class BinaryWriter {
 /** Reads what a `BinaryWriter` has written. Each method throws a `RangeError` for invalid bytes. */
 export class BinaryReader {
   readonly #bytes: Uint8Array;
+  readonly #maxArrayBytes: number;
   #offset = 0;
   #remainingIntegers: number;
 
-  /** @param maxIntegers - The limit on integers and lengths, which bounds the time of decoding. */
-  constructor(bytes: Uint8Array, maxIntegers = Infinity) {
+  /**
+   * @param maxIntegers - The limit on integers and lengths, which bounds the time of decoding.
+   * @param maxArrayBytes - The length at which byte arrays are cut, if they are only displayed.
+   */
+  constructor(bytes: Uint8Array, maxIntegers = Infinity, maxArrayBytes = Infinity) {
+    this.#maxArrayBytes = maxArrayBytes;
     this.#remainingIntegers = maxIntegers;
     // The `slice` of a subclass such as `Buffer` may return a view instead of a copy.
-    this.#bytes = bytes.constructor === Uint8Array ? bytes : new Uint8Array(bytes);
+    this.#bytes =
+      bytes.constructor === Uint8Array
+        ? bytes
+        : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   /** True if all bytes have been read. */
   get isAtEnd(): boolean {
     return this.#offset === this.#bytes.length;
+  }
+
+  /** True if a read has failed because of `maxIntegers`. */
+  get hasTooManyIntegers(): boolean {
+    return this.#remainingIntegers < 0;
   }
 
   /** Reads a safe integer. */
@@ -97,6 +110,7 @@ export class BinaryReader {
     const first = this.#byte();
     let magnitude = first & 0x3f;
     for (let byte = first, weight = 0x40; byte & CONTINUES; weight *= 0x80) {
+      if (weight === Infinity) throw new RangeError("an integer is too large");
       byte = this.#byte();
       magnitude += (byte & 0x7f) * weight;
     }
@@ -117,8 +131,9 @@ export class BinaryReader {
     if (length === 0) return NO_BYTES;
     if (length < 0 || this.#offset + length > this.#bytes.length)
       throw new RangeError("a byte array is truncated");
+    const start = this.#offset;
     this.#offset += length;
-    return this.#bytes.slice(this.#offset - length, this.#offset);
+    return this.#bytes.slice(start, start + Math.min(length, this.#maxArrayBytes));
   }
 
   /** Reads a version of a key, or a tombstone. */

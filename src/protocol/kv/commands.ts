@@ -250,7 +250,12 @@ export function isStoreCommand(encoded: Uint8Array): boolean {
   }
 }
 
-function readCommand(reader: BinaryReader): StoreCommand {
+/**
+ * Reads one command.
+ *
+ * @throws {RangeError} If the bytes are invalid, or exceed the limit of `reader`.
+ */
+export function readCommand(reader: BinaryReader): StoreCommand {
   const code = reader.integer();
   switch (code) {
     case CODE.put:

@@ -41,7 +41,9 @@ export function describeAppend(group: NodeGroup, context: SentenceContext): stri
     return `Leader ${node} ${change}: it appends the new configuration as ${entries}${sending} (thesis §4.1).`;
   }
   const content =
-    label.kind === "entry" ? quote(label.text) : `an internal ${quote(label.kind)} record`;
+    label.kind === "entry" || label.text !== ""
+      ? quote(label.text)
+      : `an internal ${quote(label.kind)} record`;
   return `Leader ${node} appends ${content} as ${entries}${sending} (§5.3).`;
 }
 

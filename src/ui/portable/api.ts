@@ -41,7 +41,7 @@ export interface ClusterUpdate {
   readonly health: Health;
   /** One sample per second for the last minute, oldest first. */
   readonly samples: readonly ChartSample[];
-  /** The newest committed client entries, newest first. `timeMs` is the time since 1970. */
+  /** The newest committed client entries and commands, newest first. `timeMs` counts from 1970. */
   readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
   /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
   readonly locks: readonly LockRow[] | null;

@@ -213,6 +213,21 @@ describe("Collector", () => {
     expect(pages.mock.calls.length).toBeLessThanOrEqual(3);
   });
 
+  it("shows a command with the name of its state machine, in the list and in the logs", async () => {
+    const { scenario, page } = await watchCluster();
+    const client = await scenario.connectClient();
+    const definition = { initial: () => ({}), apply: () => null };
+    const bank = await scenario.waitFor("a replica", client.replicate("bank", definition));
+    await scenario.waitFor("a long command", bank.propose("😀".repeat(100)));
+    await scenario.waitFor("a command", bank.propose({ add: 5 }));
+    const { entries, labels } = await page.runFor(3_000);
+    expect(entries).toMatchObject([{ text: "bank: { add: 5 }" }, { kind: "command" }]);
+    expect(labels.slice(-2).map(({ text }) => text)).toEqual([
+      `bank: "${"😀".repeat(28)}…`,
+      "bank: { add: 5 }",
+    ]);
+  });
+
   it("lists the locks and the state machines, and no locks without a leader", async () => {
     const { scenario, page, leader, follower } = await watchCluster();
     const client = await scenario.connectClient(undefined, { userHost: "ana@lab-07" });

@@ -208,7 +208,7 @@ function Legend(): VNode {
 }
 
 function formatLabel(label: EntryLabel): string {
-  if (label.kind === "entry") return formatEntryText(label.text, Infinity);
+  if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
   return label.kind === "noop" ? "no-op" : label.kind;
 }
 

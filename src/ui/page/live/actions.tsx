@@ -27,7 +27,7 @@ const PENDING_MESSAGES = {
 const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
 
 const UNKNOWN_APPEND_ADVICE =
-  "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it under “Newest entries”.";
+  "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it with “raft log”.";
 
 /** The state of the actions. It outlives the live view, so a visit to the replay keeps it. */
 export interface Actions {

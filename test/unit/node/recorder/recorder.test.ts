@@ -9,6 +9,7 @@ import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import { LogCache } from "../../../../src/storage/log/cache.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { MAX_LABELS, MAX_TERM_RUNS, type NodeTraceEvent } from "../../../../src/trace/events.ts";
+import { createLogFixture } from "../../../support/storage/log-fixture.ts";
 import {
   CoreFixture,
   type CoreFixtureOptions,
@@ -25,6 +26,7 @@ function createRecorder(options: CoreFixtureOptions = {}) {
   const cache = new LogCache(core.lastIndex, 0, LOG_LIMITS);
   const log = {
     lastIndex: core.lastIndex,
+    state: createLogFixture().log.state,
     readCachedRecord: (index: number) => cache.read(index, 1),
   };
   const events: NodeTraceEvent[] = [];
@@ -161,7 +163,7 @@ describe("Recorder", () => {
     expect(events.flatMap(({ entries }) => entries)).toEqual([
       { index: 1, term: 1, kind: "entry", text: "<b>\n" },
       { index: 2, term: 1, kind: "entry", text: `x${"é".repeat(31)}` },
-      { index: 3, term: 1, kind: "command", text: "" },
+      { index: 3, term: 1, kind: "command", text: "malformed command" },
     ]);
   });
 

@@ -1,0 +1,122 @@
+/** Formats a command of the key-value store. The text says what was requested, not the outcome. */
+
+import { BinaryReader } from "../kv/binary.ts";
+import { readCommand, type StoreCommand } from "../kv/commands.ts";
+import { isUnbounded } from "../kv/keys.ts";
+import {
+  type Compare,
+  COMPARE_RESULT,
+  COMPARE_TARGET,
+  type KeyRange,
+  type PutRequest,
+  type RequestOp,
+  type TxnRequest,
+} from "../kv/messages.ts";
+import { formatExcerpt, MAX_EXCERPT_BYTES } from "./excerpt.ts";
+
+/** The keys and values that cannot be confused with the words around them. */
+const UNQUOTED = /^[^\s";][^\s;]*$/;
+
+const OPERATORS: Readonly<Record<number, string>> = {
+  [COMPARE_RESULT.equal]: "=",
+  [COMPARE_RESULT.greater]: ">",
+  [COMPARE_RESULT.less]: "<",
+  [COMPARE_RESULT.notEqual]: "!=",
+};
+
+/**
+ * Formats the result of `encodeCommand`. Returns null if this release cannot decode it.
+ *
+ * @param maxIntegers - The limit on the integers to decode, of which a put has four. Of a
+ *   transaction with more, only the size is shown.
+ */
+export function formatStoreCommand(encoded: Uint8Array, maxIntegers: number): string | null {
+  // The additional byte shows that a key or value has been cut.
+  const reader = new BinaryReader(encoded, maxIntegers, MAX_EXCERPT_BYTES + 1);
+  try {
+    const command = readCommand(reader);
+    return reader.isAtEnd ? formatDecoded(command) : null;
+  } catch {
+    return reader.hasTooManyIntegers ? `transaction of ${encoded.length} bytes` : null;
+  }
+}
+
+function formatDecoded(command: StoreCommand): string {
+  switch (command.type) {
+    case "put":
+      return formatPut(command.request);
+    case "deleteRange":
+      return `delete ${formatRange(command.request)}`;
+    case "txn":
+      return formatTxn(command.request);
+    case "compact":
+      return `compact the history before revision ${command.revision}`;
+    case "grant":
+      return `grant ${command.id === 0n ? "a lease" : `lease ${command.id}`} for ${command.ttl}s`;
+    case "renew":
+    case "revoke":
+      return `${command.type} lease ${command.id}`;
+    case "expire":
+      return `expire lease ${command.id} unless renewed after index ${command.renewalIndex}`;
+    case "checkpoint":
+      return `lease checkpoint: ${command.elapsedMs}ms since index ${command.sinceIndex}`;
+    case "setClusterId":
+      return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
+  }
+}
+
+function formatPut({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): string {
+  const valueText = ignoreValue ? "keeping its value" : `= ${formatData(value)}`;
+  const leaseText = ignoreLease ? " keeping its lease" : lease === 0n ? "" : ` with lease ${lease}`;
+  return `put ${formatData(key)} ${valueText}${leaseText}`;
+}
+
+function formatRange({ key, rangeEnd }: KeyRange): string {
+  const start = formatData(key);
+  if (rangeEnd.length === 0) return start;
+  if (isUnbounded(rangeEnd)) return isUnbounded(key) ? "all keys" : `keys from ${start}`;
+  const isPrefix =
+    key.length === rangeEnd.length &&
+    key.length <= MAX_EXCERPT_BYTES &&
+    key.every((byte, at) => rangeEnd[at] === (at === key.length - 1 ? byte + 1 : byte));
+  return isPrefix ? `prefix ${start}` : `keys from ${start} before ${formatData(rangeEnd)}`;
+}
+
+function formatTxn({ compare, success, failure }: TxnRequest): string {
+  if (compare.length === 0) return `transaction: ${formatOperations(success)}`;
+  const conditions = compare.map(formatCondition).join(" and ");
+  const otherwise = failure.length === 0 ? "" : ` else ${formatOperations(failure)}`;
+  return `if ${conditions} then ${formatOperations(success)}${otherwise}`;
+}
+
+function formatOperations(operations: readonly RequestOp[]): string {
+  const texts = operations.map(({ requestRange, requestPut, requestDeleteRange, requestTxn }) => {
+    if (requestRange) return `get ${formatRange(requestRange)}`;
+    if (requestPut) return formatPut(requestPut);
+    if (requestDeleteRange) return `delete ${formatRange(requestDeleteRange)}`;
+    return `(${formatTxn(requestTxn!)})`;
+  });
+  return texts.length === 0 ? "do nothing" : texts.join("; ");
+}
+
+function formatCondition(condition: Compare): string {
+  const comparison = `(${formatRange(condition)}) ${OPERATORS[condition.result] ?? "?"}`;
+  switch (condition.target) {
+    case COMPARE_TARGET.version:
+      return `version${comparison} ${condition.version}`;
+    case COMPARE_TARGET.create:
+      return `createRevision${comparison} ${condition.createRevision}`;
+    case COMPARE_TARGET.mod:
+      return `revision${comparison} ${condition.modRevision}`;
+    case COMPARE_TARGET.value:
+      return `value${comparison} ${formatData(condition.value)}`;
+    case COMPARE_TARGET.lease:
+      return `lease${comparison} ${condition.lease}`;
+    default:
+      return `unknown${comparison} ?`;
+  }
+}
+
+function formatData(bytes: Uint8Array): string {
+  return formatExcerpt(bytes, UNQUOTED);
+}

@@ -1,0 +1,162 @@
+/** Tests the text that `raft log --all` and the web page show for commands. */
+
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { printable } from "../../../src/base/text.ts";
+import { formatEntryLine } from "../../../src/cli/output/entries.ts";
+import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
+import { formatCommand, formatCommandLabel } from "../../../src/protocol/command-text/command.ts";
+import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/commands.ts";
+import type {
+  Compare,
+  PutRequest,
+  RangeRequest,
+  TxnRequest,
+} from "../../../src/protocol/kv/messages.ts";
+import { encodePrefixed } from "../../../src/protocol/state-machines.ts";
+import { MAX_LABEL_BYTES } from "../../../src/trace/events.ts";
+
+const prefixed = (content: Uint8Array) =>
+  encodePrefixed({ id: 2, senderId: 1, version: 1, counter: 0 }, content);
+const payloadOf = (command: unknown) => prefixed(encodeValue("command", command));
+const range = (key: string, end = "") => ({
+  key: Buffer.from(key),
+  rangeEnd: Buffer.from(end),
+  prevKv: false,
+});
+
+// The encoder treats a field that these requests omit as not set.
+const put = (key: string, value: string, rest: Partial<PutRequest> = {}) => ({
+  type: "put" as const,
+  request: { key: Buffer.from(key), value: Buffer.from(value), ...rest } as PutRequest,
+});
+const remove = (key: string, end = ""): StoreCommand => ({
+  type: "deleteRange",
+  request: range(key, end),
+});
+const txn = (parts: Partial<TxnRequest>) => ({
+  type: "txn" as const,
+  request: { compare: [], success: [], failure: [], ...parts },
+});
+const where = (fields: Partial<Compare>) => ({ ...range("a"), ...fields }) as Compare;
+const PUT = { requestPut: put("a", "1").request };
+const GET = { requestRange: range("a") as Partial<RangeRequest> as RangeRequest };
+
+const STORE_COMMANDS: [string, StoreCommand][] = [
+  ["put color = blue", put("color", "blue")],
+  ['put "a = b" = ""', put("a = b", "")],
+  ["put é = \\x1b[2J\\n\\u202e", put("é", "\x1b[2J\n\u202e")],
+  ["put a = k\\x00\\xff", put("a", "", { value: Uint8Array.of(0x6b, 0, 0xff) })],
+  [`put a = ${"€".repeat(66)}… with lease 7`, put("a", "€".repeat(1_000), { lease: 7n })],
+  ["put a keeping its value", put("a", "", { ignoreValue: true })],
+  ["put a = 1 keeping its lease", put("a", "1", { ignoreLease: true })],
+  ["delete a", remove("a")],
+  ["delete prefix app/", remove("app/", "app0")],
+  ["delete keys from a before c", remove("a", "c")],
+  ["delete keys from a", remove("a", "\0")],
+  ["delete all keys", remove("\0", "\0")],
+  [
+    "if revision(a) = 4 then put a = 1 else get a",
+    txn({ compare: [where({ target: 2, modRevision: 4 })], success: [PUT], failure: [GET] }),
+  ],
+  [
+    'if version(a) > 0 and value(a) != "" then do nothing',
+    txn({ compare: [where({ result: 1 }), where({ target: 3, result: 3 })] }),
+  ],
+  [
+    "transaction: delete b; (transaction: put a = 1)",
+    txn({
+      success: [
+        { requestDeleteRange: range("b") },
+        { requestTxn: txn({ success: [PUT] }).request },
+      ],
+    }),
+  ],
+  ["transaction of 1805 bytes", txn({ success: Array.from({ length: 300 }, () => PUT) })],
+  ["compact the history before revision 9", { type: "compact", revision: 9 }],
+  ["grant a lease for 10s", { type: "grant", id: 0n, ttl: 10 }],
+  ["renew lease 7", { type: "renew", id: 7n }],
+  ["revoke lease 7", { type: "revoke", id: 7n }],
+  ["expire lease 7 unless renewed after index 5", { type: "expire", id: 7n, renewalIndex: 5 }],
+  ["lease checkpoint: 900ms since index 5", { type: "checkpoint", sinceIndex: 5, elapsedMs: 900 }],
+  ["set the store's cluster ID to ab", { type: "setClusterId", clusterId: "ab" }],
+];
+
+const shared = { a: 1 };
+const VALUES: [string, unknown][] = [
+  [
+    '{ type: "add", "a b": [70, -1, 1.5, null, true] }',
+    { type: "add", "a b": [70, -1, 1.5, null, true] },
+  ],
+  ["[{ a: 64 }, { a: undefined }, {}]", [{ a: 64 }, { a: undefined }, {}]],
+  ['Map { "k" => Set [1n, 1180591620717411303424n] }', new Map([["k", new Set([1n, 2n ** 70n])]])],
+  ["[1970-01-01T00:00:01.500Z, Invalid Date]", [new Date(1_500), new Date(NaN)]],
+  ['[bytes "\\xff", bytes "hi"]', [Uint8Array.of(255), Buffer.from("hi")]],
+  ['"\\"\\x1b"', '"\x1b'],
+  ["[{ a: 1 }, <repeated>]", [shared, shared]],
+];
+
+describe("formatCommand", () => {
+  it.each(STORE_COMMANDS)("shows the store's command: %s", (text, command) => {
+    const bytes = payloadOf(encodeCommand(command));
+    const entry = { index: 7, term: 1, timeMs: 0, kind: "command", bytes } as const;
+    expect(formatEntryLine(entry, undefined, "etcd")).toBe(`7  (${text})`);
+  });
+
+  it.each(VALUES)("shows a program's command: %s", (text, value) => {
+    expect(formatCommand(payloadOf(value), "bank")).toBe(text);
+  });
+
+  it("can read every value that the library encodes", () => {
+    const kinds = {
+      withBigInt: true,
+      withDate: true,
+      withMap: true,
+      withSet: true,
+      withTypedArray: true,
+    };
+    const values = fc.anything({ ...kinds, key: fc.stringMatching(/^[a-c ]{0,3}$/) });
+    fc.assert(
+      fc.property(values, (value) => formatCommand(payloadOf(value), "bank", 1e6) !== null),
+    );
+  });
+
+  it("reads no more of a large command than it shows", () => {
+    const beginning = payloadOf(Array.from({ length: 100_000 }, () => 1)).subarray(0, 40);
+    expect(formatCommand(beginning, "bank", 9)).toBe("[1, 1, 1…");
+    expect(formatCommand(prefixed(Buffer.alloc(1e6, 0x91)), "bank", 4)).toBe("[[[…");
+    expect(formatCommand(prefixed(Buffer.from("d47240ddffffffff", "hex")), "bank")).toBe("{ …");
+  });
+
+  it("returns null for a truncated, overlong or unknown command", () => {
+    for (const hex of ["", "a561", "0101", "c1", "d47800"])
+      expect(formatCommand(prefixed(Buffer.from(hex, "hex")), "bank")).toBeNull();
+    for (const bytes of [[1, 1, 9], [5, 1, 1], [63]])
+      expect(formatCommand(payloadOf(Uint8Array.from(bytes)), "etcd")).toBeNull();
+  });
+});
+
+describe("formatCommandLabel", () => {
+  it("names the state machine, unless it is the store", () => {
+    const payload = payloadOf(encodeCommand(put("color", "blue")));
+    expect(formatCommandLabel(payload, [{ id: 2, name: "etcd" }])).toBe("put color = blue");
+    expect(formatCommandLabel(payload, [{ id: 2, name: "bank" }])).toMatch(/^bank: bytes "/);
+    expect(formatCommandLabel(payloadOf(5), [{ id: 9, name: "etcd" }])).toBe("state machine 2: 5");
+    expect(formatCommandLabel(Uint8Array.of(1), [])).toBe("malformed command");
+  });
+
+  it("returns one short and printable line for a corrupted command", () => {
+    const commands = [
+      ...STORE_COMMANDS.map(([, each]) => encodeCommand(each)),
+      ...VALUES.map(([, each]) => each),
+    ];
+    const edits = fc.array(fc.tuple(fc.integer({ min: 24, max: 60 }), fc.nat(255)));
+    const property = fc.property(fc.constantFrom(...commands), edits, (command, changes) => {
+      const payload = payloadOf(command);
+      for (const [at, byte] of changes) payload[at] = byte;
+      const text = formatCommandLabel(payload, [{ id: 2, name: "etcd" }]);
+      return text.length <= MAX_LABEL_BYTES && text === printable(text) && text.isWellFormed();
+    });
+    fc.assert(property, { numRuns: 2_000 });
+  });
+});
