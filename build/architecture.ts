@@ -35,13 +35,14 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   lookup: ["storage", "transport", ...FOUNDATION],
   client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
+  recovery: ["node", "client", "storage", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
   ui: ["service", "client", ...FOUNDATION],
   sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
-    ...["etcd", "ui", "service", "storage", "state", ...NETWORK, ...FOUNDATION],
+    ...["etcd", "ui", "recovery", "service", "storage", "state", ...NETWORK, ...FOUNDATION],
   ],
 };
 

@@ -287,7 +287,7 @@ describe("the identity of a server", () => {
     const survivor = scenario.follower();
     survivor.kill();
     const { header: before } = await etcd.put(server, "a", "lost");
-    etcd.recoverFrom(survivor.id);
+    await etcd.recoverFrom(survivor.id);
     expect(await etcd.sim.failure(server.api.stopped)).toMatchObject({ code: "CLUSTER_REPLACED" });
 
     const next = await etcd.startServer();

@@ -43,7 +43,7 @@ describe("a write of client.kv", () => {
       if (kind === "with") await fixture.startServices([1]);
       await sim.runFor(200);
       fixture.services.get(1)?.simClient.kill();
-      const successor = etcd.recoverFrom(1);
+      const successor = await etcd.recoverFrom(1);
       await sim.runFor(1_000);
       fixture.attach(successor);
       const { kv } = (await sim.connect()).client;

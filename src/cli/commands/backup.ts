@@ -3,11 +3,7 @@
  * and never changes an existing file.
  */
 
-import type { LogIndex, NodeId } from "../../base/types.ts";
-import type { RaftClient } from "../../client/client.ts";
-import { RaftError, isRaftError } from "../../client/errors.ts";
-import type { RecordsResponse } from "../../client/read-cursor.ts";
-import type { ClusterStatus } from "../../client/types.ts";
+import { isRaftError } from "../../client/errors.ts";
 import { formatCorruption, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
@@ -16,17 +12,9 @@ import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
-import { clusterIdOf } from "../../protocol/cluster-id.ts";
-import type { StateMachineRow } from "../../protocol/state-machines.ts";
-import { countEntriesBetween } from "../../protocol/successor.ts";
-import { maybeWriteClusterName } from "../../storage/offline/backup-name.ts";
-import {
-  BackupWriter,
-  ConcurrentBackupError,
-  OTHER_CLUSTER_REASON,
-  PREDECESSOR_REASON,
-} from "../../storage/offline/backup.ts";
-import type { StoredStateMachines } from "../../storage/offline/inspect.ts";
+import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
+import { ConcurrentBackupError } from "../../storage/offline/backup.ts";
+import { incompleteRows } from "../../storage/offline/inspect.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -37,7 +25,6 @@ import {
   formatComplete,
   formatIncomplete,
   INCOMPLETE_BACKUP_ADVICE,
-  incompleteRows,
 } from "../output/stored-state-machines.ts";
 import { formatRange } from "../output/retained-log.ts";
 
@@ -99,7 +86,7 @@ export const backupCommand: RaftCommand = {
   async run(args, context) {
     const directory = absolutePath(context.machine, args.positionals[0] ?? "");
     return withClient(args, context, async (commandClient) => {
-      const result = await backUp(directory, commandClient, context);
+      const result = await backUpTo(directory, commandClient, context);
       if (args.isEnabled("json"))
         await context.terminal.writeOutput(
           `${formatJson(commandClient.cluster, directory, result)}\n`,
@@ -119,20 +106,6 @@ export const backupCommand: RaftCommand = {
     });
   },
 };
-
-/** The outcome of one run of `raft backup`. */
-interface BackupResult {
-  /** The indexes of the oldest and the newest entry in the backup after this run. */
-  readonly first: LogIndex;
-  readonly last: LogIndex;
-  /** The first index that this run copied, or would have copied if there had been new entries. */
-  readonly firstAdded: LogIndex;
-  readonly addedEntries: number;
-  readonly addedBytes: number;
-  readonly source: BackupSource;
-  readonly tookMs: number;
-  readonly stored: StoredStateMachines;
-}
 
 function formatResult(result: BackupResult): string {
   return [formatEntries(result), ...formatComplete(result.stored)].join("\n");
@@ -166,29 +139,49 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
   });
 }
 
-/** Starts or extends the backup in `directory`. */
-async function backUp(
+/** Starts or extends the backup in `directory`, and shows the progress. */
+async function backUpTo(
   directory: string,
-  { client, cluster, suggestions }: CommandClient,
-  context: CommandContext,
+  commandClient: CommandClient,
+  { clock, terminal, signal }: CommandContext,
 ): Promise<BackupResult> {
-  // Wait for a leader first. If none is elected, the error from this call explains the cause.
-  await client.leader({ wait: true });
-  const sources = chooseSources(await client.status());
-  const { bootstrapRecord } = client;
-  if (bootstrapRecord === null)
-    throw new CommandError(
-      `cannot back up cluster "${cluster}": it has not been bootstrapped yet, so it has no log`,
-      4,
-    );
-  const wasCreated = makeDirectory(directory);
+  let wasCreated: boolean | undefined;
   try {
-    const disk = openOfflineDisk(directory);
-    const writer = BackupWriter.open(disk, bootstrapRecord, randomId(systemEntropy));
-    if (writer === OTHER_CLUSTER_REASON || writer === PREDECESSOR_REASON) {
-      const id = shortId(clusterIdOf(bootstrapRecord));
-      const lines = [
-        `cannot back up cluster "${cluster}" (ID ${id}) to ${directory}: ${writer}`,
+    const outcome = await backUp(commandClient.client, {
+      cluster: commandClient.cluster,
+      runId: randomId(systemEntropy),
+      clock,
+      signal,
+      openDisk: () => {
+        wasCreated = makeDirectory(directory);
+        return openOfflineDisk(directory);
+      },
+      onProgress: (fraction, bytes) =>
+        terminal.showProgress(`Backing up: ${Math.floor(fraction * 100)}% (${formatSize(bytes)})`),
+    });
+    if (outcome.type === "copied") return outcome;
+    const exitCode = outcome.type === "not bootstrapped" ? 4 : 8;
+    throw new CommandError(formatRefusal(outcome, directory, commandClient), exitCode);
+  } catch (error) {
+    // The advice about an incomplete backup applies only once the directory exists.
+    throw wasCreated === undefined ? error : toCommandError(error, directory);
+  } finally {
+    terminal.showProgress("");
+    if (wasCreated === true) maybeRemoveDirectory(directory);
+  }
+}
+
+function formatRefusal(
+  refusal: BackupRefusal,
+  directory: string,
+  { cluster, suggestions }: CommandClient,
+): string {
+  switch (refusal.type) {
+    case "not bootstrapped":
+      return `cannot back up cluster "${cluster}": it has not been bootstrapped yet, so it has no log`;
+    case "other cluster":
+      return [
+        `cannot back up cluster "${cluster}" (ID ${shortId(refusal.clusterId)}) to ${directory}: ${refusal.reason}`,
         advice(
           "Nothing was changed. Keep the existing backup, and back up this cluster to a new directory:",
           suggestions.command("backup NEW-DIR"),
@@ -197,200 +190,15 @@ async function backUp(
           "If you meant to extend the existing backup, specify the name of the cluster that it was taken from:",
           `${suggestions.executable} backup ${shellQuote(directory)} --cluster NAME`,
         ),
-      ];
-      throw new CommandError(lines.join("\n"), 8);
-    }
-    if (typeof writer === "string")
-      throw new CommandError(
-        `cannot back up to ${directory}: ${writer}\n${NEW_DIRECTORY_ADVICE}`,
-        8,
-      );
-    const result = await copyLog(writer, client, sources, context);
-    maybeWriteClusterName(disk, cluster);
-    return result;
-  } catch (error) {
-    throw toCommandError(error, directory);
-  } finally {
-    if (wasCreated) maybeRemoveDirectory(directory);
-  }
-}
-
-/**
- * Copies the entries that the backup does not have yet, and shows the progress.
- *
- * @throws {CommandError} If the cluster's log does not continue the backup's log (exit code 8).
- */
-async function copyLog(
-  writer: BackupWriter,
-  client: RaftClient,
-  sources: BackupSource[],
-  { clock, terminal, signal }: CommandContext,
-): Promise<BackupResult> {
-  const startedMs = clock.monotonicMs();
-  const { lastIndex } = writer;
-  const isNew = lastIndex < writer.firstIndex;
-  const countAddedEntries = (index: LogIndex): number =>
-    countEntriesBetween(
-      client.bootstrapRecord?.predecessor ?? null,
-      Math.max(lastIndex, writer.firstIndex - 1),
-      index,
-    );
-  let bytes = 0;
-  try {
-    for await (const page of readMissingPages(writer, client, sources, signal)) {
-      const isFirstPage = isNew && bytes === 0;
-      if (bytes === 0 && page.firstIndex > 1)
-        writer.seedStateMachines(await listStateMachines(client), page.firstIndex);
-      // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
-      // after the first page, so that they are not older than the backup's first entry.
-      const leases = isFirstPage ? await client.leases() : [];
-      if (isFirstPage && page.firstIndex > 1)
-        writer.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
-      // The first record may begin with entries that have been trimmed.
-      const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
-      const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
-      const problem = writer.add(page, leases, firstEntry);
-      if (problem instanceof UnsupportedFormatError)
-        throw new CommandError(
-          `cannot copy the cluster's log: ${problem.message}\nRun the backup with the same version of raft as the nodes.`,
-          8,
-        );
-      if (problem !== null)
-        throw new CommandError(
-          `cannot extend the backup: its entries do not match the cluster's log (${problem})\nThe backup probably belongs to another cluster that was restored or recovered from the same log. ${NEW_DIRECTORY_ADVICE}`,
-          8,
-        );
-      bytes += page.bytes.length;
-      const fraction =
-        countAddedEntries(page.lastIndex) / Math.max(1, countAddedEntries(page.commitIndex));
-      terminal.showProgress(`Backing up: ${Math.floor(fraction * 100)}% (${formatSize(bytes)})`);
-    }
-    writer.close();
-  } catch (error) {
-    // Unless the disk failed, save the records received so far. They have already been verified,
-    // and the next backup continues after them.
-    if (error instanceof DiskFailure) writer.discard();
-    else writer.close();
-    throw error;
-  } finally {
-    terminal.showProgress("");
-  }
-  if (bytes === 0)
-    await checkLastEntry(writer, readRecordPages(client, sources, lastIndex, signal));
-  return {
-    first: writer.firstIndex,
-    last: writer.lastIndex,
-    firstAdded: isNew ? writer.firstIndex : lastIndex + 1,
-    addedEntries: countAddedEntries(writer.lastIndex),
-    addedBytes: bytes,
-    source: sources[0],
-    tookMs: Math.round(clock.monotonicMs() - startedMs),
-    stored: { stateMachines: writer.stateMachines, firstIndex: writer.firstIndex },
-  };
-}
-
-/**
- * Yields the pages that the backup lacks. The caller adds each page before it requests the next.
- *
- * A read ends at the index that was committed when it began. If the cluster has trimmed its log
- * since then, the backup may begin too late for every snapshot up to that index. A second read
- * includes the snapshot that allowed the trim.
- */
-export async function* readMissingPages(
-  writer: BackupWriter,
-  client: RaftClient,
-  sources: BackupSource[],
-  signal: AbortSignal,
-): AsyncGenerator<RecordsResponse, void> {
-  const isNew = writer.lastIndex < writer.firstIndex;
-  yield* readRecordPages(client, sources, isNew ? undefined : writer.lastIndex + 1, signal);
-  if (isNew && incompleteRows(writer).length > 0)
-    yield* readRecordPages(client, sources, writer.lastIndex + 1, signal);
-}
-
-/** Returns the cluster's state machines. A cluster that runs release 1.0.0 has none. */
-async function listStateMachines(client: RaftClient): Promise<readonly StateMachineRow[]> {
-  try {
-    return await client.stateMachines();
-  } catch (error) {
-    if (isRaftError(error, "UPGRADE_REQUIRED")) return [];
-    throw error;
-  }
-}
-
-/**
- * Returns the leader's first retained index, or 0 if it is unknown. The index comes from the
- * cluster status because `client.retention` fails if this machine reaches only a follower.
- */
-function firstRetainedIndex({ nodes, leader }: ClusterStatus): LogIndex {
-  return nodes.find(({ id }) => id === leader)?.firstIndex ?? 0;
-}
-
-/** Compares the backup's last entry with the cluster's, because two clusters that were restored
- *  from the same backup have different entries at the same indexes. */
-async function checkLastEntry(
-  writer: BackupWriter,
-  pages: AsyncIterable<RecordsResponse>,
-): Promise<void> {
-  for await (const page of pages) {
-    if (writer.matches(page)) return;
-    throw new CommandError(
-      `cannot extend the backup: it belongs to another cluster\n${NEW_DIRECTORY_ADVICE}`,
-      8,
-    );
-  }
-}
-
-/** The node from which the log is copied. Undefined means the current leader. */
-type BackupSource = NodeId | undefined;
-
-/**
- * Returns the nodes to copy the log from, in order of preference. Followers come first, so that the
- * backup does not slow down the leader.
- */
-function chooseSources({ nodes }: ClusterStatus): BackupSource[] {
-  const followers = nodes.filter(
-    ({ role, member, votingDisabledReason }) =>
-      role === "follower" && member !== "none" && votingDisabledReason === null,
-  );
-  return [...followers.map(({ id }) => id), undefined];
-}
-
-/**
- * Reads the log page by page, starting at index `from`, or at the oldest entry if `from` is
- * undefined. If a read fails, the next node in `sources` continues it.
- *
- * The function gives up when all sources have failed in a row, and one of them twice. The extra
- * attempt is needed because this process handles no responses while it syncs a slow backup disk, so
- * a request to a healthy node can time out.
- *
- * @param sources - The nodes to read from. The array is rotated in place, so that its first element
- *   is always the node in use.
- */
-export async function* readRecordPages(
-  client: RaftClient,
-  sources: BackupSource[],
-  from: LogIndex | undefined,
-  signal: AbortSignal,
-): AsyncGenerator<RecordsResponse, void> {
-  let next = from;
-  for (let failures = 0; ;) {
-    try {
-      for await (const page of client.records({
-        from: next ?? "oldest",
-        node: sources[0],
-        signal,
-      })) {
-        yield page;
-        next = page.lastIndex + 1;
-        failures = 0;
-      }
-      return;
-    } catch (error) {
-      failures += 1;
-      if (!(error instanceof RaftError) || failures > sources.length) throw error;
-      sources.push(...sources.splice(0, 1));
-    }
+      ].join("\n");
+    case "unusable directory":
+      return `cannot back up to ${directory}: ${refusal.reason}\n${NEW_DIRECTORY_ADVICE}`;
+    case "unsupported record":
+      return `cannot copy the cluster's log: ${refusal.reason}\nRun the backup with the same version of raft as the nodes.`;
+    case "log diverges":
+      return `cannot extend the backup: its entries do not match the cluster's log (${refusal.reason})\nThe backup probably belongs to another cluster that was restored or recovered from the same log. ${NEW_DIRECTORY_ADVICE}`;
+    case "last entry differs":
+      return `cannot extend the backup: it belongs to another cluster\n${NEW_DIRECTORY_ADVICE}`;
   }
 }
 

@@ -5,9 +5,7 @@
  */
 
 import { join } from "node:path";
-import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
-import type { LogIndex, NodeId } from "../../base/types.ts";
-import { RaftError } from "../../client/errors.ts";
+import type { NodeId } from "../../base/types.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
@@ -23,21 +21,24 @@ import {
 } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
-import { randomId, systemEntropy } from "../../os/entropy.ts";
+import { systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
-import { openRealDisk } from "../../os/real-disk.ts";
-import type { NodeReport } from "../../protocol/status-report.ts";
-import { majorityOf } from "../../raft/membership.ts";
-import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
+import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
+import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { successorStartIndex } from "../../protocol/successor.ts";
+import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../recovery/checks.ts";
+import { runRecovery } from "../../recovery/recover.ts";
+import type {
+  LogCorruption,
+  RecoveryHost,
+  RecoveryOptions,
+  RecoveryRefusal,
+  RemainingNodes,
+  Survivor,
+} from "../../recovery/types.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
-import {
-  type Inspection,
-  inspectStateMachines,
-  type StoredStateMachines,
-} from "../../storage/offline/inspect.ts";
-import { recover } from "../../storage/offline/restore.ts";
-import { verifyDirectory } from "../../storage/offline/verify.ts";
+import { incompleteRows, type StoredStateMachines } from "../../storage/offline/inspect.ts";
+import { LOG_LIMITS } from "../../storage/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
@@ -56,14 +57,13 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
-import { checkSuccessorClock } from "../host/successor-clock.ts";
+import { wrongClockError } from "../host/successor-clock.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
   formatComplete,
   formatIncomplete,
   formatStateMachineNames,
-  incompleteRows,
   successorAdvice,
 } from "../output/stored-state-machines.ts";
 
@@ -117,16 +117,8 @@ export const recoverCommand: RaftCommand = {
   },
 };
 
-/** A node on this machine that has a log of the cluster, and could be used for the recovery. */
-interface Survivor {
-  readonly node: LocalNode;
-  readonly identity: Identity;
-  readonly data: Inspection;
-}
-
 /**
- * Checks that a recovery is needed, asks for confirmation, and creates a new cluster from the most
- * up-to-date log on this machine.
+ * Runs a recovery on this machine, and prints its outcome.
  *
  * @param dataDir - The value of `--data-dir`, or null to search this machine.
  * @param isConfirmed - True to skip the confirmation prompt.
@@ -138,91 +130,91 @@ export async function recoverCluster(
   dataDir: string | null,
   isConfirmed: boolean,
   context: CommandContext,
-  { discardsCorrupt = false, ignoresNetwork = false, ignoresClock = false } = {},
+  options: RecoveryOptions = {},
 ): Promise<ExitCode> {
+  const { client, cluster, suggestions } = commandClient;
+  const { terminal } = context;
+  const host = createHost(commandClient, dataDir, isConfirmed, context);
+  const outcome = await runRecovery(client, cluster, host, options);
+  terminal.showProgress("");
+  if (outcome.type === "declined") {
+    terminal.printMessage("Nothing was changed.");
+    return 4;
+  }
+  if (outcome.type !== "recovered") throw refusalError(outcome, commandClient, context);
+  const lines = [
+    formatRecovered(outcome.identity),
+    ...formatComplete(outcome.stored),
+    advice("To start the node:", suggestions.up(outcome.node)),
+  ];
+  await terminal.writeOutput(`${lines.join("\n")}\n`);
+  return 0;
+}
+
+/** Gives a recovery access to this machine's nodes, network and terminal. */
+function createHost(
+  commandClient: CommandClient,
+  dataDir: string | null,
+  isConfirmed: boolean,
+  context: CommandContext,
+): RecoveryHost<LocalNode> {
   const { cluster, suggestions } = commandClient;
-  const { terminal, executable, clock } = context;
-  let status = await fetchLeaderlessStatus(commandClient);
-  const survivors = findSurvivors(cluster, dataDir, status, context);
-  const [best] = survivors;
-  if (best === undefined) {
-    const lines = [
-      `cannot recover: no log of cluster "${cluster}" was found on this machine`,
-      "Run this command on the machine of a surviving node. If its data is not in the default location, add --data-dir DIR.",
-      advice("If you have only a backup, see:", `${executable} restore --help`),
-    ];
-    throw new CommandError(lines.join("\n"), 2);
-  }
-  const { node, identity, data } = best;
-  const startAdvice = advice("To start the node:", suggestions.up(node));
-  // If the node was already recovered and has not run since, only repeat the result. Recovering a
-  // second time would create yet another cluster.
-  const { bootstrapRecord } = identity;
-  const isInitialMember = bootstrapRecord?.initialMembers.some(
-    (member) => member.incarnation === identity.incarnation,
-  );
-  if (isInitialMember === true && bootstrapRecord?.predecessor?.index === data.lastIndex) {
-    await terminal.writeOutput(`${formatRecovered(identity)}\n${startAdvice}\n`);
-    return 0;
-  }
-  if (!ignoresNetwork) checkNetwork(survivors, status, context);
-  checkRecoveryIsNeeded(best, status, commandClient);
-  if (!ignoresClock) checkSuccessorClock("recover", node.directory, context);
-  for (const line of formatRemainingNodes(best, survivors, status, commandClient))
-    terminal.printMessage(line);
-  const stored = inspectStateMachines(node.directory);
-  const intactFrom = checkCorruption(node, stored, discardsCorrupt, commandClient, context);
-  const warnings = formatIncomplete(stored, `the log of node ${node.id}`, (rows) => [
-    "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` shows the state machines of a backup or a stopped node.",
-    successorAdvice(rows, suggestions),
-  ]);
-  for (const warning of warnings) terminal.printMessage(warning);
-  if (!isConfirmed) {
-    const answer = await promptUser(`To recover, type the cluster name (${cluster}): `, context);
-    if (answer !== cluster) {
-      terminal.printMessage("Nothing was changed.");
-      return 4;
-    }
-  }
-  // Repeat the checks, because the user may have taken minutes to confirm.
-  status = await fetchLeaderlessStatus(commandClient);
-  context.signal.throwIfAborted();
-  if (!ignoresNetwork) checkNetwork(survivors, status, context);
-  checkRecoveryIsNeeded(best, status, commandClient);
-  const stopOptions = { commandClient, status, localNodes: [node], context };
-  if (node.lock !== null) await stopNode(node.id, false, stopOptions);
-  const lock = lockDataDirectory(node.directory, clock);
-  try {
-    const creation = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
-    const disk = openRealDisk(node.directory, false);
-    const result = withCorruptionReport(node.directory, () => recover(disk, identity, creation));
-    if ("ok" in result) {
-      const problem =
-        result.problem === "refused"
-          ? result.reason
-          : formatCorruption(node.directory, result, result.reason);
-      throw new CommandError(`cannot recover from node ${node.id}: ${problem}`, 7);
-    }
-    const usable = stored && { ...stored, firstIndex: Math.max(stored.firstIndex, intactFrom) };
-    const lines = [formatRecovered(result), ...formatComplete(usable), startAdvice];
-    await terminal.writeOutput(`${lines.join("\n")}\n`);
-    return 0;
-  } finally {
-    lock.release();
-  }
+  const { terminal, clock } = context;
+  return {
+    clock,
+    entropy: systemEntropy,
+    limits: LOG_LIMITS,
+    findSurvivors: (status) => findSurvivors(cluster, dataDir, status, context),
+    network: () => ({
+      localAddresses: ipv4Interfaces().map(({ address }) => address),
+      connected: connectedInterfaces(),
+    }),
+    onVerifying(remaining) {
+      for (const line of formatRemainingNodes(remaining, commandClient))
+        terminal.printMessage(line);
+      terminal.showProgress(`Checking the log of node ${remaining.best.node.id} for corruption...`);
+    },
+    async confirm(node, { stored, corruption }) {
+      terminal.showProgress("");
+      if (corruption !== null) {
+        const consequences = formatDiscardAdvice(node, stored, corruption, suggestions);
+        terminal.printMessage(
+          labeled("warning", `${formatCorruptFiles(node, corruption)}\n${consequences}`),
+        );
+      }
+      const warnings = formatIncomplete(stored, `the log of node ${node.id}`, (rows) => [
+        "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` shows the state machines of a backup or a stopped node.",
+        successorAdvice(rows, suggestions),
+      ]);
+      for (const warning of warnings) terminal.printMessage(warning);
+      const prompt = `To recover, type the cluster name (${cluster}): `;
+      return isConfirmed || (await promptUser(prompt, context)) === cluster;
+    },
+    async withStoppedNode(node, status, change) {
+      context.signal.throwIfAborted();
+      const stopOptions = { commandClient, status, localNodes: [node], context };
+      if (node.lock !== null) await stopNode(node.id, false, stopOptions);
+      const lock = lockDataDirectory(node.directory, clock);
+      try {
+        const disk = openRealDisk(node.directory, false);
+        return withCorruptionReport(node.directory, () => change(disk));
+      } finally {
+        lock.release();
+      }
+    },
+  };
 }
 
 /**
- * Returns the nodes on this machine that have a log of the cluster, with the most up-to-date log
- * first. If `dataDir` is null, the search covers the default data directories and any directories
- * that running nodes report.
+ * Returns the bootstrapped nodes of the cluster on this machine. If `dataDir` is null, the search
+ * covers the default data directories and any directories that running nodes report.
  */
 function findSurvivors(
   cluster: string,
   dataDir: string | null,
   status: ClusterStatus | null,
   { machine, executable }: CommandContext,
-): readonly Survivor[] {
+): readonly Survivor<LocalNode>[] {
   const findRunningElsewhere = (defaultNodes: readonly LocalNode[]): readonly LocalNode[] => {
     const reportedDirectories = status?.reports.flatMap((report) => report.dataDir ?? []);
     const running = filterRunningNodes(findLocalNodes(machine, reportedDirectories), cluster);
@@ -235,7 +227,7 @@ function findSurvivors(
     dataDir === null
       ? [...defaultNodes, ...findRunningElsewhere(defaultNodes)]
       : [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })];
-  const survivors = nodes.flatMap((node) => {
+  return nodes.flatMap((node) => {
     if (node === null || node.cluster !== cluster) return [];
     const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;
@@ -243,78 +235,84 @@ function findSurvivors(
     const holder = node.lock?.holder ?? null;
     if (holder !== null && isOnAnotherMachine(holder))
       throw nodeRunningError("recover", node, executable);
-    return (data.lastIndex ?? 0) === 0 ? [] : { node, identity, data };
+    const disk = openOfflineDisk(node.directory);
+    return { node, identity, data, disk, isRunning: node.lock !== null };
   });
-  return survivors.toSorted((a, b) => compareLogs(a.data, b.data));
-}
-
-type LogEnd = Pick<Inspection, "lastTerm" | "lastIndex">;
-
-/** Compares two logs as voters do (§5.4.1), so that the more up-to-date log sorts first. */
-function compareLogs(a: LogEnd, b: LogEnd): number {
-  return (b.lastTerm ?? 0) - (a.lastTerm ?? 0) || (b.lastIndex ?? 0) - (a.lastIndex ?? 0);
 }
 
 function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {
   return `last index ${lastIndex}, term ${lastTerm}`;
 }
 
-/**
- * Returns the status of a cluster that has no leader, or null if no node responds.
- *
- * @throws {CommandError} If any cluster with this name has a leader. That includes a new cluster
- *   that another user has just recovered.
- */
-async function fetchLeaderlessStatus({
-  client,
-  cluster,
-}: CommandClient): Promise<ClusterStatus | null> {
-  const discovered = await client.clusters();
-  const [leader] = discovered.flatMap((candidate) =>
-    candidate.cluster === cluster ? (candidate.leader ?? []) : [],
-  );
-  if (leader !== undefined) {
-    const text = `there is nothing to recover: cluster "${cluster}" has a leader, node ${leader.id}`;
-    throw new CommandError(text, 8);
+/** Explains why the recovery was refused, and what to do instead. */
+function refusalError(
+  refusal: RecoveryRefusal<LocalNode>,
+  { cluster, suggestions }: CommandClient,
+  context: CommandContext,
+): CommandError {
+  switch (refusal.type) {
+    case "has leader": {
+      const text = `there is nothing to recover: cluster "${cluster}" has a leader, node ${refusal.leaderId}`;
+      return new CommandError(text, 8);
+    }
+    case "no log": {
+      const lines = [
+        `cannot recover: no log of cluster "${cluster}" was found on this machine`,
+        "Run this command on the machine of a surviving node. If its data is not in the default location, add --data-dir DIR.",
+        advice("If you have only a backup, see:", `${context.executable} restore --help`),
+      ];
+      return new CommandError(lines.join("\n"), 2);
+    }
+    case "off network":
+      return offNetworkError(refusal.hosts, refusal.addresses, context);
+    case "has quorum": {
+      const { reachableVoters, voters } = refusal.status;
+      const lines = [
+        `there is nothing to recover: ${reachableVoters} of ${voters} voters of cluster "${cluster}" are reachable, which is enough to elect a leader`,
+        advice("To check whether they have elected one:", suggestions.command("status")),
+        "If they remain without a leader, stop them and run this command again.",
+      ];
+      return new CommandError(lines.join("\n"), 8);
+    }
+    case "newer log": {
+      const { newest } = refusal;
+      const { node, data } = refusal.best;
+      const lines = [
+        `cannot recover from node ${node.id}: node ${newest.id} has a more up-to-date log`,
+        `Node ${newest.id}: ${formatLogEnd(newest)}. Node ${node.id}: ${formatLogEnd(data)}.`,
+        advice(
+          `To recover from node ${newest.id}, run this ${onHost(newest, false)}:`,
+          suggestions.recover(newest),
+        ),
+        `To recover from node ${node.id} anyway, and lose the entries that only node ${newest.id} has, stop node ${newest.id} and run this command again.`,
+      ];
+      return new CommandError(lines.join("\n"), 8);
+    }
+    case "wrong clock":
+      return wrongClockError("recover", refusal.problem, context);
+    case "corrupt":
+      return corruptLogError(refusal, suggestions, context);
+    case "cannot open": {
+      const { node, problem } = refusal;
+      const reason =
+        problem.problem === "refused"
+          ? problem.reason
+          : formatCorruption(node.directory, problem, problem.reason);
+      return new CommandError(`cannot recover from node ${node.id}: ${reason}`, 7);
+    }
   }
-  return client.status().catch((error: unknown) => {
-    if (error instanceof RaftError) return null;
-    throw error;
-  });
 }
 
-/** Throws a CommandError if the other members may be unreachable only because this machine is not
- *  connected to their network. */
-function checkNetwork(
-  survivors: readonly Survivor[],
-  status: ClusterStatus | null,
+function offNetworkError(
+  hosts: readonly string[],
+  addresses: readonly string[],
   context: CommandContext,
-): void {
-  const localAddresses = ipv4Interfaces().map(({ address }) => address);
-  const isRemote = ({ host }: Address): boolean =>
-    !isLoopback(host) && !localAddresses.includes(host);
-  const responders = (status?.reports ?? []).filter(({ id }) => !isSurvivor(id, survivors));
-  if (responders.some(({ address }) => isRemote(address))) return;
-  const known = [
-    ...Object.entries(survivors[0]?.identity.addresses ?? {}).map(([id, text]) => ({
-      id: Number(id),
-      address: parseAddress(text),
-    })),
-    ...(status?.nodes ?? []),
-  ];
-  const hosts = known.flatMap(({ id, address }) =>
-    address !== null && isRemote(address) && !isSurvivor(id, survivors) ? address.host : [],
-  );
-  const interfaces = connectedInterfaces();
-  const isOnLink = (host: string): boolean =>
-    interfaces.some(({ address, netmask }) => isSameSubnet(host, address, netmask));
-  if (hosts.length === 0 || hosts.some(isOnLink)) return;
-  const others = `the other members (${[...new Set(hosts)].join(", ")})`;
-  const addresses = interfaces.map(({ address }) => address).join(", ");
+): CommandError {
+  const others = `the other members (${hosts.join(", ")})`;
   const problem =
-    interfaces.length === 0
+    addresses.length === 0
       ? `this machine has no network connection, so it cannot reach ${others}`
-      : `this machine (${addresses}) is not on the same network as ${others}`;
+      : `this machine (${addresses.join(", ")}) is not on the same network as ${others}`;
   const lines = [
     `cannot recover: ${problem}`,
     "Nothing was changed. The other members may still be running. Recovering now would create a second cluster with the same name, and clients would refuse to use either one.",
@@ -324,108 +322,22 @@ function checkNetwork(
       `${formatCommandLine(context)} --ignore-network`,
     ),
   ];
-  throw new CommandError(lines.join("\n"), 8);
+  return new CommandError(lines.join("\n"), 8);
 }
 
-function isSurvivor(id: NodeId, survivors: readonly Survivor[]): boolean {
-  return survivors.some(({ node }) => node.id === id);
+function formatCorruptFiles({ id, directory }: LocalNode, { files }: LogCorruption): string {
+  const findings = files.map(({ file, reason }) => `${join(directory, file)}: ${reason}`);
+  return [`the log of node ${id} is corrupt`, ...findings].join("\n");
 }
 
-/** Reports whether two IPv4 addresses are in the same subnet. */
-function isSameSubnet(first: string, second: string, netmask: string): boolean {
-  const mask = netmask.split(".").map(Number);
-  const subnetOf = (address: string): string =>
-    address
-      .split(".")
-      .map((octet, index) => Number(octet) & (mask[index] ?? 0))
-      .join(".");
-  return subnetOf(first) === subnetOf(second);
-}
-
-/**
- * Rejects a recovery that is unnecessary or would lose entries needlessly. There are two cases:
- *
- * - A quorum of voters is reachable, so they will eventually elect a leader. The exception is when
- *   they have stopped voting because of a successor cluster, which the user may consider a mistake.
- * - Another reachable node has a more up-to-date log, even if that node cannot vote.
- *
- * @throws {CommandError} In either case (exit code 8).
- */
-function checkRecoveryIsNeeded(
-  { node, identity, data }: Survivor,
-  status: ClusterStatus | null,
-  { cluster, suggestions }: CommandClient,
-): void {
-  if (status === null) return;
-  const { reachableVoters, voters } = status;
-  if (
-    awaitedSuccessorOf(identity.successors) === undefined &&
-    reachableVoters >= majorityOf(voters)
-  ) {
-    const lines = [
-      `there is nothing to recover: ${reachableVoters} of ${voters} voters of cluster "${cluster}" are reachable, which is enough to elect a leader`,
-      advice("To check whether they have elected one:", suggestions.command("status")),
-      "If they remain without a leader, stop them and run this command again.",
-    ];
-    throw new CommandError(lines.join("\n"), 8);
-  }
-  const [newest] = reportsWithSameLog(status, identity).toSorted(compareLogs);
-  if (newest === undefined || compareLogs(newest, data) >= 0) return;
-  const lines = [
-    `cannot recover from node ${node.id}: node ${newest.id} has a more up-to-date log`,
-    `Node ${newest.id}: ${formatLogEnd(newest)}. Node ${node.id}: ${formatLogEnd(data)}.`,
-    advice(
-      `To recover from node ${newest.id}, run this ${onHost(newest, false)}:`,
-      suggestions.recover(newest),
-    ),
-    `To recover from node ${node.id} anyway, and lose the entries that only node ${newest.id} has, stop node ${newest.id} and run this command again.`,
-  ];
-  throw new CommandError(lines.join("\n"), 8);
-}
-
-/**
- * Verifies the surviving node's entire log, of which a starting node reads only the end.
- *
- * Corruption must be found before the recovery, because the new cluster cannot repair its log from
- * nodes of the old cluster. Those nodes also compare only the ends of the logs before they advise a
- * wipe, so the user could delete the last intact copy.
- *
- * @returns The index after the last corrupt entry, or 0 if the log is intact.
- * @throws {CommandError} If the log is corrupt and the user has not accepted the loss, or if the
- *   corruption prevents a recovery (exit code 7).
- */
-function checkCorruption(
-  node: LocalNode,
-  stored: StoredStateMachines | null,
-  discardsCorrupt: boolean,
-  { suggestions }: CommandClient,
+function corruptLogError(
+  { node, stored, corruption }: Extract<RecoveryRefusal<LocalNode>, { type: "corrupt" }>,
+  suggestions: CommandSuggestions,
   context: CommandContext,
-): LogIndex {
-  const { terminal, executable } = context;
-  terminal.showProgress(`Checking the log of node ${node.id} for corruption...`);
-  const { files } = verifyDirectory(node.directory, node.lock !== null);
-  terminal.showProgress("");
-  const corruptFiles = files.filter(({ state }) => state === "corrupt");
-  const last = corruptFiles.at(-1);
-  if (last === undefined) return 0;
-  // Recovery is impossible if a segment header or the newest segment is corrupt, because the end of
-  // the log is then unknown.
-  const newest = files.findLast(({ state, entries }) => state === "in use" || entries > 0);
-  const isRecoverable =
-    last !== newest && corruptFiles.every(({ lastIndex }) => lastIndex !== null);
-  const findings = corruptFiles.map(
-    ({ file, reason }) => `${join(node.directory, file)}: ${reason}`,
-  );
-  const corruption = [`the log of node ${node.id} is corrupt`, ...findings].join("\n");
-  const nextFileFrom = (last.lastIndex ?? 0) + 1;
-  const intactFrom = last.corruptRange === undefined ? nextFileFrom : last.corruptRange.to + 1;
-  const consequences = formatDiscardAdvice(node, stored, intactFrom, nextFileFrom, suggestions);
-  if (isRecoverable && discardsCorrupt) {
-    terminal.printMessage(labeled("warning", `${corruption}\n${consequences}`));
-    return intactFrom;
-  }
+): CommandError {
+  const { executable } = context;
   const directory = shellQuote(node.directory);
-  const alternatives = isRecoverable
+  const alternatives = corruption.isRecoverable
     ? [
         advice(
           "Alternatively, start this node and another surviving node. They repair each other's logs, even without a quorum. Try the recovery again when the following command finds no corruption:",
@@ -435,7 +347,7 @@ function checkCorruption(
           "If this is the only copy of the log, you can recover without the corrupt entries:",
           `${formatCommandLine(context)} --discard-corrupt`,
         ),
-        consequences,
+        formatDiscardAdvice(node, stored, corruption, suggestions),
       ]
     : [
         advice(
@@ -445,27 +357,21 @@ function checkCorruption(
         "To read the entries after the corrupt ones, add --from INDEX.",
       ];
   const lines = [
-    `cannot recover: ${corruption}`,
+    `cannot recover: ${formatCorruptFiles(node, corruption)}`,
     advice(
       "Nothing was changed. If another node still has its data, do not wipe anything, and recover from that node instead. Run this on its machine:",
       suggestions.command("recover", " --data-dir DIR"),
     ),
     ...alternatives,
   ];
-  throw new CommandError(lines.join("\n"), 7);
+  return new CommandError(lines.join("\n"), 7);
 }
 
-/**
- * Explains what the recovered cluster loses with the corrupt entries, and how to remove them.
- *
- * @param intactFrom - The index after the last corrupt entry.
- * @param nextFileFrom - The first index after the file that contains that entry.
- */
+/** Explains what the recovered cluster loses with the corrupt entries, and how to remove them. */
 function formatDiscardAdvice(
   { id }: LocalNode,
   stored: StoredStateMachines | null,
-  intactFrom: LogIndex,
-  nextFileFrom: LogIndex,
+  { intactFrom, nextFileFrom }: LogCorruption,
   suggestions: CommandSuggestions,
 ): string {
   const lost = incompleteRows(
@@ -492,28 +398,11 @@ function formatDiscardAdvice(
 }
 
 /**
- * Returns the reports of the reachable nodes that have a copy of this node's log. That includes
- * nodes of a cluster that was restored or recovered from the log, whose terms are higher.
- */
-function reportsWithSameLog(
-  status: ClusterStatus | null,
-  { bootstrapRecord }: Identity,
-): readonly NodeReport[] {
-  const logId = bootstrapRecord === null ? null : logIdOf(bootstrapRecord);
-  return (status?.reports ?? []).filter(
-    ({ clusterId, predecessor, lastIndex }) =>
-      (predecessor?.clusterId ?? clusterId) === logId && lastIndex > 0,
-  );
-}
-
-/**
  * Formats the text before the confirmation prompt: the state of each node's log, and the risks of
  * recovering without the missing nodes.
  */
 function formatRemainingNodes(
-  best: Survivor,
-  survivors: readonly Survivor[],
-  status: ClusterStatus | null,
+  { best, survivors, status }: RemainingNodes<LocalNode>,
   { cluster, suggestions }: CommandClient,
 ): readonly string[] {
   const localLines = survivors.map(({ node: { id }, data }) => {

@@ -7,13 +7,7 @@ import { formatList } from "../../base/lists.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
 import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
-import type { StoredStateMachines } from "../../storage/offline/inspect.ts";
-
-/** Returns the state machines of which no replica could start from the log. */
-export function incompleteRows(stored: StoredStateMachines | null): readonly StateMachineRow[] {
-  const { stateMachines = [], firstIndex = 0 } = stored ?? {};
-  return stateMachines.filter((row) => incompleteReasonOf(row, firstIndex) !== null);
-}
+import { incompleteRows, type StoredStateMachines } from "../../storage/offline/inspect.ts";
 
 /** Formats the names of one or more state machines, such as `state machines "a" and "b"`. */
 export function formatStateMachineNames(rows: readonly StateMachineRow[]): string {

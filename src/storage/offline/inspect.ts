@@ -10,7 +10,7 @@ import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity } from "../directory/identity.ts";
-import type { StateMachineRow } from "../../protocol/state-machines.ts";
+import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";
@@ -77,11 +77,25 @@ export interface StoredStateMachines {
  * end cannot be read, which `verifyDirectory` explains.
  */
 export function inspectStateMachines(directory: string): StoredStateMachines | null {
-  const log = orNull(() => OfflineLog.open(openOfflineDisk(directory)));
+  return orNull(() => inspectDiskStateMachines(openOfflineDisk(directory)));
+}
+
+/** Returns the state machines in an open directory. See {@link inspectStateMachines}. */
+export function inspectDiskStateMachines(
+  disk: Disk,
+  limits = LOG_LIMITS,
+): StoredStateMachines | null {
+  const log = orNull(() => OfflineLog.open(disk, undefined, limits));
   if (log === null) return null;
   const stateMachines = orNull(() => log.stateMachines());
   log.close();
   return stateMachines === null ? null : { stateMachines, firstIndex: log.firstIndex };
+}
+
+/** Returns the state machines of which no replica could start from the log. */
+export function incompleteRows(stored: StoredStateMachines | null): readonly StateMachineRow[] {
+  const { stateMachines = [], firstIndex = 0 } = stored ?? {};
+  return stateMachines.filter((row) => incompleteReasonOf(row, firstIndex) !== null);
 }
 
 const EMPTY_LOG = { entries: 0, lastIndex: 0, lastTerm: 0 };

@@ -14,11 +14,8 @@ import { DEFAULT_CALL } from "../../../src/etcd/server/failures.ts";
 import { EtcdServer } from "../../../src/etcd/server/server.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
-import { randomId } from "../../../src/os/entropy.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
-import { entropyOf } from "../../../src/sim/random-streams.ts";
-import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
-import { recover } from "../../../src/storage/offline/restore.ts";
+import { recoverOn } from "../simulator/recovery-commands.ts";
 import { JournalFixture, type Program } from "../simulator/journal-fixture.ts";
 import { FakeResponseStream } from "./fake-response-stream.ts";
 import { formatKvs, putRequest, rangeRequest } from "./store-fixture.ts";
@@ -127,15 +124,14 @@ export class SimulatedEtcdFixture {
   }
 
   /** Kills all nodes, and recovers a cluster from the disk of node `id`. Returns its machine. */
-  recoverFrom(id: number): SimMachine {
+  async recoverFrom(id: number): Promise<SimMachine> {
     const { scenario } = this.sim;
     const { cluster } = scenario;
     for (const machine of cluster.machines.values()) machine.kill();
     const successor = cluster.addOutsider(id, `10.3.0.${id}`, cluster.key);
     successor.copyDisk(scenario.machine(id));
-    const incarnation = randomId(entropyOf(cluster.randomStream("recovery")));
-    const identity = { incarnation, nowMs: successor.wallClockOffsetMs };
-    recover(successor.disk, tryReadIdentity(successor.disk)!, identity, cluster.plan.limits);
+    const { type } = await this.sim.wait(recoverOn(cluster, successor));
+    if (type !== "recovered") throw new Error(`node ${id} cannot be recovered: ${type}`);
     successor.start();
     return successor;
   }

@@ -10,17 +10,16 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
-import { randomId } from "../../../src/os/entropy.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
-import { between, entropyOf, pick } from "../../../src/sim/random-streams.ts";
+import { between, pick } from "../../../src/sim/random-streams.ts";
 import { SafetyChecker } from "../../../src/sim/safety-checker.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
-import { recover } from "../../../src/storage/offline/restore.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import { runAdminCommandOn } from "./nemesis/operator.ts";
+import { recoverOn } from "./recovery-commands.ts";
 
 /**
  * The ways in which all nodes but one can be lost. They lose power ("off"), are all isolated from
@@ -110,7 +109,7 @@ class DisasterRecovery {
       [source, pick(this.#random, this.#oldMachines)].map((machine) => this.#send(machine)),
     );
     const check = prepareCheck?.(source);
-    const newMachine = this.#recover(source);
+    const newMachine = await this.#recover(source);
     await this.#waitUntil(() => hasLeader(this.#newMachines));
     await this.#send(newMachine);
     const replica = replicaOf(newMachine);
@@ -150,18 +149,20 @@ class DisasterRecovery {
   }
 
   /** Creates the new cluster on a new machine from a copy of the disk of `source`. */
-  #recover(source: FaultyMachine): FaultyMachine {
+  async #recover(source: FaultyMachine): Promise<FaultyMachine> {
     source.kill();
     const newMachine = this.#addNewMachine(source.id);
     newMachine.copyDisk(source);
-    const identity = tryReadIdentity(newMachine.disk)!;
-    const nowMs = newMachine.wallClockOffsetMs;
-    const newIdentity = { incarnation: randomId(entropyOf(this.#random)), nowMs };
-    const recovered = recover(newMachine.disk, identity, newIdentity, this.#cluster.plan.limits);
-    if ("ok" in recovered)
-      throw new Error(`node ${source.id} cannot be recovered: ${recovered.reason}`);
+    // A record that was trimmed before its repair may still be in a file.
+    const options = { discardsCorrupt: true };
+    let outcome = await recoverOn(this.#cluster, newMachine, options);
+    // An earlier fault may have left entries from the future. The command then advises this option.
+    if (outcome.type === "wrong clock")
+      outcome = await recoverOn(this.#cluster, newMachine, { ...options, ignoresClock: true });
+    if (outcome.type !== "recovered")
+      throw new Error(`node ${source.id} cannot be recovered: ${outcome.type}`);
     const report = (message: string): void => void this.#violations.push(`new cluster: ${message}`);
-    this.#safetyChecker = new SafetyChecker(report, recovered.bootstrapRecord?.predecessor);
+    this.#safetyChecker = new SafetyChecker(report, outcome.identity.bootstrapRecord?.predecessor);
     this.#cutPower(newMachine);
     newMachine.start();
     return newMachine;

@@ -1,14 +1,14 @@
 /** Tests how `raft backup` reads the log from a cluster, using fake nodes and a fake clock. */
 
 import { describe, expect, it } from "vitest";
-import { readMissingPages, readRecordPages } from "../../../../src/cli/commands/backup.ts";
-import type { RaftClient } from "../../../../src/client/client.ts";
-import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
-import { createClientWithEntries } from "../../../support/client/connect-client.ts";
-import { rejectionOf } from "../../../support/client/sample-messages.ts";
-import { FakeDisk } from "../../../support/storage/fake-disk.ts";
-import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
-import { StateMachineHistory } from "../../../support/storage/state-machine-history.ts";
+import { readMissingPages, readRecordPages } from "../../../src/recovery/backup.ts";
+import type { RaftClient } from "../../../src/client/client.ts";
+import { BackupWriter } from "../../../src/storage/offline/backup.ts";
+import { createClientWithEntries } from "../../support/client/connect-client.ts";
+import { rejectionOf } from "../../support/client/sample-messages.ts";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
+import { StateMachineHistory } from "../../support/storage/state-machine-history.ts";
 
 const { signal } = new AbortController();
 

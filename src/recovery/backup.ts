@@ -1,0 +1,256 @@
+/** Copies the log of a running cluster to a backup. `BackupWriter` owns the files. */
+
+import type { LogIndex, NodeId } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
+import { RaftError, isRaftError } from "../client/errors.ts";
+import type { RecordsResponse } from "../client/read-cursor.ts";
+import type { ClusterStatus } from "../client/types.ts";
+import type { Clock } from "../os/clock.ts";
+import { type Disk, DiskFailure, UnsupportedFormatError } from "../os/disk.ts";
+import { clusterIdOf } from "../protocol/cluster-id.ts";
+import type { StateMachineRow } from "../protocol/state-machines.ts";
+import { countEntriesBetween } from "../protocol/successor.ts";
+import { maybeWriteClusterName } from "../storage/offline/backup-name.ts";
+import {
+  BackupWriter,
+  OTHER_CLUSTER_REASON,
+  PREDECESSOR_REASON,
+} from "../storage/offline/backup.ts";
+import { incompleteRows, type StoredStateMachines } from "../storage/offline/inspect.ts";
+
+/** The surroundings of one run of {@link backUp}. */
+export interface BackupOptions {
+  /** The name of the cluster, which the backup records. */
+  readonly cluster: string;
+  /** A random ID that distinguishes this run from a concurrent one. */
+  readonly runId: string;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly signal: AbortSignal;
+  /** Opens or creates the backup's directory. It is called only if the cluster has a log. */
+  readonly openDisk: () => Disk;
+  /** Receives the fraction of the missing entries (0 to 1) and the bytes that have been copied. */
+  readonly onProgress: (fraction: number, bytes: number) => void;
+}
+
+/** The outcome of one successful run of `raft backup`. */
+export interface BackupResult {
+  readonly type: "copied";
+  /** The indexes of the oldest and the newest entry in the backup after this run. */
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  /** The first index that this run copied, or would have copied if there had been new entries. */
+  readonly firstAdded: LogIndex;
+  readonly addedEntries: number;
+  readonly addedBytes: number;
+  readonly source: BackupSource;
+  readonly tookMs: number;
+  readonly stored: StoredStateMachines;
+}
+
+/** The reason why a backup cannot be started or extended. Its existing files are unchanged. */
+export type BackupRefusal =
+  | { readonly type: "not bootstrapped" }
+  /** The backup is not of the running cluster, whose ID is `clusterId`. */
+  | { readonly type: "other cluster"; readonly reason: string; readonly clusterId: string }
+  | { readonly type: "unusable directory"; readonly reason: string }
+  /** The cluster's log has a record of a newer release. */
+  | { readonly type: "unsupported record"; readonly reason: string }
+  /** The new entries do not continue the backup. */
+  | { readonly type: "log diverges"; readonly reason: string }
+  | { readonly type: "last entry differs" };
+
+/**
+ * Starts or extends a backup, so that it has every entry that was acknowledged before the call.
+ * After an exception, the next run continues where this one stopped.
+ *
+ * @throws {RaftError} If the log cannot be read. `TRIMMED` means that the backup would have a gap.
+ * @throws {DiskFailure} If a file cannot be read or written.
+ * @throws {CorruptionError} If the existing backup is corrupt.
+ * @throws {UnsupportedFormatError} If a newer release wrote the existing backup.
+ * @throws {ConcurrentBackupError} If another run is writing to the same directory.
+ */
+export async function backUp(
+  client: RaftClient,
+  options: BackupOptions,
+): Promise<BackupResult | BackupRefusal> {
+  // Wait for a leader first. If none is elected, the error from this call explains the cause.
+  await client.leader({ wait: true });
+  const sources = chooseSources(await client.status());
+  const { bootstrapRecord } = client;
+  if (bootstrapRecord === null) return { type: "not bootstrapped" };
+  const disk = options.openDisk();
+  const writer = BackupWriter.open(disk, bootstrapRecord, options.runId);
+  if (writer === OTHER_CLUSTER_REASON || writer === PREDECESSOR_REASON)
+    return { type: "other cluster", reason: writer, clusterId: clusterIdOf(bootstrapRecord) };
+  if (typeof writer === "string") return { type: "unusable directory", reason: writer };
+  const outcome = await copyLog(writer, client, sources, options);
+  if (outcome.type === "copied") maybeWriteClusterName(disk, options.cluster);
+  return outcome;
+}
+
+/** Copies the entries that the backup does not have yet. */
+async function copyLog(
+  writer: BackupWriter,
+  client: RaftClient,
+  sources: BackupSource[],
+  { clock, signal, onProgress }: BackupOptions,
+): Promise<BackupResult | BackupRefusal> {
+  const startedMs = clock.monotonicMs();
+  const { lastIndex } = writer;
+  const isNew = lastIndex < writer.firstIndex;
+  const countAddedEntries = (index: LogIndex): number =>
+    countEntriesBetween(
+      client.bootstrapRecord?.predecessor ?? null,
+      Math.max(lastIndex, writer.firstIndex - 1),
+      index,
+    );
+  let bytes = 0;
+  try {
+    for await (const page of readMissingPages(writer, client, sources, signal)) {
+      const isFirstPage = isNew && bytes === 0;
+      if (bytes === 0 && page.firstIndex > 1)
+        writer.seedStateMachines(await listStateMachines(client), page.firstIndex);
+      // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
+      // after the first page, so that they are not older than the backup's first entry.
+      const leases = isFirstPage ? await client.leases() : [];
+      if (isFirstPage && page.firstIndex > 1)
+        writer.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
+      // The first record may begin with entries that have been trimmed.
+      const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
+      const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
+      const problem = writer.add(page, leases, firstEntry);
+      if (problem !== null) {
+        writer.close();
+        return problem instanceof UnsupportedFormatError
+          ? { type: "unsupported record", reason: problem.message }
+          : { type: "log diverges", reason: problem };
+      }
+      bytes += page.bytes.length;
+      const fraction =
+        countAddedEntries(page.lastIndex) / Math.max(1, countAddedEntries(page.commitIndex));
+      onProgress(fraction, bytes);
+    }
+    writer.close();
+  } catch (error) {
+    // Unless the disk failed, save the records received so far. They have already been verified,
+    // and the next backup continues after them.
+    if (error instanceof DiskFailure) writer.discard();
+    else writer.close();
+    throw error;
+  }
+  if (bytes === 0) {
+    const pages = readRecordPages(client, sources, lastIndex, signal);
+    if (!(await hasSameLastEntry(writer, pages))) return { type: "last entry differs" };
+  }
+  return {
+    type: "copied",
+    first: writer.firstIndex,
+    last: writer.lastIndex,
+    firstAdded: isNew ? writer.firstIndex : lastIndex + 1,
+    addedEntries: countAddedEntries(writer.lastIndex),
+    addedBytes: bytes,
+    source: sources[0],
+    tookMs: Math.round(clock.monotonicMs() - startedMs),
+    stored: { stateMachines: writer.stateMachines, firstIndex: writer.firstIndex },
+  };
+}
+
+/**
+ * Yields the pages that the backup lacks. The caller adds each page before it requests the next.
+ *
+ * A read ends at the index that was committed when it began. If the cluster has trimmed its log
+ * since then, the backup may begin too late for every snapshot up to that index. A second read
+ * includes the snapshot that allowed the trim.
+ */
+export async function* readMissingPages(
+  writer: BackupWriter,
+  client: RaftClient,
+  sources: BackupSource[],
+  signal: AbortSignal,
+): AsyncGenerator<RecordsResponse, void> {
+  const isNew = writer.lastIndex < writer.firstIndex;
+  yield* readRecordPages(client, sources, isNew ? undefined : writer.lastIndex + 1, signal);
+  if (isNew && incompleteRows(writer).length > 0)
+    yield* readRecordPages(client, sources, writer.lastIndex + 1, signal);
+}
+
+/** Returns the cluster's state machines. A cluster that runs release 1.0.0 has none. */
+async function listStateMachines(client: RaftClient): Promise<readonly StateMachineRow[]> {
+  try {
+    return await client.stateMachines();
+  } catch (error) {
+    if (isRaftError(error, "UPGRADE_REQUIRED")) return [];
+    throw error;
+  }
+}
+
+/**
+ * Returns the leader's first retained index, or 0 if it is unknown. The index comes from the
+ * cluster status because `client.retention` fails if this machine reaches only a follower.
+ */
+function firstRetainedIndex({ nodes, leader }: ClusterStatus): LogIndex {
+  return nodes.find(({ id }) => id === leader)?.firstIndex ?? 0;
+}
+
+/** Compares the backup's last entry with the cluster's, because two clusters that were restored
+ *  from the same backup have different entries at the same indexes. */
+async function hasSameLastEntry(
+  writer: BackupWriter,
+  pages: AsyncIterable<RecordsResponse>,
+): Promise<boolean> {
+  for await (const page of pages) return writer.matches(page);
+  return true;
+}
+
+/** The node from which the log is copied. Undefined means the current leader. */
+type BackupSource = NodeId | undefined;
+
+/**
+ * Returns the nodes to copy the log from, in order of preference. Followers come first, so that the
+ * backup does not slow down the leader.
+ */
+function chooseSources({ nodes }: ClusterStatus): BackupSource[] {
+  const followers = nodes.filter(
+    ({ role, member, votingDisabledReason }) =>
+      role === "follower" && member !== "none" && votingDisabledReason === null,
+  );
+  return [...followers.map(({ id }) => id), undefined];
+}
+
+/**
+ * Reads the log page by page, starting at index `from`, or at the oldest entry if `from` is
+ * undefined. If a read fails, the next node in `sources` continues it.
+ *
+ * The function gives up when all sources have failed in a row, and one of them twice. The extra
+ * attempt is needed because this process handles no responses while it syncs a slow backup disk, so
+ * a request to a healthy node can time out.
+ *
+ * @param sources - The nodes to read from. The array is rotated in place, so that its first element
+ *   is always the node in use.
+ */
+export async function* readRecordPages(
+  client: RaftClient,
+  sources: BackupSource[],
+  from: LogIndex | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<RecordsResponse, void> {
+  let next = from;
+  for (let failures = 0; ;) {
+    try {
+      for await (const page of client.records({
+        from: next ?? "oldest",
+        node: sources[0],
+        signal,
+      })) {
+        yield page;
+        next = page.lastIndex + 1;
+        failures = 0;
+      }
+      return;
+    } catch (error) {
+      failures += 1;
+      if (!(error instanceof RaftError) || failures > sources.length) throw error;
+      sources.push(...sources.splice(0, 1));
+    }
+  }
+}

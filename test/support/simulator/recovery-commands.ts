@@ -1,0 +1,72 @@
+/** Runs the production code of `raft recover` and `raft backup` in a simulated cluster. */
+
+import type { Disk } from "../../../src/os/disk.ts";
+import { backUp, type BackupOptions } from "../../../src/recovery/backup.ts";
+import { runRecovery } from "../../../src/recovery/recover.ts";
+import type {
+  RecoveryHost,
+  RecoveryOptions,
+  RecoveryOutcome,
+} from "../../../src/recovery/types.ts";
+import { entropyOf } from "../../../src/sim/random-streams.ts";
+import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import type { FaultyCluster } from "./faulty-cluster.ts";
+import type { FaultyMachine } from "./faulty-machine.ts";
+
+/**
+ * Runs `raft recover --yes` on `machine`.
+ *
+ * @param overrides - The command's options, and replacements for parts of the machine or its user.
+ */
+export async function recoverOn(
+  cluster: FaultyCluster,
+  machine: FaultyMachine,
+  overrides: RecoveryOptions & Partial<RecoveryHost<FaultyMachine>> = {},
+): Promise<RecoveryOutcome<FaultyMachine>> {
+  const { disk, host: address } = machine;
+  const host: RecoveryHost<FaultyMachine> = {
+    clock: { wallMs: () => Math.floor(machine.wallClockOffsetMs + cluster.nowMs) },
+    entropy: entropyOf(cluster.randomStream(`recovery ${cluster.clients.length}`)),
+    limits: cluster.plan.limits,
+    findSurvivors: () => {
+      const data = inspectDisk(disk);
+      if (!data?.identity?.bootstrapRecord) return [];
+      return [{ node: machine, identity: data.identity, data, disk, isRunning: machine.running }];
+    },
+    network: () => ({ localAddresses: [address], connected: [{ address, netmask: "255.0.0.0" }] }),
+    onVerifying: () => {},
+    confirm: async () => true,
+    withStoppedNode: async (node, _status, change) => {
+      node.kill();
+      return change(disk);
+    },
+    ...overrides,
+  };
+  const program = cluster.addClient({ timeoutMs: cluster.electionTimeoutMs * 3 }, address);
+  try {
+    return await runRecovery(await program.connect(), cluster.key.cluster, host, overrides);
+  } finally {
+    program.kill();
+  }
+}
+
+/** Runs `raft backup` on a machine of its own, with `disk` as the backup's directory. */
+export async function backUpTo(
+  cluster: FaultyCluster,
+  disk: Disk,
+  onProgress: BackupOptions["onProgress"] = () => {},
+): ReturnType<typeof backUp> {
+  const program = cluster.addClient({ timeoutMs: cluster.electionTimeoutMs * 10 });
+  try {
+    return await backUp(await program.connect(), {
+      cluster: cluster.key.cluster,
+      runId: String(cluster.clients.length),
+      clock: program.process.clock,
+      signal: new AbortController().signal,
+      openDisk: () => disk,
+      onProgress,
+    });
+  } finally {
+    program.kill();
+  }
+}
