@@ -277,6 +277,14 @@ describe("the records of state machines", () => {
       expect(await fixture.mustRun([...log, ...flags])).toBe(lines.join(""));
   });
 
+  it("show a write to the key-value store as its key and value", async () => {
+    const { fixture, client } = await setUp();
+    await client.kv.put("color", "blue");
+    expect(await fixture.mustRun(["log", "--all"])).toMatch(/^\d+ {2}\(put color = blue\)$/m);
+    const json = await fixture.mustRun(["log", "--all", "--json"]);
+    expect(json).toMatch(/"name":"etcd","bytes":\d+,"command":"put color = blue"/);
+  });
+
   it("cannot be forged by sending the same bytes as an entry", async () => {
     const { fixture, client } = await setUp();
     const replica = await client.replicate("bank", NOTES);
