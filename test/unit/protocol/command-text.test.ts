@@ -1,6 +1,6 @@
 /** Tests the text that `raft log --all` and the web page show for commands. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { printable } from "../../../src/base/text.ts";
 import { formatEntryLine } from "../../../src/cli/output/entries.ts";
