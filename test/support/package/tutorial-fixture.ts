@@ -97,7 +97,7 @@ export class TutorialFixture {
     this.#compare(step, await this.#perform(step));
     if (!step.words.includes("leader")) return;
     // Press Enter only when a new leader has committed one of the program's commands.
-    await this.#machine.runUntil(["log", "--all"], /no-op.*\n.*: command/);
+    await this.#machine.runUntil(["log", "--all"], /no-op.*\n.*"counter": 1\)/);
     program.write("\n");
   }
 
