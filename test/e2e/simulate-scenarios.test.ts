@@ -10,7 +10,9 @@ import type { Recording, TraceEvent } from "../../src/trace/events.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const argsOf = (commandLine: string) => ["simulate", ...commandLine.split(" ")];
-const simulate = (commandLine: string) => createFixture().mustRun(argsOf(commandLine));
+// Figure 7 takes several seconds of CPU time, which a busy machine multiplies.
+const simulate = (commandLine: string) =>
+  createFixture().mustRun(argsOf(commandLine), { timeoutMs: 120_000 });
 
 /** Extracts the recording from the HTML of a page. */
 function recordingIn(html: string): Recording {
