@@ -278,8 +278,8 @@ describe("the records of state machines", () => {
   });
 
   it("show a write to the key-value store as its key and value", async () => {
-    const { fixture, client } = await setUp();
-    await client.kv.put("color", "blue");
+    const { fixture } = await setUp();
+    await fixture.mustRun(["kv", "put", "color", "blue", "--timeout", "30s"]);
     expect(await fixture.mustRun(["log", "--all"])).toMatch(/^\d+ {2}\(put color = blue\)$/m);
     const json = await fixture.mustRun(["log", "--all", "--json"]);
     expect(json).toMatch(/"name":"etcd","bytes":\d+,"command":"put color = blue"/);

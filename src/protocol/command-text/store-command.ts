@@ -83,6 +83,8 @@ function formatRange({ key, rangeEnd }: KeyRange): string {
 }
 
 function formatTxn({ compare, success, failure }: TxnRequest): string {
+  // `raft kv` sends even a plain put or deletion as a transaction.
+  if (compare.length === 0 && success.length === 1) return formatOperations(success);
   if (compare.length === 0) return `transaction: ${formatOperations(success)}`;
   const conditions = compare.map(formatCondition).join(" and ");
   const otherwise = failure.length === 0 ? "" : ` else ${formatOperations(failure)}`;

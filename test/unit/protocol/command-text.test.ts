@@ -44,6 +44,7 @@ const GET = { requestRange: range("a") as Partial<RangeRequest> as RangeRequest 
 
 const STORE_COMMANDS: [string, StoreCommand][] = [
   ["put color = blue", put("color", "blue")],
+  ["put a = 1", txn({ success: [PUT] })],
   ['put "a = b" = ""', put("a = b", "")],
   ["put é = \\x1b[2J\\n\\u202e", put("é", "\x1b[2J\n\u202e")],
   ["put a = k\\x00\\xff", put("a", "", { value: Uint8Array.of(0x6b, 0, 0xff) })],
@@ -64,7 +65,7 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
     txn({ compare: [where({ result: 1 }), where({ target: 3, result: 3 })] }),
   ],
   [
-    "transaction: delete b; (transaction: put a = 1)",
+    "transaction: delete b; (put a = 1)",
     txn({
       success: [
         { requestDeleteRange: range("b") },
