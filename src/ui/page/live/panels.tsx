@@ -65,7 +65,7 @@ export function StateMachinesPanel({
   );
 }
 
-/** Shows how full the key-value store is, and lists the services, with those that serve last. */
+/** Shows how full the key-value store is, and lists the services, the working ones last. */
 export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" | "store">) {
   const sorted = services.toSorted(
     (a, b) => Number(a.state === "serving") - Number(b.state === "serving"),
