@@ -1,7 +1,7 @@
 /**
  * Records the data directories that this user has chosen with `--data-dir`, so that clients find
- * those nodes too. Each record is a file named `HASH-HOST` that contains the path. A record is only
- * a hint, and the identity file in the directory says which node is there now.
+ * those nodes too. Each record is a file named `HASH-HOST` that contains "CLUSTER ID PATH". A
+ * record is only a hint, and the identity file in the directory says which node is there now.
  */
 
 import { createHash } from "node:crypto";
@@ -21,8 +21,14 @@ import { findStateDirectory, type HostEnvironment } from "./paths.ts";
 
 /** The folder's name is not a valid cluster name, so it cannot collide with a cluster's data. */
 const FOLDER_NAME = ".data-dirs";
-const MAX_PATH_BYTES = 4_096;
+const MAX_RECORD_BYTES = 8_192;
 const HASH_DIGITS = 16;
+
+/** A data directory, and the node that last ran in it. */
+export interface DirectoryRecord extends NodeDirectory {
+  /** The path of the record itself. */
+  readonly file: string;
+}
 
 /**
  * Records the absolute path of an existing data directory, and forgets those that were deleted.
@@ -30,18 +36,19 @@ const HASH_DIGITS = 16;
  */
 export function recordCustomDirectory(machine: HostEnvironment, directory: string): void {
   const state = findStateDirectory(machine);
-  if (state === null) return;
+  const identity = readStoredIdentity(directory);
+  if (state === null || identity === null) return;
+  const { cluster, id } = identity;
   const records = listRecords(machine);
-  if (records.some((record) => record.directory === directory)) return;
+  const existing = records.find((record) => record.directory === directory);
+  if (existing?.cluster === cluster && existing.id === id) return;
   const hash = createHash("sha256").update(directory).digest("hex").slice(0, HASH_DIGITS);
-  const suffix = `-${encodeURIComponent(hostname())}`;
+  const file = existing?.file ?? join(state, FOLDER_NAME, hash + hostSuffix());
   orNull(() => {
     makeDirectory(join(state, FOLDER_NAME));
-    writeFileAtomically(join(state, FOLDER_NAME, hash + suffix), Buffer.from(directory));
-    // Keep the records of other machines, which may share this home directory.
-    for (const record of records)
-      if (basename(record.file).slice(HASH_DIGITS) === suffix && !isDirectory(record.directory))
-        removeFile(record.file);
+    writeFileAtomically(file, Buffer.from(`${cluster} ${id} ${directory}`));
+    for (const record of listOwnRecords(machine))
+      if (!isDirectory(record.directory)) removeFile(record.file);
   });
 }
 
@@ -53,16 +60,26 @@ export function listCustomDirectories(machine: HostEnvironment): readonly NodeDi
   });
 }
 
-function listRecords(
-  machine: HostEnvironment,
-): readonly { readonly file: string; readonly directory: string }[] {
+/** Returns the records of this machine. Other machines may share the home directory. */
+export function listOwnRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
+  return listRecords(machine).filter(
+    ({ file }) => basename(file).slice(HASH_DIGITS) === hostSuffix(),
+  );
+}
+
+function hostSuffix(): string {
+  return `-${encodeURIComponent(hostname())}`;
+}
+
+function listRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
   const state = findStateDirectory(machine);
   if (state === null) return [];
   return listNames(join(state, FOLDER_NAME)).flatMap((name) => {
     const file = join(state, FOLDER_NAME, name);
-    const directory = new TextDecoder().decode(
-      orNull(() => readSmallFile(file, MAX_PATH_BYTES))?.bytes,
+    const text = new TextDecoder().decode(
+      orNull(() => readSmallFile(file, MAX_RECORD_BYTES))?.bytes,
     );
-    return directory === "" ? [] : { file, directory };
+    const [, cluster = "", id, directory] = /^(\S+) (\d+) (.+)$/s.exec(text) ?? [];
+    return directory === undefined ? [] : { file, cluster, id: Number(id), directory };
   });
 }

@@ -1,9 +1,11 @@
 /** Decides which of the nodes on this machine a `raft up` command refers to. */
 
+import { join } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { defaultCluster, LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { listOwnRecords } from "../../lookup/custom-directories.ts";
 import { findKey } from "../../lookup/key-file.ts";
 import { candidateClusters, listOwnNodes, type OwnNode } from "../../lookup/own-nodes.ts";
 import {
@@ -13,10 +15,12 @@ import {
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
 import { orNull } from "../../os/disk.ts";
-import { isSameFile } from "../../os/file-system.ts";
+import { fileIdentity, isSameFile } from "../../os/file-system.ts";
+import { openRealDisk } from "../../os/real-disk.ts";
+import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
-import { UsageError } from "../exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { readLocalIdentity } from "../host/local-nodes.ts";
 import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { hasOptionsFile, readOptionsFile } from "./options-file.ts";
@@ -35,6 +39,7 @@ export interface ChosenNode {
  * node in the default location. Returns null if there is no default location.
  *
  * @throws {UsageError} If several nodes match.
+ * @throws {CommandError} If the node's data directory has disappeared (`DATA_DIR_MISSING`).
  */
 export function chooseNode(
   id: NodeId | null,
@@ -64,8 +69,12 @@ export function chooseNode(
   const nodes = matching.filter((node) => clusters.includes(node.cluster));
   // Never guess a node whose options are unknown, because it might start without its cluster key.
   const known = nodes.find(({ directory }) => hasOptionsFile(directory));
-  if (known === undefined)
-    return { cluster, id, directory: userDataDirectory(machine, cluster, id) };
+  if (known === undefined) {
+    const directory = userDataDirectory(machine, cluster, id);
+    const isNew = !hasOptionsFile(directory) && readLocalIdentity(directory) === null;
+    if (isNew) checkNoDataIsMissing(id, named, machine);
+    return { cluster, id, directory };
+  }
   if (nodes.length === 1) return known;
   const commands = nodes.map((node) => formatStartCommand(node, context));
   throw new UsageError(
@@ -94,15 +103,61 @@ export function belongsToUnit(
 }
 
 /**
+ * Refuses to replace a node whose disk may merely not be mounted. The new node would lack the data
+ * and the cluster key, and several such nodes would bootstrap a second cluster.
+ *
+ * @param named - The cluster that the options name, or null.
+ */
+function checkNoDataIsMissing(
+  id: NodeId | null,
+  named: string | null,
+  machine: HostEnvironment,
+): void {
+  for (const record of listOwnRecords(machine)) {
+    const { cluster, directory, file } = record;
+    const isMeant = named === null ? cluster !== LOCAL_CLUSTER : cluster === named;
+    if (record.id !== id || !isMeant || belongsToUnit(record, machine)) continue;
+    const isWiped =
+      hasOptionsFile(directory) && fileIdentity(join(directory, IDENTITY_FILE)) === null;
+    if (isWiped || readLocalIdentity(directory) !== null) continue;
+    const message = advice(
+      `cannot start node ${id} of cluster "${cluster}", because its data in ${directory} is missing or unreadable (DATA_DIR_MISSING)\n` +
+        "If its disk is not mounted, mount it. If you have moved the data, add --data-dir DIR. To start an empty node instead, first make raft forget that directory:",
+      `${machine.platform === "win32" ? "del" : "rm"} ${shellQuote(file, machine.platform)}`,
+    );
+    throw new CommandError(message, EXIT.rejected);
+  }
+}
+
+/**
  * Lists the nodes with this ID that the user starts by hand. A node that has run in its default
  * directory hides any copy of itself elsewhere, such as a trial restore, even after a wipe.
  */
 function listUserNodes(id: NodeId | null, machine: HostEnvironment): readonly OwnNode[] {
-  return listOwnNodes(machine, () => false).filter((node) => {
-    if (node.id !== id || belongsToUnit(node, machine)) return false;
-    const home = userDataDirectory(machine, node.cluster, id);
-    return node.directory === home || (!hasOptionsFile(home) && readLocalIdentity(home) === null);
-  });
+  const homeOf = ({ cluster }: OwnNode): string => userDataDirectory(machine, cluster, id);
+  const nodes = listOwnNodes(machine, () => false).filter(
+    (node) => node.id === id && !belongsToUnit(node, machine),
+  );
+  const moved = nodes.filter(
+    (node) => node.directory !== homeOf(node) && hasLeft(node, homeOf(node)),
+  );
+  const atHome = nodes.filter(
+    (node) =>
+      node.directory === homeOf(node) && !moved.some(({ cluster }) => cluster === node.cluster),
+  );
+  return [...atHome, ...moved];
+}
+
+/** Reports whether a node's default directory has no log, and the node has since been a member
+ *  elsewhere. */
+function hasLeft({ identity }: OwnNode, home: string): boolean {
+  const atHome = readLocalIdentity(home);
+  if (atHome === null && !hasOptionsFile(home)) return true;
+  if (identity?.member !== true || (atHome !== null && atHome.bootstrapRecord !== null))
+    return false;
+  // The last change of a directory without an identity was its wipe.
+  const leftMs = atHome?.lastUsedMs ?? orNull(() => openRealDisk(home, false).modifiedMs("."));
+  return leftMs !== null && identity.lastUsedMs > leftMs;
 }
 
 /** Reports whether an option selected the node's cluster, or may have if the file is corrupt. */

@@ -1,6 +1,15 @@
 /** Tests how `raft up` combines the command line, the environment and the remembered options. */
 
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
@@ -49,7 +58,13 @@ class Machine {
     const { cluster } = key;
     const initialMembers = [{ id, incarnation: "ab".repeat(16) }];
     const bootstrapRecord = isBootstrapped ? { cluster, initialMembers, predecessor: null } : null;
-    createNodeDirectory(dataDir, { cluster, id, bootstrapRecord, lastUsedMs: ++this.#starts });
+    createNodeDirectory(dataDir, {
+      cluster,
+      id,
+      bootstrapRecord,
+      member: isBootstrapped,
+      lastUsedMs: ++this.#starts,
+    });
     saveOptions(resolved, ({ event }) => void this.events.push(event), resolved.context);
     if (dataDirArgument !== null) recordCustomDirectory(resolved.context.machine, dataDir);
     return dataDir;
@@ -202,6 +217,28 @@ describe("chooseNode", () => {
     await expect(machine.resolve("--id 2")).rejects.toThrow(
       /more than one node 2\n.*\n.* --id 2 --cluster lab\n.* --id 2 --cluster raft$/,
     );
+  });
+
+  it("starts no empty node while the data directory is missing, unless it is forgotten", async () => {
+    const machine = new Machine();
+    const directory = await machine.start("--id 2 --cluster lab --data-dir d");
+    renameSync(directory, `${directory}.unmounted`);
+    mkdirSync(directory);
+    const failure = await machine.recall("--id 2").catch(String);
+    expect(failure).toContain("DATA_DIR_MISSING");
+    await machine.resolve("--id 3");
+    await machine.resolve("--id 2 --cluster other");
+    rmSync(/ rm (\S+)$/.exec(failure)![1]!);
+    expect(await machine.recall("--id 2")).toBe("");
+  });
+
+  it.each(["abandoned", "wiped"])("follows a node out of its %s default directory", async (how) => {
+    const machine = new Machine();
+    const home = await machine.start("--id 2", { isBootstrapped: how === "wiped" });
+    if (how === "wiped") wipeDirectory(home);
+    utimesSync(home, 0, 0);
+    await machine.start("--id 2 --data-dir d --etcd");
+    expect(await machine.recall("--id 2")).toBe("--etcd 2379 --data-dir ~/d");
   });
 
   it("prefers the default directory to a trial copy, even after a wipe", async () => {
