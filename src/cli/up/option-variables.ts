@@ -10,6 +10,9 @@ import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
 
 type FlagName = keyof typeof FLAGS;
 
+/** The value of RAFT_PORT that Kubernetes gives every pod if there is a service named "raft". */
+const SERVICE_LINK = /^(tcp|udp):\/\//;
+
 /**
  * Returns a reader that takes each option that is not on the command line from its variable. A
  * variable is ignored if it is empty, or if the command line has an option that excludes it.
@@ -27,6 +30,7 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   for (const name of Object.keys(UP_FLAGS) as FlagName[]) {
     const variable = variableOf(name);
     const text = machine.environment[variable] ?? "";
+    if (name === "port" && SERVICE_LINK.test(text)) continue;
     const isAlreadyVisible = args.isSpecified(name) || FLAG_VARIABLES[name] === variable;
     if (text !== "" && !isAlreadyVisible && !excluded.includes(name))
       result = result.with(name, text, `the environment variable ${variable}`);

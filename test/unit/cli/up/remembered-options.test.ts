@@ -287,6 +287,11 @@ describe("withVariables", () => {
     await expect(machine.resolve("--id 1", { RAFT_ETCD: "1" })).rejects.toThrow("such as 2379");
   });
 
+  it("ignores the RAFT_PORT that Kubernetes sets for a service", async () => {
+    const { node } = await new Machine().resolve("--id 1", { RAFT_PORT: "udp://10.96.0.7:7401" });
+    expect(node.port).toBeNull();
+  });
+
   it.each(["RAFT_PORT", "RAFT_UI", "RAFT_DETACH"])("names an invalid %s", async (variable) => {
     await expect(new Machine().resolve("--id 1", { [variable]: "x" })).rejects.toThrow(variable);
   });
