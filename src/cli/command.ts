@@ -7,6 +7,7 @@ import type { HostEnvironment } from "../lookup/paths.ts";
 import type { Clock } from "../os/clock.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { TerminationSignal } from "../os/signals.ts";
+import type { ClusterKey } from "../transport/key.ts";
 import type { ArgumentReader } from "./args/argument-reader.ts";
 import type { FlagDefinition } from "./args/options.ts";
 import type { PositionalSyntax } from "./args/syntax.ts";
@@ -24,6 +25,8 @@ export interface CommandContext {
   readonly selfCommand: readonly string[];
   readonly version: string;
   readonly machine: HostEnvironment;
+  /** In a service of `raft up`, the cluster key of its parent, or null if the parent has none. */
+  readonly parentKey?: ClusterKey | null;
   readonly terminal: Terminal;
   readonly clock: Clock;
   /** An `AbortSignal` that is aborted by the first Ctrl-C, SIGTERM or SIGHUP. */

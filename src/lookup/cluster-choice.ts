@@ -3,7 +3,13 @@
 import { orNull } from "../os/disk.ts";
 import { checkAccess, isReadable } from "../os/file-system.ts";
 import { type ClusterKey, unauthenticatedKey } from "../transport/key.ts";
-import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
+import {
+  findKey,
+  type FoundKey,
+  installedClusters,
+  KEY_FILE_NAME,
+  serviceKeyPath,
+} from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
 
@@ -26,10 +32,23 @@ export interface ChosenCluster {
  * Determines the cluster and the key for a client. If there is no key file, the cluster is
  * unauthenticated.
  *
+ * @param loadedKey - The result of an earlier search for the specified cluster, which is null if
+ *   there was no key file. If it is given, only `reloadKey` reads files.
  * @throws In the same cases as {@link findClusterKey}.
  */
-export function chooseCluster(search: KeySearch, machine: HostEnvironment): ChosenCluster {
-  const { cluster, found } = findClusterKey(search, machine);
+export function chooseCluster(
+  search: KeySearch,
+  machine: HostEnvironment,
+  loadedKey?: ClusterKey | null,
+): ChosenCluster {
+  const { specifiedCluster, specifiedPath } = search;
+  const { cluster, found } =
+    loadedKey === undefined || specifiedCluster === null
+      ? findClusterKey(search, machine)
+      : {
+          cluster: specifiedCluster,
+          found: loadedKey && { key: loadedKey, path: specifiedPath ?? KEY_FILE_NAME },
+        };
   const key = found === null ? unauthenticatedKey(cluster) : { ...found.key, cluster };
   const reloadKey = (): ClusterKey | null => {
     // A missing or half-written key file must not downgrade a client to no authentication.

@@ -89,6 +89,11 @@ export class ParentLink implements ParentInfo {
     void this.#pipe.request("progress");
   }
 
+  /** See {@link ParentMethods.clusterKey}. Resolves with null if the parent is stopping. */
+  clusterKey(): Promise<string | null> {
+    return this.#pipe.request("clusterKey");
+  }
+
   /**
    * Requests the state of the parent's node. Resolves with null if the parent is stopping. While
    * the node is frozen, the promise stays pending and further calls share it.

@@ -24,6 +24,8 @@ export type ParentMethods = {
   readonly status: (status: ServiceStatus) => void;
   /** Announces that the service is completing work, although it may not respond to probes. */
   readonly progress: () => void;
+  /** Returns the parent's cluster key in the format of a key file, or "" if it has none. */
+  readonly clusterKey: () => string;
   /** Returns the state of the node. */
   readonly describeNode: (withMetrics: boolean) => unknown;
 };

@@ -24,6 +24,7 @@ export interface ProcessListener {
   readonly onLogLine: (line: string) => void;
   /** Called once, when the service has started. */
   readonly onStarted: () => void;
+  readonly clusterKey: ParentMethods["clusterKey"];
   readonly describeNode: ParentMethods["describeNode"];
 }
 
@@ -59,6 +60,7 @@ export class ServiceProcess {
     this.#pipe = new Pipe<ParentMethods, ServiceMethods>(child.stdout, child.stdin, {
       status: (status) => this.#handleStatus(status),
       progress: () => this.#detector.handleProgress(),
+      clusterKey: listener.clusterKey,
       describeNode: listener.describeNode,
     });
     this.#probe();

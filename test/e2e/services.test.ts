@@ -1,6 +1,6 @@
 /** Tests how `raft up` starts, probes and reports its services. */
 
-import { copyFileSync, rmSync, symlinkSync } from "node:fs";
+import { copyFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { ServiceReport } from "../../src/protocol/status-report.ts";
@@ -93,6 +93,15 @@ describe.skipIf(noProcReason())("the store service", () => {
     await client.kv.put("new", "value", TIMEOUT);
     expect(await client.kv.get("old", TIMEOUT)).toBeNull();
     expect(parent.lines.join("\n")).not.toMatch(/etcd\.(restarting|listening|failed)/);
+  });
+
+  it("starts with the node's cluster key after the key file has been moved", async () => {
+    const fixture = createFixture();
+    const [path, moved] = [join(fixture.directory, "a.key"), join(fixture.directory, "b.key")];
+    await fixture.mustRun(["key", "new", "--key-file", path]);
+    await fixture.up(1, "--size", "1", "--key-file", path).ready();
+    renameSync(path, moved);
+    await fixture.runUntil(["kv", "put", "color", "blue", "--key-file", moved], 0);
   });
 
   it("serves the node's clients although its etcd port is taken", async () => {

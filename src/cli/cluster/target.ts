@@ -62,7 +62,9 @@ export function readTarget(
     listCandidates: () => candidates ?? listOwnClusters(machine),
     isKeyOptional,
   };
-  const { cluster, key, found, reloadKey } = withLookupErrors(() => chooseCluster(search, machine));
+  const { cluster, key, found, reloadKey } = withLookupErrors(() =>
+    chooseCluster(search, machine, context.parentKey),
+  );
   const keyFileCluster = found?.key.cluster ?? null;
   // Suggested commands need no --cluster if they would choose this cluster by themselves. They find
   // the nodes of `raft up --local` only in the default location.

@@ -49,8 +49,8 @@ export const etcdCommand: RaftCommand = {
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
-  async run(args, context) {
-    const { parent, openLog } = prepareService(args, context);
+  async run(args, commandContext) {
+    const { parent, context, openLog } = await prepareService(args, commandContext);
     // Under `raft up`, the service opens only a port that is on its command line.
     const port =
       args.readPositional(args.positionals[0], parseEtcdPort) ??

@@ -44,8 +44,8 @@ export const httpCommand: RaftCommand = {
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
-  async run(args, context) {
-    const { parent, openLog } = prepareService(args, context);
+  async run(args, commandContext) {
+    const { parent, context, openLog } = await prepareService(args, commandContext);
     const address = args.readPositional(args.positionals[0], parseHttpAddress);
     args.throwIfInvalid();
     if (address === null) return 2;

@@ -105,8 +105,8 @@ async function startPage(
 }
 
 /** Serves the page for `raft up --ui`, which logs the address, until the parent process stops. */
-async function runAsChild(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
-  const { parent, openLog } = prepareService(args, context);
+async function runAsChild(args: ArgumentReader, commandContext: CommandContext): Promise<ExitCode> {
+  const { parent, context, openLog } = await prepareService(args, commandContext);
   const log = openLog(args.text("cluster"));
   const { server, service } = await startPage(null, parent, args, context);
   const { url, port } = server;

@@ -258,7 +258,8 @@ async function runNode(
     recordCustomDirectory(context.machine, options.dataDir);
   const { peers, listen, loopbackOnly } = options;
   const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
-  const inherited = { peers: [ownAddress, ...peers], loopbackOnly, logLevel };
+  const key = settings.keyPath === null ? null : options.key;
+  const inherited = { key, peers: [ownAddress, ...peers], loopbackOnly, logLevel };
   starting = services.start(settings.services, inherited, node).then(() => (starting = null));
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();

@@ -57,7 +57,12 @@ export async function runLocalCluster(
     log({ event: "node.already_running", message });
     return 0;
   }
-  const inherited = { peers: [], loopbackOnly: true, logLevel };
+  const inherited = {
+    key: settings.keyPath === null ? null : key,
+    peers: [],
+    loopbackOnly: true,
+    logLevel,
+  };
   const services = new Services(context, log);
   // The services must be listening when the nodes report that they are ready.
   await services.start(settings.services, inherited, null);

@@ -2,6 +2,7 @@
 
 import { checkParentBuild } from "../../os/same-build.ts";
 import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/child.ts";
+import { parseKeyFile } from "../../transport/key-file.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
@@ -11,6 +12,8 @@ import { dropLinesIfBlocked, type Logger, openLogger, readLogSettings } from "..
 export interface ServiceEnvironment {
   /** The connection to `raft up`, or null if the user has started the command. */
   readonly parent: ParentLink | null;
+  /** The context with which to open clients. It has the parent's cluster key. */
+  readonly context: CommandContext;
   /** Opens the service's log, once the name of its cluster is known. */
   readonly openLog: (cluster: string | null) => Logger;
 }
@@ -23,9 +26,12 @@ export function isChildService({ machine }: CommandContext): boolean {
 /**
  * Reads the log options, and connects to the parent process if there is one.
  *
- * @throws {CommandError} If the parent is another build (exit code 8).
+ * @throws {CommandError} If the parent is another build (exit code 8), or is already stopping (0).
  */
-export function prepareService(args: ArgumentReader, context: CommandContext): ServiceEnvironment {
+export async function prepareService(
+  args: ArgumentReader,
+  context: CommandContext,
+): Promise<ServiceEnvironment> {
   const logging = readLogSettings(args);
   // Open the JSON logger early, so that a startup error is also logged as JSON.
   if (logging.format === "json") openLogger({ ...logging, node: null, cluster: null }, context);
@@ -36,7 +42,11 @@ export function prepareService(args: ArgumentReader, context: CommandContext): S
     if (parent === null) dropLinesIfBlocked(options, context);
     return openLogger(options, context);
   };
-  return { parent, openLog };
+  if (parent === null) return { parent, context, openLog };
+  const keyText = await parent.clusterKey();
+  if (keyText === null) throw new CommandError("", EXIT.success);
+  const parsed = parseKeyFile(keyText);
+  return { parent, context: { ...context, parentKey: parsed.ok ? parsed.key : null }, openLog };
 }
 
 /**

@@ -14,6 +14,8 @@ import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
+import { formatKeyFile } from "../../transport/key-file.ts";
+import type { ClusterKey } from "../../transport/key.ts";
 import { FLAG_VARIABLES } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
@@ -37,6 +39,8 @@ export interface ServiceSettings {
 
 /** The settings that `raft up` passes on to each of its services. */
 interface InheritedSettings {
+  /** The cluster key that `raft up` has read from its key file, or null if it has none. */
+  readonly key: ClusterKey | null;
   /** The nodes to contact directly. */
   readonly peers: readonly string[];
   readonly loopbackOnly: boolean;
@@ -73,6 +77,7 @@ export class Services implements NodeServices {
         address,
         spawn: () => spawnService(service, inherited, node, this.#context),
         isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
+        clusterKey: () => (inherited.key === null ? "" : formatKeyFile(inherited.key)),
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
         ...relayLog(service, this.#log),
       };

@@ -41,6 +41,7 @@ async function start(options: Partial<HostOptions> = {}) {
       kind: "store",
       address: null,
       spawn: () => (children.push(spawn(process.execPath, [PROGRAM])), children.at(-1)!),
+      clusterKey: () => "",
       explainExit: (outcome) => outcome,
       ...{ onLogLine: console.error, onStarted: () => {}, describeNode: () => null },
       ...options,
