@@ -104,6 +104,15 @@ describe.skipIf(noProcReason())("the store service", () => {
     await fixture.runUntil(["kv", "put", "color", "blue", "--key-file", moved], 0);
   });
 
+  it("starts after the node's working directory has been deleted", async () => {
+    const fixture = createFixture();
+    const cwd = temporaryDirectory("cwd");
+    await fixture.start(["up", "--id", "1", "--size", "1"], { cwd }).ready();
+    rmSync(cwd, { recursive: true });
+    const { kv } = await fixture.client();
+    await kv.put("color", "blue", TIMEOUT);
+  });
+
   it("serves the node's clients although its etcd port is taken", async () => {
     const fixture = createFixture();
     await fixture.up(1, "--size", "1", "--etcd", String((await occupyPort()).port)).ready();

@@ -10,6 +10,7 @@ import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
 import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
 import type { NodeServices, RunningNode } from "../../node/types.ts";
+import { isSameFile } from "../../os/file-system.ts";
 import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
@@ -163,6 +164,8 @@ function spawnService(
       RAFT_LOG_LEVEL: logLevel,
       ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),
     },
+    // The runtime refuses to start in a deleted directory. All paths in the arguments are absolute.
+    ...(!isSameFile(".", context.machine.workingDirectory) && { cwd: "/" }),
     // Ctrl-C reaches only the parent, which stops the services first and the node second.
     detached: true,
   }) as ChildProcessWithoutNullStreams;
