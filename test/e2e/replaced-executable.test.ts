@@ -52,6 +52,17 @@ describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
     },
   );
 
+  it("is known to be another build before it starts, on a system without /proc", () => {
+    const script = `
+      import * as build from "${join(import.meta.dirname, "../../src/os/same-build.ts")}";
+      Object.defineProperty(process, "platform", { value: "darwin" });
+      const before = build.isExecutableReplaced();
+      process.execPath = "/bin/sh";
+      console.log(JSON.stringify([before, build.isExecutableReplaced()]));`;
+    const { stdout } = spawnSync(process.execPath, ["-e", script]);
+    expect(JSON.parse(String(stdout))).toEqual([false, true]);
+  });
+
   it("has its parent's name, and accepts only its parent's version, when run from source", () => {
     const script = `
       import * as build from "${join(import.meta.dirname, "../../src/os/same-build.ts")}";
