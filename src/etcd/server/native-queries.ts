@@ -52,6 +52,8 @@ export interface NativeQueriesDependencies {
   readonly results: Pick<RecentResults, "get" | "waitFor">;
   readonly polls: Pick<WatchPolls, "poll">;
   readonly leaseTimers: Pick<LeaseTimers, "remainingMs">;
+  /** Called for each query, because thousands of them can run without a pause. */
+  readonly onProgress?: (() => void) | undefined;
 }
 
 /** Serves batches of queries. Throughout this class, null tells the client to ask another
@@ -76,6 +78,7 @@ export class NativeQueries {
         // If the client knows a newer store, this server has yet to notice the deletion of its own.
         if (bytes >= BATCH_BYTES || query.storeId > storeId) return null;
         const reply = this.#isForThisStore(query) ? evaluate(query) : this.#error("storeReplaced");
+        this.#deps.onProgress?.();
         records[position]?.(failureOf(reply));
         if (reply === null) return null;
         const encoded = encode(replySchema, reply);

@@ -170,6 +170,7 @@ export class EtcdServer implements EtcdApi {
       results,
       polls: this.#polls,
       leaseTimers: this.#leaseTimers,
+      onProgress: options.onProgress,
     });
     this.#leaderMonitor = new LeaderMonitor(replica, clock, () => {
       for (const stream of this.#streams)

@@ -1,0 +1,29 @@
+/** Tests that a store service which is busy with the reads of `client.kv` does not look hung. */
+
+import { describe, expect, it, vi } from "vitest";
+import { encode } from "../../../../src/base/schema.ts";
+import {
+  NativeQueries,
+  type NativeQueriesDependencies,
+} from "../../../../src/etcd/server/native-queries.ts";
+import type { StoreReplica } from "../../../../src/etcd/server/replica.ts";
+import type { Store } from "../../../../src/etcd/store/store.ts";
+import { queryBatch } from "../../../../src/protocol/kv/queries.ts";
+import { stub } from "../../../support/stub.ts";
+
+describe("NativeQueries", () => {
+  it("reports progress for each query of a batch", async () => {
+    const onProgress = vi.fn<() => void>();
+    const deps = stub<NativeQueriesDependencies>({
+      replica: stub<StoreReplica>({ id: 2, read: async () => undefined as never }),
+      store: stub<Store>({ lease: () => null }),
+      meter: { start: () => () => {} },
+      leaseTimers: { remainingMs: () => 0 },
+      results: stub({}),
+      onProgress,
+    });
+    const query = { type: "lease", storeId: 2, id: 1n } as const;
+    await new NativeQueries(deps).handleBatch(encode(queryBatch, [query, query]));
+    expect(onProgress).toHaveBeenCalledTimes(2);
+  });
+});
