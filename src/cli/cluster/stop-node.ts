@@ -30,7 +30,8 @@ interface StopNodeOptions {
  * Stops a node and returns its ID.
  *
  * If the node runs on this machine, waits until its process has exited, so that the caller can
- * restart it. A local node that does not respond is stopped with a signal.
+ * restart it. A local node that does not respond, or whose cluster has been replaced, is stopped
+ * with a signal.
  *
  * @param kill - True to end the node immediately instead of shutting it down gracefully.
  * @throws {CommandError} With exit code 4 if a local node cannot be stopped or does not exit in
@@ -53,15 +54,21 @@ export async function stopNode(
       (identities.length === 0 ||
         identities.some((identity) => identity.incarnation === incarnation)),
   );
-  const unresponsiveNode = isResponding ? undefined : localNodes.find((node) => node.id === target);
-  if (unresponsiveNode !== undefined) {
-    const suspended = kill ? null : formatSuspended(unresponsiveNode.lock?.holder ?? null);
+  // A request for a superseded node could reach the successor's node with the same ID instead, as
+  // soon as the client discovers the successor.
+  const isSuperseded = identities.some(({ successors }) =>
+    successors.some(({ resumed }) => !resumed),
+  );
+  const nodeToSignal =
+    isResponding && !isSuperseded ? undefined : localNodes.find((node) => node.id === target);
+  if (nodeToSignal !== undefined) {
+    const suspended = kill ? null : formatSuspended(nodeToSignal.lock?.holder ?? null);
     if (suspended !== null)
       throw new CommandError(
         `cannot stop node ${target} gracefully because it is ${suspended}`,
         EXIT.notApplied,
       );
-    signalNode(unresponsiveNode, kill);
+    signalNode(nodeToSignal, kill);
   } else if (target !== "leader") {
     await client.stopNode(target, { kill }).catch((error: unknown) => {
       // A second cluster with the same name may have been discovered since the status was fetched.
