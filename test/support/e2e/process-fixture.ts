@@ -317,7 +317,7 @@ export class ProcessFixture {
     let lastOutput = "";
     const attempt = async () => {
       const { code, stdout, stderr } = await this.run(args);
-      lastOutput = stdout + stderr;
+      lastOutput = (stdout + stderr).slice(-4_000);
       return (typeof expected === "number" ? code === expected : expected.test(stdout)) && stdout;
     };
     const describe = () =>
