@@ -389,7 +389,7 @@ export class RequestRouter {
     return rejection(
       "forbidden",
       hasClientKey
-        ? "a client key only allows appending and reading; this operation requires the cluster key (the raft.key that the nodes use)"
+        ? "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)"
         : `a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on ${host}, or set up a cluster key`,
     );
   }

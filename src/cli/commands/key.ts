@@ -257,7 +257,7 @@ function formatRotationSteps(
 
 /**
  * Derives a client key from the cluster key and writes it to client.key. A client key allows
- * appending and reading, but not running or stopping a node.
+ * reading and writing data, but not running or stopping a node.
  */
 async function createClientKey(
   found: FoundKey | null,

@@ -200,7 +200,7 @@ describe("RequestRouter", () => {
     [
       "with a client key, and explains that the cluster key is required",
       false,
-      "a client key only allows appending and reading; this operation requires the cluster key (the raft.key that the nodes use)",
+      "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)",
     ],
   ])("rejects an admin request %s", (_, hasNodeKey, text) => {
     const response = responseTo(TRANSFER, { hasNodeKey, peers: { isAdmin: () => false } });
