@@ -78,7 +78,7 @@ export interface LogCondition {
 /** The corrupt parts of a survivor's log. */
 export interface LogCorruption {
   readonly files: readonly FileReport[];
-  /** True if a recovery without the corrupt entries is possible. */
+  /** True if `raft recover --discard-corrupt` can create a cluster from this log. */
   readonly isRecoverable: boolean;
   /** The index after the last corrupt entry. */
   readonly intactFrom: LogIndex;

@@ -23,7 +23,7 @@ export interface ProgramCall {
   readonly args: readonly unknown[];
 }
 
-/** One line of the program's output. A watch has any number of messages before it ends. */
+/** One line of the program's output. A watch prints "message" lines until it ends. */
 export interface ProgramReply {
   readonly id: number;
   readonly type: "result" | "message" | keyof typeof ERROR_CLASSES;

@@ -47,7 +47,8 @@ export function chooseNode(
   context: CommandContext,
 ): ChosenNode | null {
   const { machine } = context;
-  // An unusable key file is reported later, if the node turns out to need it.
+  // Read the cluster name from the key file. Ignore an invalid file here, because the chosen node
+  // may remember another one. If the node does use this file, its start reports the error.
   const keyCluster = orNull(() => findKey(args.text("key-file"), machine))?.key.cluster ?? null;
   const named = args.text("cluster") ?? (args.text("key-file") === null ? null : keyCluster);
   const cluster =

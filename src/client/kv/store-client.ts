@@ -321,7 +321,10 @@ function toLease(reply: StoreReply<"lease"> | null): KvLease {
   return { id: String(reply.id), ttlMs: reply.ttl * 1_000 };
 }
 
-/** Reports whether the cause of an error may end by itself. The only upgraded node may be down. */
+/**
+ * Reports whether an error may be temporary. `UPGRADE_REQUIRED` counts as temporary, because during
+ * a rolling upgrade the only node that can serve the store may be restarting.
+ */
 function isOutage(error: unknown): error is RaftError {
   if (!isRaftError(error) || isClusterReplaced(error)) return false;
   return (

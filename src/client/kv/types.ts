@@ -117,7 +117,10 @@ export interface KvTransactionResult extends KvWriteResult {
   readonly succeeded: boolean;
   /** One result for each operation that ran. */
   readonly results: readonly {
-    /** The entries that a get has read, or that a write with `previous` has replaced. */
+    /**
+     * For a get, the entries that it has read. For a put or a deletion with the option `previous`,
+     * the entries as they were before the operation. Otherwise empty.
+     */
     readonly entries: readonly KvEntry[];
     /** The number of keys that the operation has read, written or deleted. */
     readonly count: number;

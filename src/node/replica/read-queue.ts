@@ -93,7 +93,7 @@ export class ReadQueue {
   lastLeaderContactMs: MonotonicMs | null = null;
   readonly #deps: ReadQueueDependencies;
   readonly #pending = new Map<number, PendingRead>();
-  /** The number of pending reads of each reader that has any. */
+  /** The number of pending reads by reader. A reader without pending reads has no entry. */
   readonly #pendingCounts = new Map<Reader, number>();
   /** The time for the responses of one iteration, in which thousands of reads can get ready. */
   readonly #slice: TimeSlice;

@@ -36,8 +36,9 @@ export function formatCommand(
 /**
  * Formats the payload of a command for the web page: `put color = blue`, or `bank: { add: 5 }`.
  *
- * @param rows - The table of state machines. One that it lacks is shown by its ID.
- * @param maxLength - The limit in UTF-16 code units.
+ * @param rows - The known state machines. If the command's state machine is not among them, the
+ *   label shows its ID instead of its name.
+ * @param maxLength - The maximum length of the label, in UTF-16 code units.
  */
 export function formatCommandLabel(
   payload: Uint8Array,
