@@ -7,9 +7,12 @@ import type { LogIndex } from "../../base/types.ts";
 import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
 import type { LeaseAge, StoreLease } from "./lease-registry.ts";
-import type { StoreContents } from "./store.ts";
+import type { StoreContents, UpgradedContents } from "./store.ts";
 
-const FORMAT_VERSION = 1;
+/** The format that release 1.1.0 can read. A store writes it until its upgrade. */
+const FIRST_FORMAT = 1;
+/** The format of an upgraded store, whose header ends with named fields. */
+const UPGRADED_FORMAT = 2;
 /** The size at which a block ends, in bytes. The replica encodes one block at a time. */
 const BLOCK_BYTES = 256 * 1_024;
 
@@ -19,25 +22,16 @@ type SnapshotHeader = readonly [
   revision: Revision,
   compactRevision: Revision,
   leaseCount: number,
-  // The rest is present after the first checkpoint. Release 1.1.0 ignores it.
+  // In the first format, the next two are present after a checkpoint. Release 1.1.0 ignores them.
   checkpointIndex?: LogIndex,
   leaseAges?: Uint8Array,
+  upgraded?: UpgradedContents,
 ];
 
 /** Returns the values of a snapshot: a header, and blocks of leases and versions. */
 export function encodeSnapshot(contents: StoreContents): unknown[] {
-  const { clusterId, revision, compactRevision, leases, versions } = contents;
-  const header: SnapshotHeader = [
-    FORMAT_VERSION,
-    clusterId,
-    revision,
-    compactRevision,
-    leases.length,
-  ];
-  const { checkpointIndex, leaseAges } = contents;
-  const values: unknown[] = [
-    checkpointIndex === 0 ? header : [...header, checkpointIndex, encodeAges(leaseAges)],
-  ];
+  const { leases, versions } = contents;
+  const values: unknown[] = [encodeHeader(contents)];
   const writer = new BinaryWriter();
   for (const lease of leases) {
     writer.leaseId(lease.id);
@@ -59,12 +53,12 @@ export function encodeSnapshot(contents: StoreContents): unknown[] {
  * @throws {Error} If the values are not a snapshot that this release knows.
  */
 export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreContents {
-  if (!Array.isArray(header) || header[0] !== FORMAT_VERSION)
+  if (!Array.isArray(header) || (header[0] !== FIRST_FORMAT && header[0] !== UPGRADED_FORMAT))
     throw new Error(
       "Cannot load the snapshot of the key-value store: its format is unknown. " +
         "If a newer release of raft wrote the snapshot, upgrade this server.",
     );
-  const [, clusterId, revision, compactRevision, leaseCount, checkpointIndex = 0, ages] =
+  const [, clusterId, revision, compactRevision, leaseCount, checkpointIndex = 0, ages, upgraded] =
     header as unknown as SnapshotHeader;
   const leases: StoreLease[] = [];
   const versions: KeyValue[] = [];
@@ -75,7 +69,25 @@ export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreCo
     while (!reader.isAtEnd) versions.push(reader.keyValue());
   }
   const leaseAges = ages === undefined ? [] : decodeAges(ages);
-  return { clusterId, revision, compactRevision, leases, leaseAges, checkpointIndex, versions };
+  return {
+    clusterId,
+    revision,
+    compactRevision,
+    leases,
+    leaseAges,
+    checkpointIndex,
+    versions,
+    upgraded: upgraded ?? null,
+  };
+}
+
+function encodeHeader(contents: StoreContents): SnapshotHeader {
+  const { clusterId, revision, compactRevision, leases, checkpointIndex, upgraded } = contents;
+  const common = [clusterId, revision, compactRevision, leases.length] as const;
+  if (upgraded === null && checkpointIndex === 0) return [FIRST_FORMAT, ...common];
+  const ages = encodeAges(contents.leaseAges);
+  if (upgraded === null) return [FIRST_FORMAT, ...common, checkpointIndex, ages];
+  return [UPGRADED_FORMAT, ...common, checkpointIndex, ages, upgraded];
 }
 
 function encodeAges(ages: readonly LeaseAge[]): Uint8Array {

@@ -45,7 +45,15 @@ export interface StoreContents extends KeySpaceContents {
   /** The ages in the order of `leases`, or an empty list if they are unknown. */
   readonly leaseAges: readonly LeaseAge[];
   readonly checkpointIndex: LogIndex;
+  /** The state that release 1.1.0 does not know, or null before the store's upgrade. */
+  readonly upgraded: UpgradedContents | null;
 }
+
+/**
+ * The state that only an upgraded store has. A snapshot stores these fields by name and in one
+ * value, so each must keep its name, and be plain data of at most a few megabytes.
+ */
+export interface UpgradedContents {}
 
 /** The effects of one command. Later commands do not change this object. */
 export interface StoreChange {
@@ -178,7 +186,14 @@ export class Store {
     const { clusterId, checkpointIndex } = this;
     const leases = this.leases();
     const leaseAges = leases.map(({ id }) => this.leaseAge(id));
-    return { ...this.#keys.contents(), clusterId, leases, leaseAges, checkpointIndex };
+    return {
+      ...this.#keys.contents(),
+      clusterId,
+      leases,
+      leaseAges,
+      checkpointIndex,
+      upgraded: null,
+    };
   }
 
   /** Applies a command, and retains its byte arrays. A command that fails changes nothing. */

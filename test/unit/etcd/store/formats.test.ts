@@ -173,7 +173,7 @@ describe("a snapshot", () => {
 
   it("is rejected if its version is unknown", () => {
     const { definition } = new StoreFixture();
-    expect(() => definition.restore([[2, null, 1, -1, 0]])).toThrow(/upgrade this server/);
+    expect(() => definition.restore([[3, null, 1, -1, 0]])).toThrow(/upgrade this server/);
   });
 
   it("splits many leases and versions into small values", () => {
