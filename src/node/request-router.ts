@@ -9,8 +9,14 @@ import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import { decodeRequest, encodeResponse, packedPage } from "../protocol/request-codec.ts";
-import { isAdminRequest, isAppendRequest, type Request } from "../protocol/requests.ts";
+import {
+  type AppendRequest,
+  isAdminRequest,
+  isAppendRequest,
+  type Request,
+} from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
+import { reservedIdOf } from "../protocol/state-machines.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member, MembershipChange } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
@@ -24,6 +30,7 @@ import type { Caller, Emit } from "./events.ts";
 import { limitForOldClient } from "./old-clients.ts";
 import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
+import { mayAdministerStore } from "./replica/append-validation.ts";
 import type { Replica } from "./replica/replica.ts";
 import { type Respond, rejection } from "./responses.ts";
 import type { SelfDescription } from "./self-description.ts";
@@ -215,6 +222,9 @@ export class RequestRouter {
       return this.#deps.storeRelay.handleRequest(replica, request.body, respond, nowMs, from);
     const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
     if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
+    const refusal =
+      request.type === "stateMachineAppend" ? this.#checkStoreAccess(replica, from, request) : null;
+    if (refusal !== null) return respond(refusal);
     if (replica.core.role !== "leader") return forward();
     switch (request.type) {
       case "append":
@@ -242,6 +252,20 @@ export class RequestRouter {
       case "trim":
         return replica.handleRetentionRequest(request, respond);
     }
+  }
+
+  /** Returns a rejection if the sender lacks the permission for a command of the store, or null. */
+  #checkStoreAccess(
+    { core, log }: Replica,
+    from: Connection,
+    request: AppendRequest,
+  ): Response | null {
+    const storeId = reservedIdOf(log.state.summaryAt(core.commitIndex).stateMachines);
+    const isStore = (id: number): boolean => id === storeId;
+    // The leader trusts a forwarded request, and a lagging node may not know the store's ID yet.
+    const mayBeStore = (id: number): boolean => isStore(id) || id > core.commitIndex;
+    if (!mayAdministerStore(request, mayBeStore) || this.#deps.peers.isAdmin(from)) return null;
+    return mayAdministerStore(request, isStore) ? this.#forbidden(from) : rejection("busy");
   }
 
   /**

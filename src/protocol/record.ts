@@ -253,6 +253,21 @@ export function firstPayloadOf(payloads: Uint8Array): Uint8Array {
   return payloads.subarray(start, start + length);
 }
 
+/** Reports whether `test` accepts the offsets of any payload in an untrusted payload array. */
+export function somePayload(
+  payloads: Uint8Array,
+  test: (from: number, to: number) => boolean,
+): boolean {
+  for (let at = 5; at < payloads.length;) {
+    const length = payloadLength(payloads, at);
+    const from = at + payloadHeaderBytes(length);
+    at = from + length;
+    if (length < 0 || at > payloads.length) return false;
+    if (test(from, at)) return true;
+  }
+  return false;
+}
+
 /** Returns the length of the payload at `offset`, or -1 if its header is not canonical. */
 function payloadLength(bytes: Uint8Array, offset: number): number {
   if (offset + 2 > bytes.length) return -1;

@@ -144,7 +144,7 @@ describe("the error of a call", () => {
   it.each(["store", "disk"])("is etcd's for exceeded space if the %s is full", async (full) => {
     if (full === "store") {
       await wait(server.api.close());
-      etcd.limits = { ...etcd.limits, maxDataBytes: 100_000 };
+      etcd.limits = { ...etcd.limits, defaultQuotaBytes: 100_000 };
       server = await etcd.startServer();
     } else {
       for (const { disk } of etcd.sim.scenario.cluster.machines.values())

@@ -133,7 +133,7 @@ describe("client.kv", () => {
   });
 
   it("rejects bad input with a named error and a remedy, and changes nothing", async () => {
-    const { sim, kv } = await SimulatedKvFixture.start({ maxDataBytes: 1_000 });
+    const { sim, kv } = await SimulatedKvFixture.start({ defaultQuotaBytes: 1_000 });
     await sim.wait(Promise.all([kv.put("a", "1"), kv.put("a", "2"), kv.compact(3)]));
     const gets = numbered(129).map((get) => ({ get }));
     const calls = {

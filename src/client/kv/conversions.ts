@@ -106,6 +106,9 @@ export function toRangeQuery(
   return { type: "range", storeId: ANY_STORE, key, rangeEnd, revision, limit, keysOnly };
 }
 
+/** The query for the quota and the size of the store. */
+export const QUOTA_QUERY: StoreQuery<"quota"> = { type: "quota", storeId: ANY_STORE };
+
 /** Encodes a command, and throws `TOO_LARGE` if it exceeds the limit of a request. */
 export function toCommand(command: StoreCommand): Uint8Array {
   return withinLimit(encodeCommand(command));

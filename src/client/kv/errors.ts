@@ -3,7 +3,7 @@
 import { formatList } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { asParagraph } from "../../diagnostics/format.ts";
+import { asParagraph, formatSize } from "../../diagnostics/format.ts";
 import { formatToVersion, supportsFormat } from "../../protocol/format.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../protocol/kv/limits.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
@@ -45,7 +45,8 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
       return transactionTooLargeError();
     case "noSpace":
       return new RaftError("STORE_FULL", "the key-value store is full", {
-        advice: "Nothing was changed. Delete keys, and then retry. Reads and deletions still work.",
+        advice:
+          "Nothing was changed. Delete keys or raise the quota, and then retry. Reads and deletions still work.",
       });
     case "diskFull":
       return new RaftError(
@@ -102,6 +103,22 @@ export function requestTooLargeError(bytes: number): RaftError {
   const advice =
     "Nothing was changed. Split the data among several keys, and write them separately.";
   return new RaftError("TOO_LARGE", summary, { advice });
+}
+
+/** Returns the error for a write that a store accepts only after its upgrade. */
+export function notUpgradedError(): RaftError {
+  const summary =
+    "the key-value store still has the limits of raft 1.1.0, which do not allow this request";
+  const advice =
+    "Nothing was changed. Retry a few seconds after all members are running raft 1.2.0 or later. 'raft status' shows their versions.";
+  return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes: [] }, advice });
+}
+
+/** Returns the error for a quota that is below the size of the store. */
+export function quotaTooSmallError(quotaBytes: number): RaftError {
+  const summary = `cannot lower the quota to ${formatSize(quotaBytes)}: the store holds more than that`;
+  const advice = "Nothing was changed. Delete keys first, or choose a larger quota.";
+  return new RaftError("STORE_FULL", summary, { advice });
 }
 
 /** Returns the error for a transaction that has too many items, or covers too many keys. */

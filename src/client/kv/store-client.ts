@@ -1,7 +1,13 @@
 /** Implements `client.kv`. types.ts documents the methods. */
 
 import { sleep } from "../../os/clock.ts";
-import { MAX_LEASE_TTL_SECONDS, MIN_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
+import {
+  MAX_LEASE_TTL_SECONDS,
+  MAX_QUOTA_BYTES,
+  MIN_LEASE_TTL_SECONDS,
+  MIN_QUOTA_BYTES,
+  SIZE_LIMITS,
+} from "../../protocol/kv/limits.ts";
 import type { KeyRange } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
@@ -18,6 +24,7 @@ import type { TableAccess } from "../state-machine/table.ts";
 import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "../validation.ts";
 import {
   LEASE_OPTION,
+  QUOTA_QUERY,
   resultWithoutStore,
   REVISION_QUERY,
   toCommand,
@@ -32,7 +39,12 @@ import {
   toTransactionResult,
   toTxn,
 } from "./conversions.ts";
-import { futureRevisionError, leaseLostError, leaseNotFoundError } from "./errors.ts";
+import {
+  futureRevisionError,
+  leaseLostError,
+  leaseNotFoundError,
+  quotaTooSmallError,
+} from "./errors.ts";
 import type { CallLimits } from "./pending-calls.ts";
 import { QueryBatcher, type Served } from "./query-batcher.ts";
 import type {
@@ -47,6 +59,7 @@ import type {
   KvList,
   KvListOptions,
   KvPutOptions,
+  KvQuota,
   KvSelector,
   KvTransaction,
   KvTransactionResult,
@@ -262,6 +275,24 @@ export class StoreClient implements KvClient {
     if (storeId === ANY_STORE) return false;
     await this.#reads.send({ type: "snapshot", storeId }, "result", limits, SNAPSHOT_WAIT_MS);
     return true;
+  }
+
+  async quota(options: KvCallOptions = {}): Promise<KvQuota> {
+    const served = await this.#reads.send(QUOTA_QUERY, "quota", this.#begin(options));
+    if (served === null)
+      return { quotaBytes: SIZE_LIMITS.defaultQuotaBytes, dataBytes: 0, historyBytes: 0 };
+    const { quotaBytes, dataBytes, historyBytes } = served.reply;
+    return { quotaBytes, dataBytes, historyBytes };
+  }
+
+  async setQuota(quotaBytes: number, options: KvCallOptions = {}): Promise<void> {
+    checkArgument("quotaBytes", quotaBytes, integerBetween(MIN_QUOTA_BYTES, MAX_QUOTA_BYTES));
+    const command = toCommand({ type: "setQuota", quotaBytes });
+    try {
+      await this.#writer.write(command, "result", this.#begin(options), CREATING);
+    } catch (error) {
+      throw isRaftError(error, "STORE_FULL") ? quotaTooSmallError(quotaBytes) : error;
+    }
   }
 
   /** Checks the options of a call, and starts its timeout. */

@@ -325,4 +325,36 @@ export interface KvClient {
    * await client.kv.defragment();
    */
   defragment(options?: KvCallOptions): Promise<boolean>;
+
+  /**
+   * Returns the quota and the size of the store, or the default quota if there is no store yet.
+   *
+   * @example
+   * const { dataBytes, quotaBytes } = await client.kv.quota();
+   * console.log(`${quotaBytes - dataBytes} bytes are free`);
+   */
+  quota(options?: KvCallOptions): Promise<KvQuota>;
+
+  /**
+   * Changes the quota on all nodes, and creates the store if necessary. Every node holds the whole
+   * store in memory; `raft help etcd` says how much memory a quota needs.
+   *
+   * @param quotaBytes - From 8 MB to 2 GiB.
+   * @throws {RaftError} `PERMISSION_DENIED` without the cluster key, or `STORE_FULL` if the store
+   *   holds more than the new quota.
+   *
+   * @example
+   * await client.kv.setQuota(1_000_000_000);
+   */
+  setQuota(quotaBytes: number, options?: KvCallOptions): Promise<void>;
+}
+
+/** The quota and the size of the store. Each version and each lease counts 100 bytes extra. */
+export interface KvQuota {
+  /** The limit on `dataBytes`. */
+  readonly quotaBytes: number;
+  /** The size of the current keys, values and leases. */
+  readonly dataBytes: number;
+  /** The size of the old versions, which do not count toward the quota. */
+  readonly historyBytes: number;
 }

@@ -42,6 +42,7 @@ const METHOD_LABELS = {
   lease: "LeaseTimeToLive",
   result: "Write",
   snapshot: "Defragment",
+  quota: "Status",
 };
 
 /** The dependencies of `NativeQueries`. */
@@ -135,6 +136,10 @@ export class NativeQueries {
       case "result": {
         const result = results.get(query.index);
         return result === undefined ? null : this.#toReply(result, query.skip);
+      }
+      case "quota": {
+        const { isUpgraded, quotaBytes, dataBytes, historyBytes } = store;
+        return { type: "quota", isUpgraded, quotaBytes, dataBytes, historyBytes };
       }
       case "watch":
       case "snapshot":

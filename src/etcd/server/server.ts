@@ -76,6 +76,7 @@ import { LeaseTimers } from "./lease-timers.ts";
 import { NativeQueries } from "./native-queries.ts";
 import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
+import { upgradeEventually, upgradeNewStore } from "./upgrade.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { WatchPolls } from "./watch-polls.ts";
 import { WatchStream } from "./watch-stream.ts";
@@ -202,7 +203,9 @@ export class EtcdServer implements EtcdApi {
       allowReserved: true,
     });
     try {
+      await upgradeNewStore(replica, client, options.signal);
       await storeClusterId(replica, client, replicateOptions);
+      void upgradeEventually(replica, client, clock);
       // Create the server inside the read, so that it misses no command after those it has seen.
       const create = (store: Store) => (server = new EtcdServer(replica, store, results, options));
       return await replica.read(create, { stale: true });

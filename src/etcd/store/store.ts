@@ -21,14 +21,18 @@ import type {
   TxnResponse,
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
-import type { StoreCommand, StoreResult } from "../../protocol/kv/commands.ts";
+import {
+  requiresUpgrade,
+  type StoreCommand,
+  type StoreResult,
+} from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
 import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
-  MAX_TXN_READ_BYTES,
+  maxTxnReadBytes,
   MIN_LEASE_TTL_SECONDS,
   OVERHEAD_BYTES,
   type SizeLimits,
@@ -53,7 +57,9 @@ export interface StoreContents extends KeySpaceContents {
  * The state that only an upgraded store has. A snapshot stores these fields by name and in one
  * value, so each must keep its name, and be plain data of at most a few megabytes.
  */
-export interface UpgradedContents {}
+export interface UpgradedContents {
+  readonly quotaBytes: number;
+}
 
 /** The effects of one command. Later commands do not change this object. */
 export interface StoreChange {
@@ -78,6 +84,8 @@ export class Store {
   readonly #leases = new LeaseRegistry();
   #clusterId: string | null;
   #checkpointIndex: LogIndex;
+  /** The quota, or null before the upgrade. */
+  #quotaBytes: number | null;
   /** The revision that the writes of the current command get. */
   #writeRevision: Revision = 0;
   /** The lease that the current command has granted or renewed. */
@@ -91,6 +99,7 @@ export class Store {
     this.#keys = new KeySpace(contents);
     this.#clusterId = contents?.clusterId ?? null;
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
+    this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
     for (const [position, lease] of contents?.leases.entries() ?? [])
       this.#leases.set(lease, contents?.leaseAges[position] ?? UNKNOWN_AGE);
     for (const kv of contents?.versions ?? [])
@@ -117,6 +126,19 @@ export class Store {
     return this.#checkpointIndex;
   }
 
+  /**
+   * False while the store behaves exactly as in release 1.1.0. Until it is true, a server must
+   * propose no command that is unknown to that release.
+   */
+  get isUpgraded(): boolean {
+    return this.#quotaBytes !== null;
+  }
+
+  /** The limit on `dataBytes`. */
+  get quotaBytes(): number {
+    return this.#quotaBytes ?? this.#limits.maxDataBytes;
+  }
+
   /** The size of the current versions and the leases, in bytes. */
   get dataBytes(): number {
     return this.#keys.currentBytes + this.#leases.size * OVERHEAD_BYTES;
@@ -131,7 +153,7 @@ export class Store {
   usage(): Pick<StoreUsage, "dataBytes" | "quotaBytes" | "keys" | "leases"> {
     return {
       dataBytes: this.dataBytes,
-      quotaBytes: this.#limits.maxDataBytes,
+      quotaBytes: this.quotaBytes,
       keys: this.#keys.size,
       leases: this.#leases.size,
     };
@@ -192,7 +214,13 @@ export class Store {
       leases,
       leaseAges,
       checkpointIndex,
-      upgraded: null,
+      upgraded: this.isUpgraded ? this.#upgradedContents() : null,
+    };
+  }
+
+  #upgradedContents(): UpgradedContents {
+    return {
+      quotaBytes: this.quotaBytes,
     };
   }
 
@@ -205,6 +233,10 @@ export class Store {
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
+    // Every command that release 1.1.0 does not know upgrades the store, because the snapshots of
+    // that release could not hold its effect.
+    if (!this.isUpgraded && requiresUpgrade(command))
+      this.#quotaBytes = this.#limits.defaultQuotaBytes;
     const result = this.#execute(command, context);
     assert(
       typeof result !== "string" || this.revision === revision,
@@ -271,6 +303,12 @@ export class Store {
           this.#keys.compact(Math.max(context.index, this.#writeRevision));
         this.#clusterId = command.clusterId;
         return { header: this.#header() };
+      case "upgrade":
+        return { header: this.#header() };
+      case "setQuota":
+        if (command.quotaBytes < this.dataBytes) return "noSpace";
+        this.#quotaBytes = command.quotaBytes;
+        return { header: this.#header() };
     }
   }
 
@@ -280,7 +318,7 @@ export class Store {
 
   /** The number of bytes by which the data may grow. */
   get #freeBytes(): number {
-    return Math.max(0, this.#limits.maxDataBytes - this.dataBytes);
+    return Math.max(0, this.quotaBytes - this.dataBytes);
   }
 
   #check(operations: readonly RequestOp[]): EtcdErrorName | null {
@@ -313,7 +351,8 @@ export class Store {
   }
 
   #txn(request: TxnRequest): TxnResponse | EtcdErrorName {
-    if (readsMoreThan(this.#keys, request, MAX_TXN_READ_BYTES)) return "tooManyOperations";
+    if (readsMoreThan(this.#keys, request, maxTxnReadBytes(this.quotaBytes)))
+      return "tooManyOperations";
     const plan = planTxn(this.#keys, request);
     const error = this.#check(plan.operations);
     if (error !== null) return error;

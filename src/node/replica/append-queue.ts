@@ -38,7 +38,11 @@ import type { LogStore } from "../../storage/log/store.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
-import { mayMisuseReservedName, validateAppend } from "./append-validation.ts";
+import {
+  mayMisuseReservedName,
+  upgradesStoreTooEarly,
+  validateAppend,
+} from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
@@ -309,6 +313,9 @@ export class AppendQueue {
       const isFinal = mayMisuseReservedName(request, log.state.summaryAt(core.commitIndex));
       return isFinal ? rejection("forbidden", RESERVED_NAME_TEXT) : rejection("busy");
     }
+    // The rejection is not final, because the format may be raised before a retransmission arrives.
+    if (upgradesStoreTooEarly(request, log.state.summary))
+      return rejection("busy", "this command requires raft 1.2.0 or later on every member");
     const isSnapshot = request.type === "stateMachineAppend" && request.kind !== "command";
     if (!log.acceptsEntries || diskQuorum.isFull(isSnapshot)) return rejection("disk full");
     // Limit the unwritten records, because the followers can keep committing faster than the

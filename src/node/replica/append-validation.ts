@@ -1,9 +1,16 @@
 /** Checks an untrusted append request, so that every member can process the resulting record. */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { isStoreCommand } from "../../protocol/kv/commands.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { isAdminCommand, isStoreCommand, requiresUpgrade } from "../../protocol/kv/commands.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
-import { checkPayloads, minFormatOf, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
+import {
+  checkPayloads,
+  minFormatOf,
+  firstPayloadOf,
+  RECORD_KIND,
+  somePayload,
+} from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
 import {
   byteArrayIn,
@@ -56,4 +63,47 @@ export function mayMisuseReservedName(
   if (prefix?.version !== 0 || prefix.id !== reservedIdOf(summary.stateMachines)) return false;
   const bytes = request.kind === "command" ? byteArrayIn(payload.subarray(PREFIX_BYTES)) : null;
   return bytes === null || !isStoreCommand(bytes);
+}
+
+/** Reports whether a request would stop the store's servers of release 1.1.0 during an upgrade. */
+export function upgradesStoreTooEarly(
+  request: AppendRequest,
+  summary: Pick<LogSummary, "format" | "stateMachines">,
+): boolean {
+  if (summary.format >= VERSIONS_FORMAT) return false;
+  const storeId = reservedIdOf(summary.stateMachines);
+  return hasCommand(
+    request,
+    (id) => id === storeId,
+    (bytes) => bytes !== null && requiresUpgrade(bytes),
+  );
+}
+
+/**
+ * Reports whether an untrusted request may have a command of the store that needs the cluster key.
+ * Every value that is not encoded as the library encodes a `Uint8Array` counts, because MessagePack
+ * has other encodings from which a server would decode the same command.
+ *
+ * @param mayBeStore - Reports whether the state machine with an ID may be the store.
+ */
+export function mayAdministerStore(
+  request: AppendRequest,
+  mayBeStore: (id: LogIndex) => boolean,
+): boolean {
+  return hasCommand(request, mayBeStore, (bytes) => bytes === null || isAdminCommand(bytes));
+}
+
+/** Reports whether a command passes both tests. `testBytes` gets null if it is no byte array. */
+function hasCommand(
+  request: AppendRequest,
+  testId: (id: LogIndex) => boolean,
+  testBytes: (bytes: Uint8Array | null) => boolean,
+): boolean {
+  if (request.type !== "stateMachineAppend" || request.kind !== "command") return false;
+  const { payloads } = request;
+  return somePayload(payloads, (from, to) => {
+    const prefix = readPrefix(payloads, from, to);
+    if (prefix === null || !testId(prefix.id)) return false;
+    return testBytes(byteArrayIn(payloads.subarray(from + PREFIX_BYTES, to)));
+  });
 }

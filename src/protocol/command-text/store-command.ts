@@ -62,6 +62,10 @@ function formatDecoded(command: StoreCommand): string {
       return `lease checkpoint: ${command.elapsedMs}ms since index ${command.sinceIndex}`;
     case "setClusterId":
       return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
+    case "upgrade":
+      return "upgrade the store to release 1.2.0";
+    case "setQuota":
+      return `set the store's quota to ${command.quotaBytes} bytes`;
   }
 }
 

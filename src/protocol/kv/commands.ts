@@ -42,7 +42,11 @@ export type StoreCommand =
   /** Records that leases could be renewed for `elapsedMs` after `sinceIndex`, which is positive. */
   | { readonly type: "checkpoint"; readonly sinceIndex: LogIndex; readonly elapsedMs: number }
   /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
-  | { readonly type: "setClusterId"; readonly clusterId: string };
+  | { readonly type: "setClusterId"; readonly clusterId: string }
+  /** Replaces the limits and the snapshot format of release 1.1.0. Repeating it has no effect. */
+  | { readonly type: "upgrade" }
+  /** Changes the quota. Fails with "noSpace" if the store holds more than the new quota. */
+  | { readonly type: "setQuota"; readonly quotaBytes: number };
 
 /** The response to each type of command. Of each header, the store sets only the revision. */
 export interface StoreResponses {
@@ -56,6 +60,8 @@ export interface StoreResponses {
   readonly expire: EmptyResponse;
   readonly checkpoint: EmptyResponse;
   readonly setClusterId: EmptyResponse;
+  readonly upgrade: EmptyResponse;
+  readonly setQuota: EmptyResponse;
 }
 
 /** The result of a command: its response, or the name of an error if it has had no effect. */
@@ -77,7 +83,13 @@ const CODE = {
   /** An expiry with a negative index. That matches no lease, so release 1.1.0 ignores it. */
   checkpoint: 9,
   setClusterId: 10,
+  /** The first code that release 1.1.0 does not know. */
+  upgrade: 11,
+  setQuota: 12,
 } as const;
+
+/** The codes of the commands that a node accepts only from a client with the cluster key. */
+const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota]);
 
 /**
  * The limit on the integers that `isStoreCommand` decodes. It allows 16 for each item in the three
@@ -213,6 +225,11 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
     case "setClusterId":
       writer.bytes(new TextEncoder().encode(command.clusterId));
       break;
+    case "upgrade":
+      break;
+    case "setQuota":
+      writer.integer(command.quotaBytes);
+      break;
   }
   return writer.take();
 }
@@ -237,8 +254,24 @@ export function decodeCommand(encoded: Uint8Array): StoreCommand {
   }
 }
 
-/** Reports whether untrusted bytes are exactly one command that a server could have encoded. */
+/** Reports whether a command, or its untrusted encoding, would stop a server of release 1.1.0. */
+export function requiresUpgrade(command: StoreCommand | Uint8Array): boolean {
+  return (command instanceof Uint8Array ? codeOf(command) : CODE[command.type]) >= CODE.upgrade;
+}
+
+/** Reports whether untrusted bytes may be a command that needs the cluster key. */
+export function isAdminCommand(encoded: Uint8Array): boolean {
+  return ADMIN_CODES.has(codeOf(encoded));
+}
+
+/** Returns the code of a command. Every code fits into the six low bits of the first byte. */
+function codeOf(encoded: Uint8Array): number {
+  return (encoded[0] ?? 0) & 0x3f;
+}
+
+/** Reports whether untrusted bytes are exactly one of the commands that release 1.1.0 knows. */
 export function isStoreCommand(encoded: Uint8Array): boolean {
+  if (requiresUpgrade(encoded)) return false;
   try {
     const reader = new BinaryReader(encoded, MAX_COMMAND_INTEGERS);
     const command = readCommand(reader);
@@ -280,6 +313,10 @@ export function readCommand(reader: BinaryReader): StoreCommand {
     }
     case CODE.setClusterId:
       return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
+    case CODE.upgrade:
+      return { type: "upgrade" };
+    case CODE.setQuota:
+      return { type: "setQuota", quotaBytes: reader.integer() };
     default:
       throw new RangeError(`the command code ${code} is unknown`);
   }

@@ -10,10 +10,18 @@
 export const MAX_TXN_OPERATIONS = 128;
 
 /**
- * The size of the versions that the key ranges of one transaction may cover, in bytes. It is enough
- * to compare, read and delete all keys of a full store.
+ * Returns the size of the versions that the key ranges of one transaction may cover, in bytes. It
+ * is enough to compare, read and delete all keys of a full store.
  */
-export const MAX_TXN_READ_BYTES = 150_000_000;
+export function maxTxnReadBytes(quotaBytes: number): number {
+  return Math.max(150_000_000, 3 * quotaBytes);
+}
+
+/** The smallest quota, in bytes. It has room for five of the largest requests. */
+export const MIN_QUOTA_BYTES = 8_000_000;
+
+/** The largest quota, in bytes. It equals etcd's default. */
+export const MAX_QUOTA_BYTES = 2 ** 31;
 
 /**
  * The largest request, both as uncompressed Protocol Buffers and as a command, in bytes. It fits
@@ -32,8 +40,10 @@ export const OVERHEAD_BYTES = 100;
 
 /** The limits on the size of a store, in bytes. */
 export interface SizeLimits {
-  /** The size of the current versions and the leases beyond which growth is rejected. */
+  /** The limit on the current versions and the leases until the store is upgraded. */
   readonly maxDataBytes: number;
+  /** The limit on the current versions and the leases from the upgrade until `setQuota`. */
+  readonly defaultQuotaBytes: number;
   /** The size of the superseded versions and tombstones beyond which a write compacts them. */
   readonly maxHistoryBytes: number;
   /** The most history that an automatic compaction retains. */
@@ -43,6 +53,7 @@ export interface SizeLimits {
 /** The limits of the state machine `etcd`. Only tests use other values. */
 export const SIZE_LIMITS: SizeLimits = {
   maxDataBytes: 48_000_000,
+  defaultQuotaBytes: 512_000_000,
   maxHistoryBytes: 16_000_000,
   retainedHistoryBytes: 8_000_000,
 };

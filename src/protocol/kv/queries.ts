@@ -90,6 +90,8 @@ const query = variants({
   watch: [4, { storeId: uint, ...keyRange, ...watchPosition }],
   /** Writes a snapshot. It must be alone in its batch. */
   snapshot: [5, { storeId: uint }],
+  /** Reads the quota and the size of the store, linearizably. */
+  quota: [6, { storeId: uint }],
 });
 
 /** A query of the given type. */
@@ -118,6 +120,8 @@ export const reply = variants({
   lease: [3, { id: leaseId, ttl: uint, remainingMs: uint }],
   /** The changed keys, and the position of the next query. A deleted key has the version 0. */
   events: [4, { kvs: keyValues, ...watchPosition }],
+  /** `isUpgraded` is false while the store accepts only the commands of release 1.1.0. */
+  quota: [5, { isUpgraded: bool, quotaBytes: uint, dataBytes: uint, historyBytes: uint }],
 });
 
 /** A reply of the given type. */

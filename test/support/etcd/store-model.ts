@@ -140,6 +140,8 @@ export class StoreModel {
           this.revision = this.compactRevision = index;
         this.#clusterId = command.clusterId;
         return {};
+      default:
+        throw new Error(`the model knows only the commands of release 1.1.0, not ${command.type}`);
     }
   }
 

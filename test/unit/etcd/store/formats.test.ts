@@ -114,7 +114,7 @@ describe("a command", () => {
   });
 
   it.each([
-    ["an unknown code", fromHex("0b")],
+    ["an unknown code", fromHex("3f")],
     ["an unknown operation", fromHex("03 00 01 05 00 00")],
     ["an unknown field", fromHex("02 09 0161")],
     ["extra bytes", fromHex("05 01 00")],
