@@ -27,6 +27,7 @@ import {
   type StoreResult,
 } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
+import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
 import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
@@ -59,6 +60,7 @@ export interface StoreContents extends KeySpaceContents {
  */
 export interface UpgradedContents {
   readonly quotaBytes: number;
+  readonly history: HistoryRetentionState;
 }
 
 /** The effects of one command. Later commands do not change this object. */
@@ -82,6 +84,7 @@ export class Store {
   readonly #limits: SizeLimits;
   readonly #keys: KeySpace;
   readonly #leases = new LeaseRegistry();
+  readonly #history: HistoryRetention;
   #clusterId: string | null;
   #checkpointIndex: LogIndex;
   /** The quota, or null before the upgrade. */
@@ -100,6 +103,7 @@ export class Store {
     this.#clusterId = contents?.clusterId ?? null;
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
     this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
+    this.#history = new HistoryRetention(limits, contents?.upgraded?.history);
     for (const [position, lease] of contents?.leases.entries() ?? [])
       this.#leases.set(lease, contents?.leaseAges[position] ?? UNKNOWN_AGE);
     for (const kv of contents?.versions ?? [])
@@ -221,6 +225,7 @@ export class Store {
   #upgradedContents(): UpgradedContents {
     return {
       quotaBytes: this.quotaBytes,
+      history: this.#history.state,
     };
   }
 
@@ -243,18 +248,29 @@ export class Store {
       "a command that failed has written a revision",
     );
     const events = this.revision === revision ? [] : [...this.eventsFrom(revision + 1)];
-    // Only the history from before the command counts, so the new revision is never compacted, even
-    // if it is a huge deletion. A watch that was up to date therefore misses nothing.
-    if (events.length > 0 && historyBytes > this.#limits.maxHistoryBytes) {
-      const excessBytes = historyBytes - this.#limits.retainedHistoryBytes;
-      this.#keys.compact(this.#keys.revisionThatFrees(excessBytes));
-    }
+    if (events.length > 0) this.#compactAfterWrite(revision, historyBytes, context);
     const change = {
       events,
       renewedLease: this.#renewedLease,
       removedLeaseId: this.#removedLeaseId,
     };
     return { result, change };
+  }
+
+  /**
+   * Compacts automatically, given the revision and the size of the history before a write. The new
+   * revision is never compacted, even if it is a huge deletion. A watch that was up to date
+   * therefore misses nothing.
+   */
+  #compactAfterWrite(revision: Revision, historyBytes: number, { timeMs }: ApplyContext): void {
+    if (this.isUpgraded) {
+      this.#history.handleWrite(revision, timeMs);
+      const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
+      if (target !== null) this.#keys.compact(target);
+    } else if (historyBytes > this.#limits.maxHistoryBytes) {
+      const excessBytes = historyBytes - this.#limits.retainedHistoryBytes;
+      this.#keys.compact(this.#keys.revisionThatFrees(excessBytes));
+    }
   }
 
   #execute(command: StoreCommand, context: ApplyContext): StoreResult {

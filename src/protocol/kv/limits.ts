@@ -44,10 +44,12 @@ export interface SizeLimits {
   readonly maxDataBytes: number;
   /** The limit on the current versions and the leases from the upgrade until `setQuota`. */
   readonly defaultQuotaBytes: number;
-  /** The size of the superseded versions and tombstones beyond which a write compacts them. */
+  /** The size of the superseded versions and tombstones up to which no write compacts them. */
   readonly maxHistoryBytes: number;
-  /** The most history that an automatic compaction retains. */
+  /** The most history that an automatic compaction retains until the store is upgraded. */
   readonly retainedHistoryBytes: number;
+  /** The size beyond which an upgraded store compacts recent history, as a share of the quota. */
+  readonly historyShare: number;
 }
 
 /** The limits of the state machine `etcd`. Only tests use other values. */
@@ -56,4 +58,5 @@ export const SIZE_LIMITS: SizeLimits = {
   defaultQuotaBytes: 512_000_000,
   maxHistoryBytes: 16_000_000,
   retainedHistoryBytes: 8_000_000,
+  historyShare: 0.25,
 };

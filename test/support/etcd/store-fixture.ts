@@ -100,6 +100,8 @@ export class StoreFixture {
   store: Store;
   /** The log index of the latest command. */
   index = 10;
+  /** The log's timestamp of the next command. */
+  timeMs = 1_700_000_000_000;
   /** The effects of the latest command. */
   change!: StoreChange;
 
@@ -114,7 +116,7 @@ export class StoreFixture {
   /** Applies a command at the next index. */
   apply<Command extends StoreCommand>(command: Command): StoreResult<Command["type"]> {
     const decoded = decodeValue(encodeValue("command", encodeCommand(command))) as Uint8Array;
-    const context = { index: ++this.index, timeMs: 1_700_000_000_000 };
+    const context = { index: ++this.index, timeMs: this.timeMs };
     return this.definition.apply(this.store, decoded, context) as StoreResult<Command["type"]>;
   }
 

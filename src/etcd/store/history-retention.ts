@@ -1,0 +1,91 @@
+/**
+ * Decides when an upgraded store compacts its history. README.md states the rules.
+ *
+ * The age of a revision comes from the timestamps in the log, so all replicas agree on it. Those
+ * timestamps can jump, so the age is not a difference of two of them. Instead, a write records a
+ * mark if ten seconds have passed since the previous mark, and the age is the number of later
+ * marks. A jump of any size adds at most one mark.
+ */
+
+import type { WallMs } from "../../base/types.ts";
+import type { SizeLimits } from "../../protocol/kv/limits.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
+import type { KeySpace } from "./key-space.ts";
+
+const MARK_INTERVAL_MS = 10_000;
+/** The marks after which a revision is old: ten minutes, and six more to allow for clock jumps. */
+const RETAINED_MARKS = 66;
+/** The least and the most that one write compacts, as shares of `maxHistoryBytes`. */
+const MIN_STEP_SHARE = 1 / 64;
+const MAX_STEP_SHARE = 1 / 4;
+
+/** The state of a `HistoryRetention`. Snapshots contain it, so the names must not change. */
+export interface HistoryRetentionState {
+  /** The revision that was current at each of the latest marks, oldest first. */
+  readonly marks: readonly Revision[];
+  /** The log's time from which the next mark is counted. */
+  readonly markedMs: WallMs;
+  /** The size of an imported history, which is added to the budget until that history is old. */
+  readonly importedBytes: number;
+}
+
+const INITIAL_STATE: HistoryRetentionState = { marks: [], markedMs: 0, importedBytes: 0 };
+
+/** The automatic compaction of one store. */
+export class HistoryRetention {
+  readonly #limits: SizeLimits;
+  #state: HistoryRetentionState;
+
+  constructor(limits: SizeLimits, state = INITIAL_STATE) {
+    this.#limits = limits;
+    this.#state = state;
+  }
+
+  /** The current state, which later calls do not change. */
+  get state(): HistoryRetentionState {
+    return this.#state;
+  }
+
+  /** Treats an imported history as if the next write created it, and exempts it from the budget. */
+  protect(importedBytes: number): void {
+    this.#state = { ...INITIAL_STATE, importedBytes };
+  }
+
+  /** Records that a write at `timeMs` has superseded `revision` as the current revision. */
+  handleWrite(revision: Revision, timeMs: WallMs): void {
+    const { marks, markedMs, importedBytes } = this.#state;
+    // If the clock was set back, count from its new time, or else no revision would become old.
+    if (timeMs < markedMs) this.#state = { ...this.#state, markedMs: timeMs };
+    if (timeMs < markedMs + MARK_INTERVAL_MS) return;
+    this.#state = {
+      marks: [...marks.slice(-RETAINED_MARKS), revision],
+      markedMs: timeMs,
+      importedBytes: marks.length < RETAINED_MARKS ? importedBytes : 0,
+    };
+  }
+
+  /**
+   * Returns the revision at which a write compacts the store, or null if it compacts nothing.
+   *
+   * @param historyBytes - The size of the history before the write.
+   */
+  nextCompaction(
+    keys: Pick<KeySpace, "compactRevision" | "revisionThatFrees">,
+    historyBytes: number,
+    quotaBytes: number,
+  ): Revision | null {
+    const { maxHistoryBytes, historyShare } = this.#limits;
+    const { marks, importedBytes } = this.#state;
+    const stepToward = (targetBytes: number): Revision | null => {
+      const excessBytes = historyBytes - targetBytes;
+      if (excessBytes <= MIN_STEP_SHARE * maxHistoryBytes) return null;
+      return keys.revisionThatFrees(Math.min(excessBytes, MAX_STEP_SHARE * maxHistoryBytes));
+    };
+    const budgetBytes = Math.max(maxHistoryBytes, historyShare * quotaBytes) + importedBytes;
+    const byBudget = stepToward(budgetBytes);
+    if (byBudget !== null) return byBudget;
+    if (marks.length <= RETAINED_MARKS || marks[0]! <= keys.compactRevision) return null;
+    const byAge = stepToward(maxHistoryBytes);
+    return byAge === null ? null : Math.min(byAge, marks[0]!);
+  }
+}

@@ -1,0 +1,80 @@
+/** Tests the automatic compaction of an upgraded store, at a thousandth of the real sizes. */
+
+import { describe, expect, it } from "vitest";
+import { HistoryRetention } from "../../../../src/etcd/store/history-retention.ts";
+import { SIZE_LIMITS } from "../../../../src/protocol/kv/limits.ts";
+import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
+
+const LIMITS = { defaultQuotaBytes: 512_000, maxHistoryBytes: 16_000, retainedHistoryBytes: 8_000 };
+const YEAR_MS = 365 * 86_400_000;
+
+function upgraded(): StoreFixture {
+  const fixture = new StoreFixture(LIMITS);
+  fixture.apply({ type: "upgrade" });
+  return fixture;
+}
+
+/** Overwrites a key with versions of `size` bytes, and returns the number of retained revisions. */
+function overwrite(fixture: StoreFixture, count: number, intervalMs: number, size = 101): number {
+  for (let written = 0; written < count; written++) {
+    fixture.timeMs += intervalMs;
+    fixture.put("k", ".".repeat(size - 101));
+  }
+  return fixture.store.revision - Math.max(1, fixture.store.compactRevision);
+}
+
+describe("the history of an upgraded store", () => {
+  it.each([
+    ["runs evenly", 0],
+    ["jumps forward by a year", YEAR_MS],
+    ["jumps back by a year", -YEAR_MS],
+  ])("covers ten to twelve minutes if the clock %s", (_, jumpMs) => {
+    const fixture = upgraded();
+    overwrite(fixture, 800, 1_000);
+    fixture.timeMs += jumpMs;
+    const seconds = Array.from({ length: 800 }, () => overwrite(fixture, 1, 1_000));
+    expect(Math.min(...seconds)).toBeGreaterThanOrEqual(600);
+    expect(Math.max(...seconds)).toBeLessThanOrEqual(720);
+  });
+
+  it("is the same on a replica that starts from snapshots", () => {
+    const [running, restarted] = [upgraded(), upgraded()];
+    for (let round = 0; round < 30; round++) {
+      restarted.reload();
+      expect(overwrite(restarted, 13, 3_000)).toBe(overwrite(running, 13, 3_000));
+    }
+    expect(running.store.compactRevision).toBeGreaterThan(0);
+  });
+
+  it("is never shorter than in release 1.1.0, however old it is", () => {
+    const [before, after] = [new StoreFixture(LIMITS), upgraded()];
+    for (let round = 0; round < 600; round++) {
+      const size = round % 97 === 0 ? 5_000 : 101;
+      expect(overwrite(after, 1, YEAR_MS, size)).toBeGreaterThanOrEqual(
+        overwrite(before, 1, YEAR_MS, size),
+      );
+    }
+  });
+
+  it("stays within a quarter of the quota, and follows a lower quota in small steps", () => {
+    const fixture = upgraded();
+    // The newest revision is retained in addition to the budget.
+    expect(overwrite(fixture, 300, 1, 1_000)).toBe(129);
+    fixture.apply({ type: "setQuota", quotaBytes: 100_000 });
+    expect(overwrite(fixture, 1, 1, 1_000)).toBe(126);
+    expect(overwrite(fixture, 50, 1, 1_000)).toBe(26);
+  });
+});
+
+describe("HistoryRetention", () => {
+  it("retains an imported history beyond the budget until it is old", () => {
+    const retention = new HistoryRetention(SIZE_LIMITS);
+    const keys = { compactRevision: -1, revisionThatFrees: () => 7 };
+    retention.protect(300e6);
+    const targets = Array.from({ length: 720 }, (_, second) => {
+      retention.handleWrite(100 + second, YEAR_MS + second * 1_000);
+      return retention.nextCompaction(keys, 300e6, 512e6);
+    });
+    expect(targets.indexOf(7)).toBeGreaterThanOrEqual(600);
+  });
+});
