@@ -142,6 +142,12 @@ const RESTRICTIONS: readonly Restriction[] = [
     paths: ["server.ts", "../test/", "../build/"],
   },
   {
+    message: "Only the etcd transport may load Protocol Buffers, so that the library stays small.",
+    except: ["etcd/transport/", "protocol/kv/proto/"],
+    modules: { regex: "^@bufbuild/|_pb\\.ts$" },
+    allowTypeImports: true,
+  },
+  {
     message: "Take the version as a parameter.",
     except: ["cli/", "library/"],
     paths: ["../package.json"],
@@ -212,7 +218,7 @@ function overrideFor(path: string) {
     relative(dirname(`/src/${glob}`), `/src/${target}`) + (target.endsWith("/") ? "/**" : "");
   const patterns = restrictions.flatMap(({ message, paths, modules, allowTypeImports = false }) => [
     ...(paths ? [{ message, group: paths.map(toPattern), allowTypeImports }] : []),
-    ...(modules ? [{ message, ...modules }] : []),
+    ...(modules ? [{ message, ...modules, allowTypeImports }] : []),
   ]);
   const properties = restrictions.flatMap(({ message, properties: names = [] }) =>
     names.map((name) => {

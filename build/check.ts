@@ -24,7 +24,11 @@ const checks: [name: string, command: string[]][] = [
     "architecture",
     [process.execPath, "--bun", bin("oxlint"), "-c", "build/architecture.ts", "src"],
   ],
-  ["format", [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md"]],
+  [
+    "format",
+    [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md", "!**/*_pb.ts"],
+  ],
+  ["generated code", [process.execPath, "build/generate.ts", "--check"]],
   ["unused exports", [bin("knip"), "--config", "build/knip.json", "--no-progress"]],
   ["project rules", [...vitest, "--config", "test/vitest.config.ts", "test/project/tidy.test.ts"]],
 ];

@@ -16,11 +16,11 @@ function run(tool: string, ...args: string[]): void {
 }
 
 run("oxlint", "-c", "build/oxlint.json", "--type-aware", "--fix");
-run("oxfmt", "-c", "build/oxfmt.json", "!**/*.md");
+run("oxfmt", "-c", "build/oxfmt.json", "!**/*.md", "!**/*_pb.ts");
 
 for (const folder of folders) {
   for (const name of readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })) {
-    if (!/\.tsx?$/.test(name)) continue;
+    if (!/\.tsx?$/.test(name) || name.endsWith("_pb.ts")) continue;
     const file = join(root, folder, name);
     const text = readFileSync(file, "utf8");
     const wrapped = wrapComments(text);

@@ -36,6 +36,8 @@ export interface EtcdCall {
   readonly requiresLeader: boolean;
   /** The time that the client is willing to wait, in milliseconds. Null if it has set no limit. */
   readonly timeoutMs: number | null;
+  /** A signal that aborts when the call ends, for example because the client has canceled it. */
+  readonly signal?: AbortSignal;
 }
 
 /** The server's side of a streaming call. Its methods do nothing once the call has ended. */

@@ -7,8 +7,8 @@ import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { EtcdError } from "../../src/protocol/kv/errors.ts";
 import { encodeGrpcMessage, GrpcReader, JsonReader } from "../../src/etcd/transport/framing.ts";
-import { toJson } from "../../src/etcd/transport/json-codec.ts";
-import { TXN_REQUEST } from "../../src/etcd/transport/schemas.ts";
+import { encodeJson } from "../../src/etcd/transport/codecs.ts";
+import { TxnRequestSchema } from "../../src/protocol/kv/proto/etcd_pb.ts";
 import {
   grpcHeadersFrame,
   grpcMessage,
@@ -24,8 +24,8 @@ const TXN = {
   success: [{ requestTxn: { failure: [{ requestRange: { key, limit: 300, keysOnly: true } }] } }],
   failure: [{ requestPut: { key, value: key } }],
 } as never;
-const GRPC_TXN = encodeGrpcMessage(TXN_REQUEST, TXN);
-const JSON_TXN = JSON.stringify(toJson(TXN_REQUEST, TXN));
+const GRPC_TXN = encodeGrpcMessage(TxnRequestSchema, TXN);
+const JSON_TXN = JSON.stringify(encodeJson(TxnRequestSchema, TXN));
 
 /** Generates copies of `bytes` with up to three changed bytes, of which some are also truncated. */
 function mutationsOf(bytes: Uint8Array): fc.Arbitrary<Buffer> {
@@ -49,7 +49,8 @@ describe.each([
       try {
         for (let at = 0; at < bytes.length; at += chunkBytes) {
           reader.push(bytes.subarray(at, at + chunkBytes));
-          for (let message; (message = reader.read(TXN_REQUEST)) !== null;) results.push(message);
+          for (let message; (message = reader.read(TxnRequestSchema)) !== null;)
+            results.push(message);
         }
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;

@@ -3,6 +3,7 @@
  * memory and time that all calls together can use.
  */
 
+import type { DescMessage } from "@bufbuild/protobuf";
 import type { Readable, Writable } from "node:stream";
 import type { Clock } from "../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
@@ -14,9 +15,9 @@ import {
   type GrpcStatus,
 } from "../../protocol/kv/errors.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
+import { decodeJson } from "./codecs.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
-import type { MessageSchema } from "./schema.ts";
 
 /** The limits that all clients of a listener share. */
 export interface Limits {
@@ -35,6 +36,8 @@ const STREAM_BUFFER_BYTES = 64 << 10;
 export const REQUEST_TIMEOUT_MS = 20_000;
 /** The time for which a call may occupy memory without progress while the buffers are full. */
 const STALL_TIMEOUT_MS = 5_000;
+
+const CANCELED = new EtcdError(GRPC_STATUS.canceled, "context canceled");
 
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -58,7 +61,7 @@ export interface Channel {
   readonly isLenient: boolean;
   /** Returns the error for a body that ends in the middle of a request. */
   truncationError(): EtcdError;
-  encode(schema: MessageSchema, response: unknown): Uint8Array;
+  encode(schema: DescMessage, response: object): Uint8Array;
   /** Sends a message of a stream, and calls `onWritten` when it has left this process's buffers. */
   write(bytes: Uint8Array, onWritten: () => void): void;
   /** Ends the call successfully, with a last message unless that is null. */
@@ -158,7 +161,7 @@ export class CallRegistry {
 }
 
 /** One call of a supported method. */
-class Call implements ResponseStream<unknown> {
+class Call implements ResponseStream<object> {
   readonly #registry: CallRegistry;
   readonly #method: Method;
   readonly #channel: Channel;
@@ -181,6 +184,8 @@ class Call implements ResponseStream<unknown> {
   #requestSinceMs: number | null = null;
   /** The time at which `maybeExpire` first saw the oldest unread response. */
   #responseSinceMs: number | null = null;
+  /** The source of `EtcdCall.signal`. It is created on demand, because few methods need it. */
+  #abort: AbortController | null = null;
   #cancelDeadline: (() => void) | null = null;
 
   constructor(
@@ -194,7 +199,14 @@ class Call implements ResponseStream<unknown> {
     this.#registry = registry;
     this.#method = method;
     this.#channel = channel;
-    this.#options = options;
+    const getSignal = (): AbortSignal =>
+      this.#hasEnded ? AbortSignal.abort(CANCELED) : (this.#abort ??= new AbortController()).signal;
+    this.#options = {
+      ...options,
+      get signal() {
+        return getSignal();
+      },
+    };
   }
 
   get isStreaming(): boolean {
@@ -225,7 +237,7 @@ class Call implements ResponseStream<unknown> {
     }
   }
 
-  send(response: unknown): boolean {
+  send(response: object): boolean {
     const bytes = this.#encode(response);
     if (bytes === null) return false;
     const { length } = bytes;
@@ -308,7 +320,7 @@ class Call implements ResponseStream<unknown> {
       throw new EtcdError(GRPC_STATUS.internal, "grpc: the method takes only one request");
     if (this.#inputState === "open") return;
     const isEmptyRequest = isLenient && reader.pendingBytes === 0;
-    const request = this.#request ?? (isEmptyRequest ? method.request.empty : null);
+    const request = this.#request ?? (isEmptyRequest ? decodeJson(method.request, "{}") : null);
     if (request === null) throw this.#channel.truncationError();
     this.#stopReading();
     method.invoke(this.#registry.api, request, this.#options).then(
@@ -329,6 +341,8 @@ class Call implements ResponseStream<unknown> {
         if (this.#inputState === "open") return;
         if (reader.pendingBytes > 0) throw this.#channel.truncationError();
         this.#stopReading();
+        if (this.#channel.isLenient && !this.#hasReadRequest && this.#method.hasOneRequest)
+          this.#handler?.handleRequest(decodeJson(this.#method.request, "{}"));
         return this.#handler?.handleRequestsEnd();
       }
       this.#hasReadRequest = true;
@@ -338,7 +352,7 @@ class Call implements ResponseStream<unknown> {
   }
 
   /** Encodes a response and counts it as unread. Returns null if the call has ended. */
-  #encode(response: unknown): Uint8Array | null {
+  #encode(response: object): Uint8Array | null {
     if (this.#hasEnded) return null;
     try {
       const bytes = this.#channel.encode(this.#method.response, response);
@@ -378,6 +392,7 @@ class Call implements ResponseStream<unknown> {
     this.#handler = null;
     // The handler may be in the middle of `send`, and does not expect to be closed from within it.
     if (handler !== null) queueMicrotask(() => handler.handleClose());
+    if (this.#abort !== null) queueMicrotask(() => this.#abort!.abort(CANCELED));
     return true;
   }
 

@@ -1,11 +1,10 @@
 /** Splits the body of a request into messages, wherever the boundaries of its chunks are. */
 
+import type { DescMessage } from "@bufbuild/protobuf";
 import { gunzipSync } from "node:zlib";
 import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
-import { fromJson, invalidJson, parseJson } from "./json-codec.ts";
-import { decodeProtobuf, encodeProtobuf } from "./protobuf-codec.ts";
-import type { MessageSchema } from "./schema.ts";
+import { decodeJson, decodeProtobuf, encodeProtobuf, invalidJson } from "./codecs.ts";
 
 /** The maximum size of a request in JSON, which leaves space for base64 and field names. */
 const MAX_JSON_BYTES = 2 * MAX_REQUEST_BYTES;
@@ -58,7 +57,7 @@ export abstract class MessageReader {
    *
    * @throws {EtcdError} If the message is malformed or too large.
    */
-  abstract read(schema: MessageSchema): object | null;
+  abstract read(schema: DescMessage): object | null;
 
   /** Removes and returns the first `length` pending bytes. */
   protected take(length: number): Buffer {
@@ -82,7 +81,7 @@ export class GrpcReader extends MessageReader {
     this.#isGzipAllowed = isGzipAllowed;
   }
 
-  override read(schema: MessageSchema): object | null {
+  override read(schema: DescMessage): object | null {
     const { pending } = this;
     if (pending.length < GRPC_PREFIX_BYTES) return null;
     const flag = pending[0]!;
@@ -92,18 +91,17 @@ export class GrpcReader extends MessageReader {
       throw new EtcdError(GRPC_STATUS.internal, `grpc: unexpected compression flag ${flag}`);
     if (pending.length < GRPC_PREFIX_BYTES + length) return null;
     const bytes = this.take(GRPC_PREFIX_BYTES + length).subarray(GRPC_PREFIX_BYTES);
-    return decodeProtobuf(schema, flag === 1 ? decompress(bytes) : bytes) as object;
+    return decodeProtobuf(schema, flag === 1 ? decompress(bytes) : bytes);
   }
 }
 
 /** Encodes a message with the prefix of gRPC. */
-export function encodeGrpcMessage<Message>(
-  schema: MessageSchema<Message>,
-  message: Message,
-): Uint8Array {
-  const bytes = encodeProtobuf(schema, message, GRPC_PREFIX_BYTES);
-  const length = bytes.length - GRPC_PREFIX_BYTES;
-  for (let at = 1; at < GRPC_PREFIX_BYTES; at++) bytes[at] = length >>> (32 - 8 * at);
+export function encodeGrpcMessage(schema: DescMessage, message: object): Uint8Array {
+  const body = encodeProtobuf(schema, message);
+  const bytes = Buffer.allocUnsafe(GRPC_PREFIX_BYTES + body.length);
+  bytes[0] = 0;
+  bytes.writeUInt32BE(body.length, 1);
+  bytes.set(body, GRPC_PREFIX_BYTES);
   return bytes;
 }
 
@@ -129,7 +127,7 @@ export class JsonReader extends MessageReader {
   #depth = 0;
   #isInString = false;
 
-  override read(schema: MessageSchema): object | null {
+  override read(schema: DescMessage): object | null {
     if (this.#depth === 0) {
       const start = this.pending.findIndex((byte) => !WHITESPACE.has(byte));
       if (start !== 0) this.take(start === -1 ? this.pending.length : start);
@@ -139,7 +137,7 @@ export class JsonReader extends MessageReader {
     const length = this.#findEnd();
     if ((length ?? this.pending.length) > MAX_JSON_BYTES) throw etcdError("requestTooLarge");
     if (length === null) return null;
-    const message = fromJson(schema, parseJson(this.take(length).toString())) as object;
+    const message = decodeJson(schema, this.take(length).toString());
     // The limit applies to the size in Protocol Buffers, so that both transports accept the same
     // requests. That size is never twice the size in JSON.
     if (

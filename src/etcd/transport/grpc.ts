@@ -5,6 +5,7 @@
  * cannot reach this code, and gRPC clients send names that need not be those of this machine.
  */
 
+import type { DescMessage } from "@bufbuild/protobuf";
 import {
   constants,
   createServer,
@@ -19,7 +20,6 @@ import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, GrpcReader } from "./framing.ts";
 import { findMethod } from "./methods.ts";
-import type { MessageSchema } from "./schema.ts";
 
 /** The maximum number of open streams on one connection. Clients queue further calls. */
 const MAX_STREAMS_PER_CONNECTION = 10_000;
@@ -109,7 +109,7 @@ class GrpcChannel implements Channel {
     return new EtcdError(GRPC_STATUS.internal, "grpc: the request is missing or truncated");
   }
 
-  encode(schema: MessageSchema, response: unknown): Uint8Array {
+  encode(schema: DescMessage, response: object): Uint8Array {
     return encodeGrpcMessage(schema, response);
   }
 

@@ -1,5 +1,6 @@
 /** Serves etcd's JSON gateway on HTTP/1.1, together with `/version` and the health checks. */
 
+import type { DescMessage } from "@bufbuild/protobuf";
 import {
   createServer,
   type IncomingMessage,
@@ -13,10 +14,9 @@ import { checkLocalRequest, toRequestHeaders } from "../../service/access.ts";
 import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";
-import { invalidJson, toJson } from "./json-codec.ts";
+import { encodeJson, invalidJson } from "./codecs.ts";
 import { findMethod } from "./methods.ts";
 import { MONITORING_PATH, serveMonitoring } from "./monitoring.ts";
-import type { MessageSchema } from "./schema.ts";
 
 /** The maximum number of requests on one connection that wait for an earlier response. */
 const MAX_PIPELINED_REQUESTS = 128;
@@ -114,8 +114,8 @@ class JsonChannel implements Channel {
   }
 
   /** A line of a stream is one chunk, because some clients parse each chunk by itself. */
-  encode(schema: MessageSchema, response: unknown): Uint8Array {
-    const text = JSON.stringify(toJson(schema, response));
+  encode(schema: DescMessage, response: object): Uint8Array {
+    const text = JSON.stringify(encodeJson(schema, response));
     return Buffer.from(this.#isStreaming ? `{"result":${text}}\n` : text);
   }
 

@@ -1,32 +1,32 @@
 /** Lists etcd's methods with their gRPC paths and JSON paths, including the rejected methods. */
 
+import type { DescMessage, DescMethod } from "@bufbuild/protobuf";
+import { once } from "node:events";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
 import { EtcdError, etcdError, GRPC_STATUS, unsupportedError } from "../../protocol/kv/errors.ts";
-import type { MessageSchema } from "./schema.ts";
-import * as schemas from "./schemas.ts";
+import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../protocol/kv/proto/etcd_pb.ts";
+import { Health, HealthResponse_Status } from "../../protocol/kv/proto/health_pb.ts";
+import type { PlainOf } from "./codecs.ts";
+import { ServerStream } from "./server-stream.ts";
 
-interface MethodBase<Request, Response> {
+interface MethodBase {
   readonly grpcPath: string;
   /** The paths after `/v3/`. */
   readonly jsonPaths: readonly string[];
-  readonly request: MessageSchema<Request>;
-  readonly response: MessageSchema<Response>;
+  readonly request: DescMessage;
+  readonly response: DescMessage;
+  /** False if the client sends a stream of requests. */
+  readonly hasOneRequest: boolean;
 }
 
 /** A method with one request and one response. */
-export interface UnaryMethod<Request = unknown, Response = unknown> extends MethodBase<
-  Request,
-  Response
-> {
+export interface UnaryMethod<Request = unknown, Response = object> extends MethodBase {
   readonly kind: "unary";
   invoke(api: EtcdApi, request: Request, call: EtcdCall): Promise<Response>;
 }
 
-/** A method with a stream of requests and a stream of responses. */
-export interface StreamingMethod<Request = unknown, Response = unknown> extends MethodBase<
-  Request,
-  Response
-> {
+/** A method with a stream of responses. */
+export interface StreamingMethod<Request = unknown, Response = object> extends MethodBase {
   readonly kind: "streaming";
   open(api: EtcdApi, stream: ResponseStream<Response>, call: EtcdCall): StreamHandler<Request>;
 }
@@ -34,116 +34,72 @@ export interface StreamingMethod<Request = unknown, Response = unknown> extends 
 /** A method that the server supports. */
 export type Method = UnaryMethod | StreamingMethod;
 
-const HEALTH_STATUS = { serving: 1, serviceUnknown: 3 } as const;
+const { SERVING, SERVICE_UNKNOWN } = HealthResponse_Status;
 
 /** The supported methods. */
 export const METHODS = {
-  range: unary(
-    ["/etcdserverpb.KV/Range", "kv/range"],
-    [schemas.RANGE_REQUEST, schemas.RANGE_RESPONSE],
-    (api, request, call) => api.range(request, call),
+  range: unary(KV.method.range, ["kv/range"], (api, request, call) => api.range(request, call)),
+  put: unary(KV.method.put, ["kv/put"], (api, request, call) => api.put(request, call)),
+  deleteRange: unary(KV.method.deleteRange, ["kv/deleterange"], (api, request, call) =>
+    api.deleteRange(request, call),
   ),
-  put: unary(
-    ["/etcdserverpb.KV/Put", "kv/put"],
-    [schemas.PUT_REQUEST, schemas.PUT_RESPONSE],
-    (api, request, call) => api.put(request, call),
+  txn: unary(KV.method.txn, ["kv/txn"], (api, request, call) => api.txn(request, call)),
+  compact: unary(KV.method.compact, ["kv/compaction"], (api, request, call) =>
+    api.compact(request, call),
   ),
-  deleteRange: unary(
-    ["/etcdserverpb.KV/DeleteRange", "kv/deleterange"],
-    [schemas.DELETE_RANGE_REQUEST, schemas.DELETE_RANGE_RESPONSE],
-    (api, request, call) => api.deleteRange(request, call),
-  ),
-  txn: unary(
-    ["/etcdserverpb.KV/Txn", "kv/txn"],
-    [schemas.TXN_REQUEST, schemas.TXN_RESPONSE],
-    (api, request, call) => api.txn(request, call),
-  ),
-  compact: unary(
-    ["/etcdserverpb.KV/Compact", "kv/compaction"],
-    [schemas.COMPACTION_REQUEST, schemas.EMPTY_RESPONSE],
-    (api, request, call) => api.compact(request, call),
-  ),
-  watch: streaming(
-    ["/etcdserverpb.Watch/Watch", "watch"],
-    [schemas.WATCH_REQUEST, schemas.WATCH_RESPONSE],
-    (api, stream, call) => api.watch(stream, call),
-  ),
-  leaseGrant: unary(
-    ["/etcdserverpb.Lease/LeaseGrant", "lease/grant"],
-    [schemas.LEASE_GRANT_REQUEST, schemas.LEASE_TTL_RESPONSE],
-    (api, request, call) => api.leaseGrant(request, call),
+  watch: streaming(Watch.method.watch, ["watch"], (api, stream, call) => api.watch(stream, call)),
+  leaseGrant: unary(Lease.method.leaseGrant, ["lease/grant"], (api, request, call) =>
+    api.leaseGrant(request, call),
   ),
   leaseRevoke: unary(
-    ["/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", "kv/lease/revoke"],
-    [schemas.LEASE_ID, schemas.EMPTY_RESPONSE],
+    Lease.method.leaseRevoke,
+    ["lease/revoke", "kv/lease/revoke"],
     (api, request, call) => api.leaseRevoke(request, call),
   ),
-  leaseKeepAlive: streaming(
-    ["/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive"],
-    [schemas.LEASE_ID, schemas.LEASE_TTL_RESPONSE],
-    (api, stream, call) => api.leaseKeepAlive(stream, call),
+  leaseKeepAlive: streaming(Lease.method.leaseKeepAlive, ["lease/keepalive"], (api, stream, call) =>
+    api.leaseKeepAlive(stream, call),
   ),
   leaseTimeToLive: unary(
-    ["/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", "kv/lease/timetolive"],
-    [schemas.LEASE_TIME_TO_LIVE_REQUEST, schemas.LEASE_TIME_TO_LIVE_RESPONSE],
+    Lease.method.leaseTimeToLive,
+    ["lease/timetolive", "kv/lease/timetolive"],
     (api, request, call) => api.leaseTimeToLive(request, call),
   ),
   leaseLeases: unary(
-    ["/etcdserverpb.Lease/LeaseLeases", "lease/leases", "kv/lease/leases"],
-    [schemas.EMPTY_REQUEST, schemas.LEASE_LEASES_RESPONSE],
+    Lease.method.leaseLeases,
+    ["lease/leases", "kv/lease/leases"],
     (api, request, call) => api.leaseLeases(request, call),
   ),
-  memberList: unary(
-    ["/etcdserverpb.Cluster/MemberList", "cluster/member/list"],
-    [schemas.EMPTY_REQUEST, schemas.MEMBER_LIST_RESPONSE],
-    (api, request, call) => api.memberList(request, call),
+  memberList: unary(Cluster.method.memberList, ["cluster/member/list"], (api, request, call) =>
+    api.memberList(request, call),
   ),
-  status: unary(
-    ["/etcdserverpb.Maintenance/Status", "maintenance/status"],
-    [schemas.EMPTY_REQUEST, schemas.STATUS_RESPONSE],
-    (api, request, call) => api.status(request, call),
+  status: unary(Maintenance.method.status, ["maintenance/status"], (api, request, call) =>
+    api.status(request, call),
   ),
-  alarm: unary(
-    ["/etcdserverpb.Maintenance/Alarm", "maintenance/alarm"],
-    [schemas.ALARM_REQUEST, schemas.EMPTY_RESPONSE],
-    (api, request, call) => api.alarm(request, call),
+  alarm: unary(Maintenance.method.alarm, ["maintenance/alarm"], (api, request, call) =>
+    api.alarm(request, call),
   ),
   defragment: unary(
-    ["/etcdserverpb.Maintenance/Defragment", "maintenance/defragment"],
-    [schemas.EMPTY_REQUEST, schemas.EMPTY_RESPONSE],
+    Maintenance.method.defragment,
+    ["maintenance/defragment"],
     (api, request, call) => api.defragment(request, call),
   ),
-  authStatus: unary(
-    ["/etcdserverpb.Auth/AuthStatus", "auth/status"],
-    [schemas.EMPTY_REQUEST, schemas.AUTH_STATUS_RESPONSE],
-    async (api, request, call) => ({
-      header: (await api.status(request, call)).header,
-      authRevision: 1,
-    }),
-  ),
+  authStatus: unary(Auth.method.authStatus, ["auth/status"], async (api, request, call) => ({
+    header: (await api.status(request, call)).header,
+    authRevision: 1,
+  })),
   // As in etcd, the health service has only the empty name, and does not depend on a quorum.
-  healthCheck: unary(
-    ["/grpc.health.v1.Health/Check"],
-    [schemas.HEALTH_REQUEST, schemas.HEALTH_RESPONSE],
-    (_api, { service }) =>
-      service === ""
-        ? Promise.resolve({ status: HEALTH_STATUS.serving })
-        : Promise.reject(new EtcdError(GRPC_STATUS.notFound, "unknown service")),
+  healthCheck: unary(Health.method.check, [], (_api, { service }) =>
+    service === ""
+      ? Promise.resolve({ status: SERVING })
+      : Promise.reject(new EtcdError(GRPC_STATUS.notFound, "unknown service")),
   ),
-  healthWatch: streaming(
-    ["/grpc.health.v1.Health/Watch"],
-    [schemas.HEALTH_REQUEST, schemas.HEALTH_RESPONSE],
-    (_api, stream) => ({
-      handleRequest({ service }) {
-        stream.setPaused(true);
-        stream.send({
-          status: service === "" ? HEALTH_STATUS.serving : HEALTH_STATUS.serviceUnknown,
-        });
-      },
-      handleRequestsEnd() {},
-      handleDrain() {},
-      handleClose() {},
-    }),
+  healthWatch: serverStreaming(
+    Health.method.watch,
+    [],
+    async function* (_api, { service }, { signal }) {
+      yield { status: service === "" ? SERVING : SERVICE_UNKNOWN };
+      if (signal?.aborted === false) await once(signal, "abort");
+    },
   ),
 };
 
@@ -207,18 +163,47 @@ export function findMethod(path: string): Method | EtcdError | null {
   );
 }
 
-function unary<Request, Response>(
-  [grpcPath, ...jsonPaths]: readonly [string, ...string[]],
-  [request, response]: readonly [MessageSchema<Request>, MessageSchema<Response>],
-  invoke: UnaryMethod<NoInfer<Request>, NoInfer<Response>>["invoke"],
-): UnaryMethod<Request, Response> {
-  return { kind: "unary", grpcPath, jsonPaths, request, response, invoke };
+type RequestOf<Rpc extends DescMethod> = PlainOf<Rpc["input"]>;
+type ResponseOf<Rpc extends DescMethod> = PlainOf<Rpc["output"]>;
+
+function unary<Rpc extends DescMethod>(
+  rpc: Rpc,
+  jsonPaths: readonly string[],
+  invoke: UnaryMethod<RequestOf<Rpc>, ResponseOf<Rpc>>["invoke"],
+): UnaryMethod {
+  return { kind: "unary", ...describeMethod(rpc, jsonPaths), invoke };
 }
 
-function streaming<Request, Response>(
-  [grpcPath, ...jsonPaths]: readonly [string, ...string[]],
-  [request, response]: readonly [MessageSchema<Request>, MessageSchema<Response>],
-  open: StreamingMethod<NoInfer<Request>, NoInfer<Response>>["open"],
-): StreamingMethod<Request, Response> {
-  return { kind: "streaming", grpcPath, jsonPaths, request, response, open };
+function streaming<Rpc extends DescMethod>(
+  rpc: Rpc,
+  jsonPaths: readonly string[],
+  open: StreamingMethod<RequestOf<Rpc>, ResponseOf<Rpc>>["open"],
+): StreamingMethod {
+  return { kind: "streaming", ...describeMethod(rpc, jsonPaths), open };
+}
+
+function serverStreaming<Rpc extends DescMethod>(
+  rpc: Rpc,
+  jsonPaths: readonly string[],
+  respond: (
+    api: EtcdApi,
+    request: RequestOf<Rpc>,
+    call: EtcdCall,
+  ) => AsyncIterable<ResponseOf<Rpc>>,
+): StreamingMethod {
+  return streaming(
+    rpc,
+    jsonPaths,
+    (api, stream, call) => new ServerStream(stream, (request) => respond(api, request, call)),
+  );
+}
+
+function describeMethod(rpc: DescMethod, jsonPaths: readonly string[]): MethodBase {
+  return {
+    grpcPath: `/${rpc.parent.typeName}/${rpc.name}`,
+    jsonPaths,
+    request: rpc.input,
+    response: rpc.output,
+    hasOneRequest: rpc.methodKind !== "bidi_streaming",
+  };
 }

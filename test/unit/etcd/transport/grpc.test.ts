@@ -7,7 +7,7 @@ import { gzipSync } from "node:zlib";
 import { describe, expect, it, vi } from "vitest";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../../../src/protocol/kv/errors.ts";
 import { encodeGrpcMessage } from "../../../../src/etcd/transport/framing.ts";
-import { PUT_REQUEST } from "../../../../src/etcd/transport/schemas.ts";
+import { PutRequestSchema } from "../../../../src/protocol/kv/proto/etcd_pb.ts";
 import { FAKE_HEADER } from "../../../support/etcd/fake-etcd-api.ts";
 import {
   grpcHeadersFrame,
@@ -24,7 +24,7 @@ const TOO_LARGE = { "grpc-status": "3", "grpc-message": "etcdserver: request is 
 
 /** Returns a put request whose message has exactly `size` bytes, for sizes of about 1 MB. */
 function putOfSize(size: number): Uint8Array {
-  return encodeGrpcMessage(PUT_REQUEST, { ...PUT_REQUEST.empty, value: new Uint8Array(size - 4) });
+  return encodeGrpcMessage(PutRequestSchema, { value: new Uint8Array(size - 4) });
 }
 
 function eventOfSize(size: number): object {
