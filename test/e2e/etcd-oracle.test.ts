@@ -108,6 +108,14 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
     );
   });
 
+  it("accepts a request of nearly 1.5 MiB", async () => {
+    const request = { key: bytes("a"), value: Buffer.alloc(1_572_000) };
+    for (const put of [call("KV/Put", request), call("KV/Put", request, "json")])
+      expect((await comparison.ours.call(put)).status).toBe(
+        (await comparison.etcd.call(put)).status,
+      );
+  });
+
   it("rejects a request that is too large for both with the same error", async () => {
     const request = { key: bytes("a"), value: Buffer.alloc(1_700_000) };
     await check(call("KV/Put", request), call("KV/Put", request, "json"));
@@ -144,12 +152,6 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
 
   describe("differs on purpose", () => {
     const key = bytes("a");
-
-    it(DIFFERENCES.requestSize.description, async () => {
-      const put = call("KV/Put", { key, value: Buffer.alloc(1_000_001) });
-      expect((await comparison.etcd.call(put)).status).toBe(0);
-      expect(await comparison.ours.call(put)).toEqual(invalidArgument("request is too large"));
-    });
 
     it(DIFFERENCES.nestedOperations.description, async () => {
       const nested = { request_txn: { compare: Array.from({ length: 100 }, () => ({ key })) } };

@@ -141,9 +141,9 @@ describe("raft kv", () => {
   });
 
   it("rejects a value that is too large, and keeps the previous one", async () => {
-    const value = "x".repeat(999_000);
+    const value = "x".repeat(1_572_800);
     await fixture.mustRun(["kv", "put", "large", "-"], { stdin: value });
-    for (const bytes of [1_000_000, 2_000_000]) {
+    for (const bytes of [1_572_864, 2_000_000]) {
       const stdin = new Uint8Array(bytes);
       const { code, stdout } = await fixture.run(["kv", "put", "large", "-", "--json"], { stdin });
       const error = expect.stringMatching(/too large[^]*split/i);

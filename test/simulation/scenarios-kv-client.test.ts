@@ -137,7 +137,7 @@ describe("client.kv", () => {
     await sim.wait(Promise.all([kv.put("a", "1"), kv.put("a", "2"), kv.compact(3)]));
     const gets = numbered(129).map((get) => ({ get }));
     const calls = {
-      TOO_LARGE: [() => kv.put("a", new Uint8Array(1e6)), () => kv.transaction({ success: gets })],
+      TOO_LARGE: [() => kv.put("a", new Uint8Array(2e6)), () => kv.transaction({ success: gets })],
       STORE_FULL: [() => kv.put("a", new Uint8Array(1_000))],
       COMPACTED: [() => kv.get("a", { revision: 2 }), () => kv.watch("a", { from: 2 }).next()],
       FUTURE_REVISION: [() => kv.list("", { revision: 4 }), () => kv.compact(4)],

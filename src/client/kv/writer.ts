@@ -7,6 +7,8 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { requiresUpgrade } from "../../protocol/kv/commands.ts";
+import { MAX_UNSPLIT_BYTES } from "../../protocol/kv/limits.ts";
+import { appendInParts } from "../../protocol/kv/parts.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { encodePrefixed, FIRST_VERSION, RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { isRaftError } from "../errors.ts";
@@ -81,7 +83,8 @@ export class StoreWriter {
     { createsStore, isUrgent = false }: WriteOptions,
   ): Promise<StoreReply<Type> | null> {
     const queues = isUrgent ? this.#urgent : this.#ordinary;
-    const lacksUpgrade = (): boolean => !this.#isUpgraded && requiresUpgrade(command);
+    const lacksUpgrade = (): boolean =>
+      !this.#isUpgraded && (requiresUpgrade(command) || command.length > MAX_UNSPLIT_BYTES);
     // Search again, because the store may have been upgraded since the last search.
     if (lacksUpgrade() && typeof this.#store === "number") this.#store = "unknown";
     return new Promise<StoreReply | null>((resolve, reject) => {
@@ -141,12 +144,15 @@ export class StoreWriter {
     replyType: "result" | "lease",
     limits: CallLimits,
   ): Promise<StoreReply> {
-    const counter = this.#nextCounter++;
-    const prefix = { id: storeId, senderId: this.#senderId, version: FIRST_VERSION, counter };
-    const payload = encodePrefixed(prefix, encodeValue("command", command));
+    const append = (entry: Uint8Array) => {
+      const counter = this.#nextCounter++;
+      const prefix = { id: storeId, senderId: this.#senderId, version: FIRST_VERSION, counter };
+      const payload = encodePrefixed(prefix, encodeValue("command", entry));
+      return session.send(payload, this.#remaining(limits));
+    };
     let index: LogIndex | null = null;
     try {
-      ({ index } = await session.send(payload, this.#remaining(limits)));
+      ({ index } = await appendInParts(command, append));
       const query = { type: "result", storeId, index, skip: 0 } as const;
       const { reply } = (await results.send(query, replyType, limits))!;
       if (reply.type === "lease" || isComplete(reply)) return reply;

@@ -56,10 +56,12 @@ import { createStoreDefinition } from "../store/definition.ts";
 import {
   MAX_TXN_OPERATIONS,
   MAX_REQUEST_BYTES,
+  MAX_UNSPLIT_BYTES,
   OVERHEAD_BYTES,
   SIZE_LIMITS,
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
+import { appendInParts } from "../../protocol/kv/parts.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,
@@ -414,13 +416,14 @@ export class EtcdServer implements EtcdApi {
     this.#throwIfRefusing(call);
     const encoded = encodeCommand(command);
     const { length } = encoded;
-    if (length > MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
+    const maxBytes = this.#store.isUpgraded ? MAX_REQUEST_BYTES : MAX_UNSPLIT_BYTES;
+    if (length > maxBytes) throw etcdError("requestTooLarge");
     if (this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES)
       throw etcdError("tooManyRequests");
     this.#pendingCalls++;
     this.#pendingBytes += length;
     try {
-      return await this.#propose<Type>(encoded, call);
+      return await appendInParts(encoded, (entry) => this.#propose<Type>(entry, call));
     } finally {
       this.#pendingCalls--;
       this.#pendingBytes -= length;

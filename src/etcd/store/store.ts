@@ -38,6 +38,7 @@ import {
   OVERHEAD_BYTES,
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
+import { type PendingPart, PendingParts } from "./pending-parts.ts";
 import { readRange } from "./range.ts";
 import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
@@ -61,6 +62,7 @@ export interface StoreContents extends KeySpaceContents {
 export interface UpgradedContents {
   readonly quotaBytes: number;
   readonly history: HistoryRetentionState;
+  readonly parts: readonly PendingPart[];
 }
 
 /** The effects of one command. Later commands do not change this object. */
@@ -85,6 +87,7 @@ export class Store {
   readonly #keys: KeySpace;
   readonly #leases = new LeaseRegistry();
   readonly #history: HistoryRetention;
+  readonly #parts: PendingParts;
   #clusterId: string | null;
   #checkpointIndex: LogIndex;
   /** The quota, or null before the upgrade. */
@@ -104,6 +107,7 @@ export class Store {
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
     this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
     this.#history = new HistoryRetention(limits, contents?.upgraded?.history);
+    this.#parts = new PendingParts(contents?.upgraded?.parts);
     for (const [position, lease] of contents?.leases.entries() ?? [])
       this.#leases.set(lease, contents?.leaseAges[position] ?? UNKNOWN_AGE);
     for (const kv of contents?.versions ?? [])
@@ -226,6 +230,7 @@ export class Store {
     return {
       quotaBytes: this.quotaBytes,
       history: this.#history.state,
+      parts: this.#parts.list,
     };
   }
 
@@ -243,6 +248,7 @@ export class Store {
     if (!this.isUpgraded && requiresUpgrade(command))
       this.#quotaBytes = this.#limits.defaultQuotaBytes;
     const result = this.#execute(command, context);
+    this.#parts.expire(context.timeMs);
     assert(
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
@@ -321,6 +327,13 @@ export class Store {
         return { header: this.#header() };
       case "upgrade":
         return { header: this.#header() };
+      case "firstPart":
+        this.#parts.add({ digest: command.digest, bytes: command.bytes, timeMs: context.timeMs });
+        return { header: this.#header() };
+      case "lastPart": {
+        const whole = this.#parts.join(command.digest, command.bytes);
+        return typeof whole === "string" ? whole : this.#execute(whole, context);
+      }
       case "setQuota":
         if (command.quotaBytes < this.dataBytes) return "noSpace";
         this.#quotaBytes = command.quotaBytes;

@@ -64,6 +64,10 @@ function formatDecoded(command: StoreCommand): string {
       return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
     case "upgrade":
       return "upgrade the store to release 1.2.0";
+    case "firstPart":
+      return "first part of a large write";
+    case "lastPart":
+      return "last part of a large write";
     case "setQuota":
       return `set the store's quota to ${command.quotaBytes} bytes`;
   }

@@ -45,6 +45,10 @@ export type StoreCommand =
   | { readonly type: "setClusterId"; readonly clusterId: string }
   /** Replaces the limits and the snapshot format of release 1.1.0. Repeating it has no effect. */
   | { readonly type: "upgrade" }
+  /** Holds the start of a large put, deletion or transaction until its last part arrives. */
+  | { readonly type: "firstPart"; readonly digest: bigint; readonly bytes: Uint8Array }
+  /** Appends `bytes` to a first part with the same digest, and executes the resulting command. */
+  | { readonly type: "lastPart"; readonly digest: bigint; readonly bytes: Uint8Array }
   /** Changes the quota. Fails with "noSpace" if the store holds more than the new quota. */
   | { readonly type: "setQuota"; readonly quotaBytes: number };
 
@@ -62,6 +66,8 @@ export interface StoreResponses {
   readonly setClusterId: EmptyResponse;
   readonly upgrade: EmptyResponse;
   readonly setQuota: EmptyResponse;
+  readonly firstPart: EmptyResponse;
+  readonly lastPart: PutResponse | DeleteRangeResponse | TxnResponse;
 }
 
 /** The result of a command: its response, or the name of an error if it has had no effect. */
@@ -86,6 +92,8 @@ const CODE = {
   /** The first code that release 1.1.0 does not know. */
   upgrade: 11,
   setQuota: 12,
+  firstPart: 13,
+  lastPart: 14,
 } as const;
 
 /** The codes of the commands that a node accepts only from a client with the cluster key. */
@@ -227,6 +235,11 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       break;
     case "upgrade":
       break;
+    case "firstPart":
+    case "lastPart":
+      writer.leaseId(command.digest);
+      writer.bytes(command.bytes);
+      break;
     case "setQuota":
       writer.integer(command.quotaBytes);
       break;
@@ -315,6 +328,10 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
     case CODE.upgrade:
       return { type: "upgrade" };
+    case CODE.firstPart:
+      return { type: "firstPart", digest: reader.leaseId(), bytes: reader.bytes() };
+    case CODE.lastPart:
+      return { type: "lastPart", digest: reader.leaseId(), bytes: reader.bytes() };
     case CODE.setQuota:
       return { type: "setQuota", quotaBytes: reader.integer() };
     default:

@@ -24,10 +24,16 @@ export const MIN_QUOTA_BYTES = 8_000_000;
 export const MAX_QUOTA_BYTES = 2 ** 31;
 
 /**
- * The largest request, both as uncompressed Protocol Buffers and as a command, in bytes. It fits
- * into a log entry. The sender of a command checks this limit, and the replicas do not.
+ * The largest request, both as uncompressed Protocol Buffers and as a command, in bytes. It is
+ * etcd's default of 1.5 MiB. The sender of a command checks this limit, and the replicas do not.
  */
-export const MAX_REQUEST_BYTES = 1_000_000;
+export const MAX_REQUEST_BYTES = 1_572_864;
+
+/**
+ * The largest command that is appended as one log entry, in bytes. A larger one is split into two
+ * parts, which only an upgraded store accepts.
+ */
+export const MAX_UNSPLIT_BYTES = 1_000_000;
 
 /** The shortest TTL of a lease, in seconds. A shorter one is raised to this value. */
 export const MIN_LEASE_TTL_SECONDS = 2;

@@ -85,15 +85,12 @@ export const DIFFERENCES = {
       if (message["status"] === 412) message["status"] = 400;
     },
   },
-  requestSize: {
-    description: "A request may have 1,000,000 bytes, instead of 1.5 MiB.",
-  },
   nestedOperations: {
     description:
       "All nested transactions share the limit of 128 operations, even in both branches.",
   },
   transactionCost: {
-    description: "The ranges of one transaction may cover at most 150 MB.",
+    description: "The ranges of one transaction may cover at most three times the quota.",
   },
   conditionsOnly: {
     description: "A transaction without operations is linearizable. In etcd, it may be stale.",

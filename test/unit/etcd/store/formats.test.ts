@@ -71,6 +71,10 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["09 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
   ["09 00a80f c001", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
   ["0a 026964", { type: "setClusterId", clusterId: "id" }],
+  ["0b", { type: "upgrade" }],
+  ["0c a80f", { type: "setQuota", quotaBytes: 1_000 }],
+  ["0d 0007 0161", { type: "firstPart", digest: 7n, bytes: bytes("a") }],
+  ["0e 0007 0162", { type: "lastPart", digest: 7n, bytes: bytes("b") }],
 ];
 
 const GOLDEN_SNAPSHOT = [

@@ -130,6 +130,13 @@ describe("the keys that a transaction may read", () => {
     expect(read(16) === "tooManyOperations").toBe(true);
   });
 
+  it("may cover three times a larger quota", () => {
+    const fixture = largeStore();
+    fixture.apply({ type: "setQuota", quotaBytes: 100e6 });
+    const read = (count: number) => fixture.txn(times(count, op.range("b", "z")));
+    expect([typeof read(30), read(31) === "tooManyOperations"]).toEqual(["object", true]);
+  });
+
   it.each([
     ["conditions", op.txn([], [], times(16, condition("b", { rangeEnd: bytes("z") })))],
     ["deletions", op.txn(times(16, op.delete("b", "z")))],

@@ -66,14 +66,14 @@ describe("a unary gRPC call", () => {
     expect(fixture.internalErrors).toEqual([bug]);
   });
 
-  it("accepts 1,000,000 bytes, and rejects one more as soon as it sees the length", async () => {
+  it("accepts 1.5 MiB, and rejects one more as soon as it sees the length", async () => {
     const fixture = await TransportFixture.start();
-    expect((await fixture.callGrpc("KV/Put", putOfSize(1_000_000))).status).toBe(0);
-    expect((await fixture.callGrpc("KV/Put", putOfSize(1_000_001))).headers).toMatchObject(
+    expect((await fixture.callGrpc("KV/Put", putOfSize(1_572_864))).status).toBe(0);
+    expect((await fixture.callGrpc("KV/Put", putOfSize(1_572_865))).headers).toMatchObject(
       TOO_LARGE,
     );
     const stream = fixture.openGrpc("KV/Put");
-    stream.write(putOfSize(1_000_001).subarray(0, 5));
+    stream.write(putOfSize(1_572_865).subarray(0, 5));
     expect((await resultOf(stream)).headers).toMatchObject(TOO_LARGE);
     expect(fixture.api.calls).toHaveLength(1);
   });
@@ -82,9 +82,9 @@ describe("a unary gRPC call", () => {
     const fixture = await TransportFixture.start();
     const call = (bytes: Uint8Array, encoding = "gzip") =>
       fixture.callGrpc("KV/Put", grpcMessage(bytes, 1), { "grpc-encoding": encoding });
-    const compressed = gzipSync(putOfSize(1_000_000).subarray(5));
+    const compressed = gzipSync(putOfSize(1_572_864).subarray(5));
     expect((await call(compressed)).status).toBe(0);
-    expect((await call(gzipSync(Buffer.alloc(1_000_001)))).headers).toMatchObject(TOO_LARGE);
+    expect((await call(gzipSync(Buffer.alloc(1_572_865)))).headers).toMatchObject(TOO_LARGE);
     expect((await call(compressed.subarray(0, 50))).status).toBe(GRPC_STATUS.internal);
     expect((await call(compressed, "identity")).status).toBe(GRPC_STATUS.internal);
     expect((await call(compressed, "snappy")).headers).toMatchObject({
@@ -203,7 +203,7 @@ describe("a gRPC stream", () => {
       Buffer.concat([Buffer.from("0aeb070ae807", "hex"), Buffer.alloc(1000)]),
     );
     stream.write(Buffer.concat(Array(1_000).fill(request)), () => (hasSent = true));
-    expect((await fixture.callGrpc("KV/Put", putOfSize(1_000_000))).status).toBe(0);
+    expect((await fixture.callGrpc("KV/Put", putOfSize(1_572_864))).status).toBe(0);
     const handler = fixture.api.streams[0]!;
     expect([handler.requests.length, hasSent]).toEqual([0, false]);
     handler.stream.setPaused(false);

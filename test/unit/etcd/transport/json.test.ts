@@ -61,9 +61,9 @@ describe("a unary JSON call", () => {
     const fixture = await TransportFixture.start();
     const put = (size: number) =>
       fixture.post("/v3/kv/put", `{"value":"${Buffer.alloc(size - 4).toString("base64")}"}`);
-    expect((await put(1_000_000)).status).toBe(200);
-    expect((await put(1_000_001)).text).toContain("etcdserver: request is too large");
-    const endless = await fixture.connect(httpPost("/v3/kv/put", "{".repeat(2_000_001), 1e12));
+    expect((await put(1_572_864)).status).toBe(200);
+    expect((await put(1_572_865)).text).toContain("etcdserver: request is too large");
+    const endless = await fixture.connect(httpPost("/v3/kv/put", "{".repeat(3_145_729), 1e12));
     await vi.waitUntil(() => endless.text.includes("request is too large"), WAIT);
   });
 

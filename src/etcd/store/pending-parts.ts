@@ -1,0 +1,57 @@
+/** Joins the two parts of a command that protocol/kv/parts.ts has split. */
+
+import type { WallMs } from "../../base/types.ts";
+import { decodeCommand, isStoreCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
+
+/** The most first parts that a store holds. A sender has about one of them pending at a time. */
+export const MAX_PENDING_PARTS = 64;
+/** The time after which a first part counts as abandoned by its sender. */
+export const PART_TIMEOUT_MS = 60_000;
+
+/** A first part. Snapshots contain it, so the names must not change. */
+export interface PendingPart {
+  /** A hash of `bytes`. Parts with the same digest are interchangeable. */
+  readonly digest: bigint;
+  readonly bytes: Uint8Array;
+  /** The timestamp of the part's log entry. */
+  readonly timeMs: WallMs;
+}
+
+/**
+ * The first parts that wait for their last parts. Dropping one is always safe, because its command
+ * then fails without any effect.
+ */
+export class PendingParts {
+  #parts: readonly PendingPart[];
+
+  constructor(parts: readonly PendingPart[] = []) {
+    this.#parts = parts;
+  }
+
+  /** The parts, oldest first. Later calls do not change the list. */
+  get list(): readonly PendingPart[] {
+    return this.#parts;
+  }
+
+  /** Adds a first part, and drops the oldest one if there are too many. */
+  add(part: PendingPart): void {
+    this.#parts = [...this.#parts, part].slice(-MAX_PENDING_PARTS);
+  }
+
+  /** Drops the parts that are abandoned at the log's time `nowMs`, which may have jumped back. */
+  expire(nowMs: WallMs): void {
+    if (this.#parts.length === 0) return;
+    this.#parts = this.#parts.filter(({ timeMs }) => Math.abs(nowMs - timeMs) < PART_TIMEOUT_MS);
+  }
+
+  /** Removes a first part, and returns the whole command or the error for its last part. */
+  join(digest: bigint, rest: Uint8Array): StoreCommand | "tooManyRequests" | "requestTooLarge" {
+    const first = this.#parts.find((part) => part.digest === digest);
+    if (first === undefined) return "tooManyRequests";
+    this.#parts = this.#parts.filter((part) => part !== first);
+    const encoded = Buffer.concat([first.bytes, rest]);
+    // No node has seen the whole command, so it must not be one that needs the cluster key.
+    // `isStoreCommand` accepts none of those.
+    return isStoreCommand(encoded) ? decodeCommand(encoded) : "requestTooLarge";
+  }
+}
