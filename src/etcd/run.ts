@@ -16,6 +16,7 @@ import { ListenError } from "../service/listen.ts";
 import type { Service, ServiceStatus } from "../service/service.ts";
 import { ApiGate } from "./gate.ts";
 import { RequestMeter } from "./request-meter.ts";
+import type { ServerIdentity } from "./server/membership.ts";
 import { EtcdServer } from "./server/server.ts";
 import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
 
@@ -65,8 +66,8 @@ export interface StoreServiceOptions {
    * of `raft up` reports these problems and waits, because its node may still need it.
    */
   readonly isStandalone: boolean;
-  /** The name of this server in the member list. */
-  readonly name: string;
+  /** The entry of this server in the member list. */
+  readonly identity: Omit<ServerIdentity, "clientUrls">;
   /** Opens a client. `isReplacement` is true if the previous client's cluster has been replaced. */
   readonly connect: (isReplacement: boolean) => Promise<RaftClient>;
   /** Returns the cluster ID of the node that relays queries, or null if it has none yet. */
@@ -237,16 +238,15 @@ export class StoreService implements Service {
   }
 
   async #start(client: RaftClient, mustExist: boolean): Promise<EtcdServer> {
-    const { clock, name, onEvent, onProgress } = this.#options;
+    const { clock, identity, onEvent, onProgress } = this.#options;
     // A lasting problem stays in the status until an attempt succeeds.
     if (this.#absence.state !== "down") this.#absence = { state: "loading", problem: null };
     const server = await EtcdServer.start({
       client,
       clock,
-      name,
       mustExist,
       signal: this.#closing.signal,
-      clientUrl: this.#url ?? "",
+      identity: { ...identity, clientUrls: () => (this.#listener === null ? [] : [this.#url!]) },
       onProgress,
       meter: this.#meter,
       onSnapshotError: (error) => onEvent({ type: "snapshot failed", error }),

@@ -1,7 +1,7 @@
 /** Runs a service in this process, by itself or as a child of `raft up`. */
 
 import { once } from "node:events";
-import type { ClusterId, NodeId } from "../base/types.ts";
+import type { ClusterId, Incarnation, NodeId } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { dieWithParent } from "../os/posix/process-tree.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
@@ -14,9 +14,10 @@ import type { Service } from "./service.ts";
  */
 export const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
 
-/** The node in the parent process. Both IDs are null for `up --local`, which runs no node. */
+/** The node in the parent process. All IDs are null for `up --local`, which runs no node. */
 export interface ParentInfo {
   readonly nodeId: NodeId | null;
+  readonly incarnation: Incarnation | null;
   /** The cluster that the child must serve. Null if the parent has no bootstrapped node. */
   readonly clusterId: ClusterId | null;
 }
@@ -44,6 +45,7 @@ export async function runService(
 /** A service's connection to `raft up`. It owns this process's standard input and output. */
 export class ParentLink implements ParentInfo {
   readonly nodeId: NodeId | null;
+  readonly incarnation: Incarnation | null;
   readonly clusterId: ClusterId | null;
   /** A promise that resolves when the parent tells the service to stop, or exits. */
   readonly closed: Promise<void>;
@@ -54,10 +56,11 @@ export class ParentLink implements ParentInfo {
   #service: Service | null = null;
   #lastProgressMs = -Infinity;
 
-  constructor({ nodeId, clusterId }: ParentInfo, clock: Clock) {
+  constructor({ nodeId, incarnation, clusterId }: ParentInfo, clock: Clock) {
     // A suspended process would not notice that its pipe was closed.
     dieWithParent();
     this.nodeId = nodeId;
+    this.incarnation = incarnation;
     this.clusterId = clusterId;
     this.#clock = clock;
     this.#pipe = new Pipe<ServiceMethods, ParentMethods>(process.stdin, process.stdout, {

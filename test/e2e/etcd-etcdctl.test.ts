@@ -132,10 +132,16 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     await Promise.all([second.stop("SIGINT"), observer.kill()]);
   });
 
-  it("lists only the server that it asks as a member", async () => {
+  it("lists all servers as members, and reaches them with --cluster", async () => {
     const { members } = JSON.parse(await output(2, "member list -w json"));
-    expect(members).toMatchObject([{ clientURLs: [etcd.server(2).url] }]);
+    const expected = etcd.urls.map((url, i) => ({ name: `node-${i + 1}`, clientURLs: [url] }));
+    expect(
+      (members as { name: string }[]).sort((a, b) => a.name.localeCompare(b.name)),
+    ).toMatchObject(expected);
     expect(await output(2, "member list")).toContain(", started, ");
+    const health = await run(1, "endpoint health --cluster");
+    for (const url of etcd.urls)
+      expect(health.stdout + health.stderr).toContain(`${url} is healthy`);
   });
 
   it("reports the status and health of an endpoint, and no alarms", async () => {

@@ -265,10 +265,8 @@ describe("a server that is cut off", () => {
 });
 
 describe("the identity of a server", () => {
-  it("is a cluster of one member with the local URL, which is the leader", async () => {
-    const { members, header } = await wait(server.api.memberList({}, DEFAULT_CALL));
-    expect(members).toMatchObject([{ id: header.memberId, clientUrls: ["http://127.0.0.1:2379"] }]);
-    expect(await statusOf(server)).toMatchObject({ version: "3.5.13", leader: header.memberId });
+  it("has the cluster ID and term of the other servers, and a member ID of its own", async () => {
+    const { header } = await statusOf(server);
     const { lastIndex } = etcd;
     const other = (await statusOf(await etcd.startServer())).header;
     expect(other).toMatchObject({ clusterId: header.clusterId, raftTerm: header.raftTerm });

@@ -7,6 +7,7 @@ import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
+import { loopbackId } from "../../os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseEtcdPort } from "../args/values.ts";
@@ -63,7 +64,12 @@ export const etcdCommand: RaftCommand = {
     const service = await StoreService.start({
       port,
       isStandalone: parent === null,
-      name: hostname(),
+      identity: {
+        name: parent?.nodeId ? `node-${parent.nodeId}` : hostname(),
+        version: context.version,
+        loopbackId: loopbackId(),
+        incarnation: parent?.incarnation ?? null,
+      },
       connect: (isReplacement) =>
         connect(isReplacement ? undefined : (parent?.clusterId ?? undefined)),
       async clusterIdOfNode() {

@@ -155,7 +155,11 @@ function spawnService(
   if (isExecutableReplaced()) throw new Error("the executable was replaced (restart 'raft up')");
   const peerArgs = peers.length === 0 ? [] : [`--peers=${peers.join(",")}`];
   const report = node?.report();
-  const parent: ParentInfo = { nodeId: report?.id ?? null, clusterId: report?.clusterId ?? null };
+  const parent: ParentInfo = {
+    nodeId: report?.id ?? null,
+    incarnation: report?.incarnation ?? null,
+    clusterId: report?.clusterId ?? null,
+  };
   return spawnSameBuild(context, [SERVICES[kind].command, ...args, ...peerArgs], {
     env: {
       ...context.machine.environment,

@@ -56,7 +56,7 @@ export async function storeClusterId(
 }
 
 /**
- * Proposes checkpoints or expiries, and waits until the replica has applied them.
+ * Proposes commands that no client waits for, and waits until the replica has applied them.
  *
  * @returns False if the cluster was unavailable, in which case any of them may still be applied.
  */

@@ -1,6 +1,5 @@
 /** Defines `EtcdServer`, which implements etcd's methods on one replica of the store. */
 
-import { createHash } from "node:crypto";
 import type { LogIndex, RaftClient, ReplicateOptions } from "../../index.ts";
 import type { Clock } from "../../os/clock.ts";
 import {
@@ -23,7 +22,6 @@ import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
   EmptyResponse,
-  EtcdMember,
   LeaseGrantRequest,
   LeaseIdRequest,
   LeaseLeasesResponse,
@@ -75,6 +73,7 @@ import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { LeaseTimers } from "./lease-timers.ts";
+import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { NativeQueries } from "./native-queries.ts";
 import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
@@ -110,10 +109,8 @@ export interface EtcdServerOptions extends ReplicateOptions {
   /** The client that runs the replica. The server does not close it. */
   readonly client: RaftClient;
   readonly clock: Clock;
-  /** The URL at which local clients reach this server, such as `http://127.0.0.1:2379`. */
-  readonly clientUrl: string;
-  /** The name in the member list, such as the host name. With the URL, it determines the ID. */
-  readonly name: string;
+  /** The entry of this server in the member list. */
+  readonly identity: ServerIdentity;
   /** Called for each read and each command, including those that a starting replica replays. */
   readonly onProgress?: () => void;
   /** Counts the native requests and the lease renewals. The listener counts all other requests. */
@@ -135,7 +132,7 @@ export class EtcdServer implements EtcdApi {
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #clusterId: bigint;
-  readonly #member: EtcdMember;
+  readonly #membership: Membership;
   readonly #watches: WatchHub;
   readonly #polls: WatchPolls;
   readonly #meter: RequestMeter;
@@ -154,14 +151,12 @@ export class EtcdServer implements EtcdApi {
     results: RecentResults,
     options: EtcdServerOptions,
   ) {
-    const { clock, name, clientUrl } = options;
+    const { clock, identity, client } = options;
     this.#replica = replica;
     this.#store = store;
     this.#onProgress = options.onProgress;
-    this.#clusterId = hashToId(`${options.client.clusterId} ${replica.id}`);
-    // A server has no address for peers, but clients expect every member to list one.
-    const urls = { clientUrls: [clientUrl], peerUrls: [clientUrl] };
-    this.#member = { id: hashToId(`${name} ${clientUrl}`), name, ...urls, isLearner: false };
+    this.#clusterId = hashToId(`${client.clusterId} ${replica.id}`);
+    this.#membership = new Membership(identity, client, replica, store, clock);
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
     this.#leaseTimers = new LeaseTimers(clock, replica, store);
     this.#polls = new WatchPolls(store, clock);
@@ -190,7 +185,7 @@ export class EtcdServer implements EtcdApi {
    *   caller may call this method again after any of them.
    */
   static async start(options: EtcdServerOptions): Promise<EtcdServer> {
-    const { client, clock, clientUrl: _url, name: _name, meter: _meter, ...rest } = options;
+    const { client, clock, identity: _identity, meter: _meter, ...rest } = options;
     const { limits = SIZE_LIMITS, onProgress, ...replicateOptions } = rest;
     let server: EtcdServer | null = null;
     const results = new RecentResults(clock);
@@ -210,7 +205,9 @@ export class EtcdServer implements EtcdApi {
       void upgradeEventually(replica, client, clock);
       // Create the server inside the read, so that it misses no command after those it has seen.
       const create = (store: Store) => (server = new EtcdServer(replica, store, results, options));
-      return await replica.read(create, { stale: true });
+      const created = await replica.read(create, { stale: true });
+      await created.#membership.started;
+      return created;
     } catch (error) {
       await replica.close();
       options.signal?.throwIfAborted();
@@ -224,8 +221,9 @@ export class EtcdServer implements EtcdApi {
   }
 
   /** Ends all streams and closes the replica, which may first write a snapshot. Never rejects. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#stop();
+    await this.#membership.leave();
     return this.#replica.close();
   }
 
@@ -333,12 +331,13 @@ export class EtcdServer implements EtcdApi {
 
   memberList(_request: object, call: EtcdCall): Promise<MemberListResponse> {
     // As in etcd, the header has no revision.
-    return this.#read(() => ({ header: this.#header(0), members: [this.#member] }), call, true);
+    const select = () => ({ header: this.#header(0), members: this.#membership.list() });
+    return this.#read(select, call, true);
   }
 
-  status(_request: object, call: EtcdCall): Promise<StatusResponse> {
+  async status(_request: object, call: EtcdCall): Promise<StatusResponse> {
+    const leader = this.hasLeader ? await this.#membership.leaderId() : 0n;
     const select = (store: Store): StatusResponse => {
-      const { hasLeader } = this.#leaderMonitor;
       const { appliedIndex, appliedTerm } = this.#replica;
       // Clients expect a size above 0, because even an empty etcd has a file.
       const bytes = OVERHEAD_BYTES + store.dataBytes + store.historyBytes;
@@ -347,12 +346,11 @@ export class EtcdServer implements EtcdApi {
         version: ETCD_VERSION,
         dbSize: bytes,
         dbSizeInUse: bytes,
-        // Clients look the leader up in the member list, which has only this server.
-        leader: hasLeader ? this.#member.id : 0n,
+        leader,
         raftIndex: appliedIndex,
         raftAppliedIndex: appliedIndex,
         raftTerm: appliedTerm,
-        errors: hasLeader ? [] : [etcdError("noLeader").message],
+        errors: leader === 0n ? [etcdError("noLeader").message] : [],
         isLearner: false,
       };
     };
@@ -448,7 +446,7 @@ export class EtcdServer implements EtcdApi {
 
   #header(revision: Revision = this.#store.revision): ResponseHeader {
     const raftTerm = this.#replica.appliedTerm;
-    return { clusterId: this.#clusterId, memberId: this.#member.id, revision, raftTerm };
+    return { clusterId: this.#clusterId, memberId: this.#membership.id, revision, raftTerm };
   }
 
   #refusalOf(call: EtcdCall): EtcdError | null {
@@ -506,10 +504,6 @@ export class EtcdServer implements EtcdApi {
     this.#watches.close();
     this.#leaseTimers.close();
     this.#leaderMonitor.close();
+    this.#membership.close();
   }
-}
-
-/** Derives an ID from a text. It has 63 bits, because some clients parse IDs as signed integers. */
-function hashToId(text: string): bigint {
-  return createHash("sha256").update(text).digest().readBigUInt64BE() >> 1n;
 }

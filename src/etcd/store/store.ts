@@ -39,6 +39,7 @@ import {
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
 import { type PendingPart, PendingParts } from "./pending-parts.ts";
+import { type StoreMember, withMember } from "./member-registry.ts";
 import { readRange } from "./range.ts";
 import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
@@ -60,6 +61,7 @@ export interface StoreContents extends KeySpaceContents {
  * value, so each must keep its name, and be plain data of at most a few megabytes.
  */
 export interface UpgradedContents {
+  readonly members: readonly StoreMember[];
   readonly quotaBytes: number;
   readonly history: HistoryRetentionState;
   readonly parts: readonly PendingPart[];
@@ -88,6 +90,7 @@ export class Store {
   readonly #leases = new LeaseRegistry();
   readonly #history: HistoryRetention;
   readonly #parts: PendingParts;
+  #members: readonly StoreMember[];
   #clusterId: string | null;
   #checkpointIndex: LogIndex;
   /** The quota, or null before the upgrade. */
@@ -103,6 +106,7 @@ export class Store {
   constructor(limits: SizeLimits, contents?: StoreContents) {
     this.#limits = limits;
     this.#keys = new KeySpace(contents);
+    this.#members = contents?.upgraded?.members ?? [];
     this.#clusterId = contents?.clusterId ?? null;
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
     this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
@@ -127,6 +131,11 @@ export class Store {
   /** The ID from the latest `setClusterId` command, or null before the first. */
   get clusterId(): string | null {
     return this.#clusterId;
+  }
+
+  /** The registered servers, sorted by ID. */
+  get members(): readonly StoreMember[] {
+    return this.#members;
   }
 
   /** The log index of the last checkpoint that took effect, or 0 before the first. */
@@ -228,6 +237,7 @@ export class Store {
 
   #upgradedContents(): UpgradedContents {
     return {
+      members: this.#members,
       quotaBytes: this.quotaBytes,
       history: this.#history.state,
       parts: this.#parts.list,
@@ -316,7 +326,15 @@ export class Store {
           this.#checkpointIndex = context.index;
         }
         return { header: this.#header() };
+      case "register":
+        this.#members = withMember(this.#members, { ...command.member, index: context.index });
+        return { header: this.#header() };
+      case "unregister":
+        this.#members = this.#members.filter(({ index }) => index !== command.registrationIndex);
+        return { header: this.#header() };
       case "setClusterId":
+        // The machines of the old cluster may be gone. The others register again.
+        if (this.#clusterId !== command.clusterId) this.#members = [];
         // The old cluster may have acknowledged renewals that this log lacks.
         if (this.#clusterId !== command.clusterId) this.#leases.resetAges();
         // The old cluster may have used revisions that this log lacks. Each took a command, and the

@@ -60,6 +60,10 @@ function formatDecoded(command: StoreCommand): string {
       return `expire lease ${command.id} unless renewed after index ${command.renewalIndex}`;
     case "checkpoint":
       return `lease checkpoint: ${command.elapsedMs}ms since index ${command.sinceIndex}`;
+    case "register":
+      return `register etcd server ${formatData(Buffer.from(command.member.name))}`;
+    case "unregister":
+      return `unregister the etcd server of index ${command.registrationIndex}`;
     case "setClusterId":
       return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
     case "upgrade":

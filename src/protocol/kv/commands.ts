@@ -25,6 +25,7 @@ import type {
 import { BinaryReader, BinaryWriter } from "./binary.ts";
 import { NO_BYTES } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";
+import { type MemberRegistration, readRegistration, writeRegistration } from "./members.ts";
 
 /** A change to the store. A request must have passed the checks in validation.ts. */
 export type StoreCommand =
@@ -41,6 +42,10 @@ export type StoreCommand =
   | { readonly type: "expire"; readonly id: LeaseId; readonly renewalIndex: LogIndex }
   /** Records that leases could be renewed for `elapsedMs` after `sinceIndex`, which is positive. */
   | { readonly type: "checkpoint"; readonly sinceIndex: LogIndex; readonly elapsedMs: number }
+  /** Adds a server to the member list, or replaces the registration that has the same ID. */
+  | { readonly type: "register"; readonly member: MemberRegistration }
+  /** Removes the server whose latest registration has this index, if there is one. */
+  | { readonly type: "unregister"; readonly registrationIndex: LogIndex }
   /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
   | { readonly type: "setClusterId"; readonly clusterId: string }
   /** Replaces the limits and the snapshot format of release 1.1.0. Repeating it has no effect. */
@@ -63,6 +68,8 @@ export interface StoreResponses {
   readonly revoke: EmptyResponse;
   readonly expire: EmptyResponse;
   readonly checkpoint: EmptyResponse;
+  readonly register: EmptyResponse;
+  readonly unregister: EmptyResponse;
   readonly setClusterId: EmptyResponse;
   readonly upgrade: EmptyResponse;
   readonly setQuota: EmptyResponse;
@@ -94,6 +101,8 @@ const CODE = {
   setQuota: 12,
   firstPart: 13,
   lastPart: 14,
+  register: 16,
+  unregister: 17,
 } as const;
 
 /** The codes of the commands that a node accepts only from a client with the cluster key. */
@@ -230,6 +239,12 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       writer.leaseId(BigInt(command.elapsedMs));
       writer.integer(-command.sinceIndex);
       break;
+    case "register":
+      writeRegistration(writer, command.member);
+      break;
+    case "unregister":
+      writer.integer(command.registrationIndex);
+      break;
     case "setClusterId":
       writer.bytes(new TextEncoder().encode(command.clusterId));
       break;
@@ -324,6 +339,10 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       if (index < 0) return { type: "checkpoint", sinceIndex: -index, elapsedMs: Number(id) };
       return { type: "expire", id, renewalIndex: index };
     }
+    case CODE.register:
+      return { type: "register", member: readRegistration(reader) };
+    case CODE.unregister:
+      return { type: "unregister", registrationIndex: reader.integer() };
     case CODE.setClusterId:
       return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
     case CODE.upgrade:

@@ -11,6 +11,7 @@ import type {
   WatchResponse,
 } from "../../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL } from "../../../src/etcd/server/failures.ts";
+import type { ServerIdentity } from "../../../src/etcd/server/membership.ts";
 import { EtcdServer } from "../../../src/etcd/server/server.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
@@ -18,6 +19,7 @@ import type { SimMachine } from "../../../src/sim/machine.ts";
 import { recoverOn } from "../simulator/recovery-commands.ts";
 import { JournalFixture, type Program } from "../simulator/journal-fixture.ts";
 import { FakeResponseStream } from "./fake-response-stream.ts";
+import { identityOn } from "./server-identity.ts";
 import { formatKvs, putRequest, rangeRequest } from "./store-fixture.ts";
 
 /** A call of a client that wants to fail while there is no leader. */
@@ -62,15 +64,15 @@ export class SimulatedEtcdFixture {
   }
 
   /** Starts a server in a new process on a machine of its own. */
-  async startServer(): Promise<SimulatedServer> {
+  async startServer(identity?: ServerIdentity): Promise<SimulatedServer> {
     const snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: 1_000 };
     const program = await this.sim.connect({ snapshotLimits });
     const { client, simClient } = program;
     // A starting server compares its wall clock with the leader's times in the log.
     const wallMs = this.sim.scenario.machine(1).wallClockOffsetMs + this.nowMs;
     simClient.process.jumpWallClock(wallMs - simClient.process.clock.wallMs());
-    const identity = { name: simClient.host, clientUrl: "http://127.0.0.1:2379" };
-    const options = { client, clock: simClient.process.clock, limits: this.limits, ...identity };
+    identity ??= identityOn(simClient.host);
+    const options = { client, clock: simClient.process.clock, limits: this.limits, identity };
     return { ...program, api: await this.sim.wait(EtcdServer.start(options)) };
   }
 

@@ -131,6 +131,8 @@ export class StoreModel {
         return { id: command.id, ttl: lease?.ttl ?? 0 };
       case "revoke":
         return this.#revoke(lease ?? reject("leaseNotFound"));
+      case "register":
+      case "unregister":
       case "checkpoint":
         return {};
       case "expire":

@@ -4,7 +4,7 @@ import { systemClock } from "../../../src/os/clock.ts";
 import { ParentLink, runService } from "../../../src/service/child.ts";
 import { servingAt } from "../../../src/service/service.ts";
 
-const parent = new ParentLink({ nodeId: 1, clusterId: null }, systemClock);
+const parent = new ParentLink({ nodeId: 1, incarnation: null, clusterId: null }, systemClock);
 let status = servingAt("echo");
 
 async function call(body: Uint8Array): Promise<Uint8Array> {

@@ -11,6 +11,7 @@ import type { FaultyCluster } from "./faulty-cluster.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import type { StoreLog } from "./store-log.ts";
 import { attachStoreService } from "./store-pipe.ts";
+import { identityOn } from "../etcd/server-identity.ts";
 
 /** The events that show whether runs have reached the interesting cases. */
 export const STORE_EVENTS = [
@@ -194,8 +195,8 @@ export class StoreServers {
   /** Starts a new server whenever the previous one has stopped, as `StoreService` does. */
   async #serve(program: SimClient, killed: Promise<void>): Promise<void> {
     const client = await program.connect();
-    const identity = { name: program.host, clientUrl: "http://127.0.0.1:2379" };
-    const options = { client, clock: program.process.clock, limits: this.#limits, ...identity };
+    const identity = identityOn(program.host);
+    const options = { client, clock: program.process.clock, limits: this.#limits, identity };
     for (;;) {
       const { hasSnapshot } = this.#observer.log();
       const api = await EtcdServer.start(options).catch(ignoreFailedStart);

@@ -31,9 +31,10 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
   const client = { stateMachines: async () => rows, close: async () => {} };
   const events: EtcdEvent[] = [];
   const service = await StoreService.start({
-    ...{ port: 0, name: "host", isStandalone: true, clock: systemClock, onProgress: () => {} },
+    ...{ port: 0, isStandalone: true, clock: systemClock, onProgress: () => {} },
     connect: async (isReplacement) =>
       stub<RaftClient>({ ...client, clusterId: isReplacement ? "second" : "first" }),
+    identity: { name: "host", version: "1.2.0", loopbackId: "host", incarnation: null },
     clusterIdOfNode: async () => null,
     onEvent: (event) => void events.push(event),
     ...options,

@@ -70,6 +70,21 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["08 0007", { type: "revoke", id: 7n }],
   ["09 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
   ["09 00a80f c001", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
+  [
+    "10 0007 01 0175 016e 0176 016c 00",
+    {
+      type: "register",
+      member: {
+        id: 7n,
+        clientUrls: ["u"],
+        name: "n",
+        version: "v",
+        loopbackId: "l",
+        incarnation: null,
+      },
+    },
+  ],
+  ["11 09", { type: "unregister", registrationIndex: 9 }],
   ["0a 026964", { type: "setClusterId", clusterId: "id" }],
   ["0b", { type: "upgrade" }],
   ["0c a80f", { type: "setQuota", quotaBytes: 1_000 }],

@@ -1,0 +1,146 @@
+/** Tests the member list and the leader that etcd servers report, on a simulated cluster. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { MEMBER_EXPIRY_AGE_MS, type ServerIdentity } from "../../src/etcd/server/membership.ts";
+import { identityOn } from "../support/etcd/server-identity.ts";
+import {
+  SimulatedEtcdFixture,
+  type SimulatedServer,
+} from "../support/etcd/simulated-etcd-fixture.ts";
+
+/** A time within which every server has noticed a change. */
+const SETTLE_MS = 5_000;
+
+let etcd: SimulatedEtcdFixture;
+
+beforeEach(async () => {
+  etcd = await SimulatedEtcdFixture.start();
+});
+
+const wait = <T>(promise: Promise<T>): Promise<T> => etcd.sim.wait(promise);
+const statusOf = ({ api }: SimulatedServer) => wait(api.status({}, DEFAULT_CALL));
+const idOf = async (server: SimulatedServer) => (await statusOf(server)).header.memberId;
+
+async function start(identity: ServerIdentity): Promise<SimulatedServer> {
+  const server = await etcd.startServer(identity);
+  await etcd.sim.runFor(500);
+  return server;
+}
+
+async function startOnNode(id: number, urls = [`http://n${id}`]): Promise<SimulatedServer> {
+  const { members } = await wait(etcd.sim.admin.members());
+  const { incarnation } = members.find((node) => node.id === id)!;
+  return start({ ...identityOn(`n${id}`), incarnation, clientUrls: () => urls });
+}
+
+/** Returns each member's name and URLs, in alphabetical order. */
+async function listOf({ api }: SimulatedServer): Promise<string[]> {
+  const { members } = await wait(api.memberList({}, DEFAULT_CALL));
+  return members.map(({ name, clientUrls }) => [name, ...clientUrls].join(" ")).sort();
+}
+
+describe("the member list", () => {
+  it("names all servers, also after a snapshot, and creates no revision", async () => {
+    const first = await startOnNode(1);
+    await wait(first.api.defragment({}, DEFAULT_CALL));
+    await wait(first.api.close());
+    await etcd.trim();
+    for (const server of [await startOnNode(2), await start(identityOn("a", "http://a"))]) {
+      expect(await listOf(server)).toEqual(["a http://a", "n1 http://n1", "n2 http://n2"]);
+      expect((await statusOf(server)).header.revision).toBe(1);
+    }
+  });
+
+  it("gives a loopback URL only to the local clients of the same machine", async () => {
+    const local = await start(identityOn("a", "http://127.0.0.1:1"));
+    await start(identityOn("a", "http://localhost:2"));
+    const open = await start(identityOn("a", "http://a"));
+    const namesake = await start({ ...identityOn("a", "http://127.0.0.1:1"), loopbackId: "b" });
+    expect(await listOf(local)).toEqual([
+      "a",
+      "a http://127.0.0.1:1",
+      "a http://a",
+      "a http://localhost:2",
+    ]);
+    expect(await listOf(open)).toEqual(["a", "a", "a", "a http://a"]);
+    expect(await listOf(namesake)).toEqual(["a", "a", "a http://127.0.0.1:1", "a http://a"]);
+  });
+
+  it("keeps a node's server and its ID through an outage and a change of its URL", async () => {
+    const [first, second] = [await startOnNode(1), await startOnNode(2)];
+    const id = await idOf(second);
+    await wait(second.api.close());
+    const { lastIndex } = etcd;
+    await etcd.sim.runFor(2 * MEMBER_EXPIRY_AGE_MS);
+    const urls = ["http://n2"];
+    expect(await idOf(await startOnNode(2, urls))).toBe(id);
+    expect(etcd.lastIndex).toBe(lastIndex);
+    urls[0] = "https://moved";
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(await listOf(first)).toEqual(["n1 http://n1", "n2 https://moved"]);
+  });
+
+  it("drops a node that restarts without the port", async () => {
+    const [first, second] = [await startOnNode(1), await startOnNode(2)];
+    await wait(second.api.close());
+    await startOnNode(2, []);
+    expect(await listOf(first)).toEqual(["n1 http://n1"]);
+  });
+
+  it("drops a removed node permanently, even if its server keeps running", async () => {
+    const [first] = [await startOnNode(1), await startOnNode(2)];
+    await wait(etcd.sim.admin.removeMember(2));
+    await etcd.sim.runFor(SETTLE_MS);
+    const { lastIndex } = etcd;
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(await listOf(first)).toEqual(["n1 http://n1"]);
+    expect(etcd.lastIndex).toBe(lastIndex);
+  });
+
+  it("has a separate server only while that server reaches the cluster", async () => {
+    const [first, separate] = [await startOnNode(1), await start(identityOn("a", "http://a"))];
+    for (let elapsedMs = 0; elapsedMs < 2 * MEMBER_EXPIRY_AGE_MS; elapsedMs += 250) {
+      await etcd.sim.runFor(250);
+      expect(await listOf(first)).toHaveLength(2);
+    }
+    etcd.sim.isolate(separate);
+    await etcd.sim.runFor(MEMBER_EXPIRY_AGE_MS + SETTLE_MS);
+    expect(await listOf(first)).toHaveLength(1);
+    etcd.sim.isolate(separate, "heal");
+    await etcd.sim.runFor(2 * SETTLE_MS);
+    expect(await listOf(first)).toHaveLength(2);
+    const id = await idOf(separate);
+    await wait(separate.api.close());
+    await etcd.sim.runFor(500);
+    expect(await listOf(first)).toHaveLength(1);
+    expect(await idOf(await start(identityOn("a", "http://a")))).toBe(id);
+  });
+
+  it("costs a single separate server no further log entries", async () => {
+    await start(identityOn("a", "http://a"));
+    const { lastIndex } = etcd;
+    await etcd.sim.runFor(MEMBER_EXPIRY_AGE_MS);
+    expect(etcd.lastIndex).toBe(lastIndex);
+  });
+
+  it("has no server of the previous cluster after a recovery", async () => {
+    await startOnNode(2);
+    const old = await start(identityOn("old", "http://old"));
+    await etcd.recoverFrom(1);
+    await etcd.sim.failure(old.api.stopped);
+    expect(await listOf(await start(identityOn("new", "http://new")))).toEqual(["new http://new"]);
+  });
+});
+
+describe("the leader that the servers name", () => {
+  it("is the Raft leader's server, or the first member if that node has none", async () => {
+    const servers = [await startOnNode(1), await startOnNode(2)] as const;
+    const [first, second] = [await idOf(servers[0]), await idOf(servers[1])];
+    for (const [position, expected] of [first, second, first < second ? first : second].entries()) {
+      await wait(etcd.sim.admin.transferLeadership(position + 1));
+      await etcd.sim.runFor(500);
+      for (const server of servers) expect((await statusOf(server)).leader).toBe(expected);
+    }
+  });
+});
