@@ -28,7 +28,7 @@ import type {
 } from "../protocol/kv/messages.ts";
 
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
-export const ETCD_VERSION = "3.5.13";
+export const ETCD_VERSION = "3.5.30";
 
 /** What a transport knows about a call, apart from its messages. */
 export interface EtcdCall {

@@ -147,7 +147,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
   it("reports the status and health of an endpoint, and no alarms", async () => {
     const { address } = etcd.server(1);
     expect(await output(1, "endpoint status")).toMatch(
-      new RegExp(`^${address}, [0-9a-f]+, 3\\.5\\.13, `),
+      new RegExp(`^${address}, [0-9a-f]+, 3\\.5\\.30, `),
     );
     const health = await run(1, "endpoint health");
     expect(health.stdout + health.stderr).toContain(`${address} is healthy`);
