@@ -52,6 +52,7 @@ export type { Entry, Session } from "./client/session.ts";
 export type { StateMachineReplica } from "./client/state-machine/replica.ts";
 export type {
   ApplyContext,
+  SnapshotLoader,
   ProposeOptions,
   ReplicateOptions,
   StateMachine,

@@ -4,7 +4,7 @@
  * A new replica reads the log from the index after its snapshot (S), in a single pass:
  *
  *     S + 1 ................................ E ............................
- *     collect the snapshot's chunks,         restore the state, apply the
+ *     decode the snapshot's chunks,          finish the state, apply the
  *     and set commands aside                 commands set aside, and continue
  *
  * E is the index of the snapshot record. The README of this folder explains S and E.
@@ -39,7 +39,7 @@ import {
   upgradedError,
 } from "./errors.ts";
 import { decodeValue } from "./plain-data.ts";
-import { restoreSnapshot } from "./snapshot-format.ts";
+import { SnapshotReader } from "./snapshot-format.ts";
 import { type StateMachine, versionOf } from "./types.ts";
 
 /** The callbacks through which an `Applier` reports its progress. */
@@ -78,7 +78,8 @@ export class Applier<State extends object, Command, Result> {
   #state: State | null;
   /** The version at `appliedIndex`. It can be lower than that of `row` while the replica starts. */
   #version = FIRST_VERSION;
-  #chunks: Uint8Array[] = [];
+  /** The reader of the snapshot, from its first chunk until the state is restored. */
+  #reader: SnapshotReader<State> | null = null;
   /** The commands that precede the snapshot record, and so wait for the state to be restored. */
   #deferred: EncodedCommand[] = [];
 
@@ -133,17 +134,19 @@ export class Applier<State extends object, Command, Result> {
       const prefix = readPrefix(bytes, from, end);
       if (++index <= this.appliedIndex || prefix?.id !== this.row.id) return;
       const start = from + PREFIX_BYTES;
-      if (kind === RECORD_KIND.chunk)
-        return this.#handleChunk(prefix.senderId, bytes.subarray(start, end));
+      if (kind === RECORD_KIND.chunk) return this.#handleChunk(prefix, bytes.subarray(start, end));
       const command = { prefix, bytes, start, end, index, timeMs };
       if (this.#state !== null) this.#apply(command);
       else this.#deferred.push(withOwnBytes(command));
     });
   }
 
-  #handleChunk(attemptId: number, content: Uint8Array): void {
+  #handleChunk({ senderId: attemptId, version }: PayloadPrefix, content: Uint8Array): void {
     if (this.#state !== null) this.#listener.onChunk(attemptId);
-    else if (attemptId === this.row.snapshot?.attemptId) this.#chunks.push(new Uint8Array(content));
+    else if (attemptId === this.row.snapshot?.attemptId) {
+      this.#reader ??= new SnapshotReader(this.#definition, Math.max(version, FIRST_VERSION));
+      this.#reader.add(content);
+    }
   }
 
   /** Updates `row` by the same rules by which the nodes update their tables. */
@@ -167,12 +170,13 @@ export class Applier<State extends object, Command, Result> {
         name,
         `the log lacks the snapshot record at index ${snapshot?.recordIndex}`,
       );
-    const chunks = this.#chunks.splice(0);
-    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    const reader = this.#reader ?? new SnapshotReader(this.#definition, change.version);
+    this.#reader = null;
+    const { bytes } = reader;
     if (bytes !== snapshot.bytes)
       throw incompleteError(name, `the log has ${bytes} of the snapshot's ${snapshot.bytes} bytes`);
     try {
-      this.#state = this.#decodeState(chunks, change.version);
+      this.#state = this.#decodeState(reader, change.version);
     } catch (error) {
       throw restoreFailedError(name, error);
     }
@@ -182,9 +186,9 @@ export class Applier<State extends object, Command, Result> {
   }
 
   /** Returns the state in a snapshot that a replica of `version` wrote. */
-  #decodeState(chunks: readonly Uint8Array[], version: number): State {
+  #decodeState(reader: SnapshotReader<State>, version: number): State {
     const definition = this.#definition;
-    const state = checkState("restore()", restoreSnapshot(definition, chunks, version));
+    const state = checkState("restore()", reader.finish());
     if (definition.migrate === undefined || version === versionOf(definition)) return state;
     return checkState("migrate()", definition.migrate(state, version));
   }

@@ -152,10 +152,11 @@ function checkDefinition(definition: StateMachine<object, never, unknown>): void
   );
   // Reject unknown properties of an object literal, because they are probably misspelled.
   checkOptions(isInstance ? known : definition, STATE_MACHINE_RULES, "definition");
-  if ((definition.snapshot === undefined) !== (definition.restore === undefined))
+  const canLoad = definition.restore !== undefined || definition.createLoader !== undefined;
+  if ((definition.snapshot !== undefined) !== canLoad)
     throw new RaftError(
       "INVALID_ARGUMENT",
-      "invalid argument: definition must have both snapshot and restore, or neither",
+      "invalid argument: definition must have both snapshot and restore (or createLoader), or neither",
     );
 }
 

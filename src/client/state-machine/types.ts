@@ -62,11 +62,16 @@ export interface StateMachine<State extends object, Command, Result> {
   /**
    * Splits the state into values that later commands do not mutate. The replica encodes them a few
    * at a time while it continues to apply commands. Without this function, the replica encodes the
-   * whole state at once, which blocks the process. Define it together with `restore`.
+   * whole state at once, which blocks the process. Define it together with `restore` or
+   * `createLoader`.
+   *
+   * The result is an array, or a generator that produces the values as they are needed. The
+   * generator runs while later commands change the state, so it must read only what this function
+   * has captured before it returned. This function therefore cannot be a `function*` itself.
    *
    * Each value is encoded separately, so an object that two values share becomes two objects.
    */
-  snapshot?(state: State): readonly unknown[];
+  snapshot?(state: State): readonly unknown[] | Generator<unknown, unknown, undefined>;
   /**
    * Rebuilds the state from copies of the values that `snapshot` returned, in the same order. It is
    * not called for a snapshot that was written before the program defined `snapshot`. Such a
@@ -75,6 +80,25 @@ export interface StateMachine<State extends object, Command, Result> {
    * @param version - The version of the definition that wrote the snapshot.
    */
   restore?(values: unknown[], version: number): State;
+  /**
+   * Replaces `restore` for a large state. The loader receives each value as it arrives, so the
+   * replica never holds all values, and never blocks for long. Both functions read the same
+   * snapshots.
+   *
+   * @param version - The version of the definition that wrote the snapshot.
+   *
+   * @example
+   * const tags = await client.replicate("tags", {
+   *   initial: () => new Set<string>(),
+   *   apply: (state, tag: string) => state.add(tag).size,
+   *   snapshot: (state) => [...state],
+   *   createLoader() {
+   *     const state = new Set<string>();
+   *     return { add: (tag) => state.add(tag as string), finish: () => state };
+   *   },
+   * });
+   */
+  createLoader?(version: number): SnapshotLoader<State>;
   /**
    * Converts the state in the snapshot of an older version, after `restore` if that is defined. It
    * must be deterministic. Without this function, such a state is used as it is. A state machine
@@ -91,6 +115,15 @@ export interface StateMachine<State extends object, Command, Result> {
    * });
    */
   migrate?(state: object, version: number): State;
+}
+
+/** Builds a state from the values of a snapshot. Both methods must be synchronous. */
+export interface SnapshotLoader<State> {
+  /** Receives a copy of the next value that `snapshot` returned. */
+  add(value: unknown): void;
+  /** Returns the state after the last value. It is not called if the replica's start fails
+   *  before. */
+  finish(): State;
 }
 
 /** Returns the version of a definition. */
@@ -184,6 +217,7 @@ export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> 
   apply: required(SYNCHRONOUS_FUNCTION),
   snapshot: SYNCHRONOUS_FUNCTION,
   restore: SYNCHRONOUS_FUNCTION,
+  createLoader: SYNCHRONOUS_FUNCTION,
   migrate: SYNCHRONOUS_FUNCTION,
 };
 

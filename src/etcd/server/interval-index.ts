@@ -1,6 +1,7 @@
 /** Finds the intervals that contain a key, without examining every interval. */
 
 import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
+import type { RevisionEvents } from "../store/writes.ts";
 
 /**
  * A set of nonempty intervals, grouped by the longest prefix that all keys of an interval share.
@@ -8,6 +9,7 @@ import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
  * lookup for each length of prefix in use, and one for the intervals that have a single key.
  */
 export class IntervalIndex<Item extends KeyInterval> {
+  readonly #items = new Set<Item>();
   /** The intervals that contain a single key, by that key. */
   readonly #byKey = new Map<KeyString, Set<Item>>();
   /** The other intervals, by the length of their prefix and then by the prefix. */
@@ -15,6 +17,7 @@ export class IntervalIndex<Item extends KeyInterval> {
 
   /** Adds an item. Several items may have the same interval. */
   add(item: Item): void {
+    this.#items.add(item);
     if (isSingleKey(item)) return addTo(this.#byKey, item.start, item);
     const prefix = sharedPrefixOf(item);
     const groups = this.#byPrefix.get(prefix.length) ?? new Map<KeyString, Set<Item>>();
@@ -24,11 +27,22 @@ export class IntervalIndex<Item extends KeyInterval> {
 
   /** Removes an item that has been added. */
   delete(item: Item): void {
+    this.#items.delete(item);
     if (isSingleKey(item)) return deleteFrom(this.#byKey, item.start, item);
     const prefix = sharedPrefixOf(item);
     const groups = this.#byPrefix.get(prefix.length)!;
     deleteFrom(groups, prefix, item);
     if (groups.size === 0) this.#byPrefix.delete(prefix.length);
+  }
+
+  /** Returns the items whose intervals contain the key of any event. */
+  concernedBy(events: RevisionEvents): Iterable<Item> {
+    // After a large deletion, a search for each item takes fewer steps than one for each event.
+    if (this.#items.size * events.writeCount < events.length)
+      return [...this.#items].filter((item) => events.touches(item));
+    const items = new Set<Item>();
+    for (const name of events.names()) this.forEachContaining(name, (item) => items.add(item));
+    return items;
   }
 
   /** Calls `visit` with each item whose interval contains `key`. It must not change the index. */

@@ -8,8 +8,9 @@ import type {
   WatchCreateRequest,
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
-import { type KeyInterval, toKeyString } from "../../protocol/kv/keys.ts";
+import type { KeyInterval } from "../../protocol/kv/keys.ts";
 import type { Store } from "../store/store.ts";
+import type { RevisionEvents } from "../store/writes.ts";
 import { IntervalIndex } from "./interval-index.ts";
 
 /**
@@ -97,21 +98,16 @@ export class WatchHub {
   }
 
   /** Delivers the events of one command. Call it before the store applies the next command. */
-  publish(events: readonly WatchEvent[]): void {
+  publish(events: RevisionEvents): void {
     if (this.#watchCount === 0) return;
-    const matches = new Map<Watch, WatchEvent[]>();
-    for (const event of events) {
+    for (const watch of this.#index.concernedBy(events)) {
+      const matching = events.within(watch);
       assert(
-        event.kv.modRevision === this.history.revision,
+        matching[0]!.kv.modRevision === this.history.revision,
         "an event was published after a later revision had been applied",
       );
-      this.#index.forEachContaining(toKeyString(event.kv.key), (watch) => {
-        const earlier = matches.get(watch);
-        if (earlier === undefined) matches.set(watch, [event]);
-        else earlier.push(event);
-      });
+      watch.owner.handleEvents(watch, matching);
     }
-    for (const [watch, matching] of matches) watch.owner.handleEvents(watch, matching);
   }
 
   /** Calls `owner.catchUp` once, after pending I/O and after the streams that asked earlier. */

@@ -4,13 +4,8 @@
  */
 
 import type { Clock } from "../../os/clock.ts";
-import {
-  type KeyInterval,
-  rangeContains,
-  toInterval,
-  toKeyString,
-} from "../../protocol/kv/keys.ts";
-import type { KeyValue, Revision, WatchEvent } from "../../protocol/kv/messages.ts";
+import { type KeyInterval, rangeContains, toInterval } from "../../protocol/kv/keys.ts";
+import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
@@ -20,6 +15,7 @@ import {
   WATCH_POLL_MS,
 } from "../../protocol/kv/queries.ts";
 import { sizeOf } from "../store/key-space.ts";
+import type { RevisionEvents } from "../store/writes.ts";
 import { IntervalIndex } from "./interval-index.ts";
 import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "./watch-hub.ts";
 
@@ -69,13 +65,11 @@ export class WatchPolls {
   }
 
   /** Ends the polls that the events of the newest revision concern. */
-  publish(events: readonly WatchEvent[]): void {
+  publish(events: RevisionEvents): void {
     if (this.#size === 0) return;
     const { revision } = this.#history;
-    const concerned = new Set<WaitingPoll>();
-    for (const { kv } of events)
-      this.#index.forEachContaining(toKeyString(kv.key), (poll) => concerned.add(poll));
-    for (const poll of concerned) if (poll.from <= revision) poll.finish(revision);
+    for (const poll of this.#index.concernedBy(events))
+      if (poll.from <= revision) poll.finish(revision);
   }
 
   /**
@@ -97,12 +91,12 @@ export class WatchPolls {
     const kvs: KeyValue[] = [];
     let bytes = 0;
     let examined = 0;
-    let from = 0;
-    let skip = 0;
-    for (const { kv } of history.eventsFrom(start)) {
+    const skipped = start === query.from ? query.skip : 0;
+    let from = start;
+    let skip = skipped - 1;
+    for (const { kv } of history.eventsFrom(start, skipped)) {
       skip = kv.modRevision === from ? skip + 1 : 0;
       from = kv.modRevision;
-      if (from === query.from && skip < query.skip) continue;
       if (bytes >= BATCH_BYTES || examined++ >= CATCH_UP_STEP_EVENTS)
         return { type: "events", kvs, from, skip };
       if (!rangeContains(query, kv.key)) continue;

@@ -1,9 +1,9 @@
 /** Defines the state machine `etcd`, whose state is a `Store`. */
 
-import type { LogIndex, StateMachine } from "../../index.ts";
+import type { LogIndex, SnapshotLoader, StateMachine } from "../../index.ts";
 import { decodeCommand, type StoreResult } from "../../protocol/kv/commands.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
-import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
+import { encodeSnapshot, StoreLoader } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
 /** The result of a foreign command. No server has proposed it, so no client receives this. */
@@ -14,8 +14,8 @@ const FOREIGN_SNAPSHOT_TEXT =
 
 /** The definition of the state machine. Its commands are the results of `encodeCommand`. */
 export interface StoreDefinition extends StateMachine<Store, Uint8Array, StoreResult> {
-  snapshot(store: Store): readonly unknown[];
-  restore(values: unknown[]): Store;
+  snapshot(store: Store): Generator;
+  createLoader(): SnapshotLoader<Store>;
 }
 
 /** The options of {@link createStoreDefinition}. */
@@ -45,6 +45,6 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
       return result;
     },
     snapshot: (store) => encodeSnapshot(store.contents()),
-    restore: (values) => new Store(limits, decodeSnapshot(values)),
+    createLoader: () => new StoreLoader(limits),
   };
 }

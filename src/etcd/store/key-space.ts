@@ -1,19 +1,21 @@
 /** Holds the versions of all keys, ordered both by key and by revision. */
 
 import { assert } from "../../base/assert.ts";
-import {
-  EVENT_TYPE,
-  type KeyRange,
-  type KeyValue,
-  type LeaseId,
-  type Revision,
-  type WatchEvent,
+import type {
+  KeyRange,
+  KeyValue,
+  LeaseId,
+  Revision,
+  WatchEvent,
 } from "../../protocol/kv/messages.ts";
-import { countKeys, countLeading, createKeyTree, type KeyTree, removeKeys } from "./key-tree.ts";
+import { countLeading, isTombstone, KeyHistory, type Leaf, tombstoneOf } from "./key-history.ts";
+import { KeyIndex } from "./key-index.ts";
+import { LeaseKeys } from "./lease-keys.ts";
+import { eventOf, keysOf, locate, RevisionEvents, type Write } from "./writes.ts";
 import {
+  ALL_KEYS,
   type KeyString,
   NO_BYTES,
-  rangeContains,
   toInterval,
   toKeyString,
 } from "../../protocol/kv/keys.ts";
@@ -25,23 +27,20 @@ export interface KeySpaceContents {
   readonly compactRevision: Revision;
   /**
    * The versions from before `compactRevision` that are still visible at it, followed by all later
-   * versions and tombstones in the order in which they were written.
+   * versions and tombstones in the order in which they were written. They can be iterated
+   * repeatedly.
    */
-  readonly versions: readonly KeyValue[];
+  readonly versions: Iterable<KeyValue>;
 }
 
 /** As in etcd, an empty store has revision 1, and can be compacted at revision 0. */
 const EMPTY: KeySpaceContents = { revision: 1, compactRevision: -1, versions: [] };
 
 /** The fields of a key that does not exist. */
-export const MISSING_KEY: KeyValue = {
-  key: NO_BYTES,
-  createRevision: 0,
-  modRevision: 0,
-  version: 0,
-  value: NO_BYTES,
-  lease: 0n,
-};
+export const MISSING_KEY: KeyValue = tombstoneOf(NO_BYTES, 0);
+
+/** The leaf of a key that is not in the index, because only the event of its deletion remains. */
+const NO_LEAF: Leaf = { start: "", keys: [], existingCount: 0 };
 
 /** Returns the size that a version or a tombstone counts toward the limits, in bytes. */
 export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number {
@@ -52,38 +51,24 @@ export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number 
  * A multi-version map from keys to values. It validates no request, and knows leases only as IDs.
  *
  * Versions and events are immutable, so responses and snapshots can refer to them. A deletion is
- * stored as a tombstone, which is a `KeyValue` with version 0.
+ * reported as a tombstone, which is a `KeyValue` with version 0.
  */
 export class KeySpace {
   #revision: Revision;
   #compactRevision: Revision;
-  /** The retained versions and tombstones of each key, oldest first. No list is empty. */
-  readonly #versions = new Map<KeyString, KeyValue[]>();
-  /** The same lists in key order, for ranges at old revisions. */
-  #retained: KeyTree<KeyValue[]>;
-  /** The lists of the keys that exist now, so that a current range skips no deleted keys. */
-  #existing: KeyTree<KeyValue[]>;
-  /** The events from the compaction revision on, oldest first. */
-  readonly #events: WatchEvent[] = [];
-  /** For each event, the bytes that it has added to `historyBytes`. */
-  readonly #eventBytes: number[] = [];
+  readonly #index = new KeyIndex();
+  readonly #leaseKeys = new LeaseKeys();
+  /** The writes from the compaction revision on, oldest first. */
+  readonly #writes: Write[] = [];
+  #size = 0;
+  #processedKeys = 0;
   #currentBytes = 0;
   #historyBytes = 0;
 
   constructor({ revision, compactRevision, versions }: KeySpaceContents = EMPTY) {
     this.#revision = revision;
     this.#compactRevision = compactRevision;
-    for (const kv of versions) this.#append(toKeyString(kv.key), kv);
-    // Sorting the keys once is several times faster than inserting each into the trees.
-    const names = [...this.#versions.keys()].sort();
-    const lists = names.map((name) => this.#versions.get(name)!);
-    const exists = lists.map((list) => latestOf(list) !== null);
-    this.#retained = createKeyTree(names, lists);
-    this.#existing = createKeyTree(
-      names.filter((_, position) => exists[position]),
-      lists.filter((_, position) => exists[position]),
-    );
-    this.compact(compactRevision);
+    for (const kv of versions) this.load(kv);
   }
 
   /** The revision of the latest write. */
@@ -98,7 +83,12 @@ export class KeySpace {
 
   /** The number of keys that exist now. */
   get size(): number {
-    return this.#existing.size;
+    return this.#size;
+  }
+
+  /** The number of keys that this object has deleted or compacted so far, as a measure of work. */
+  get processedKeys(): number {
+    return this.#processedKeys;
   }
 
   /** The size of the current versions, in bytes. */
@@ -113,90 +103,133 @@ export class KeySpace {
 
   /** Returns the current version of a key, or null if the key does not exist. */
   get(name: KeyString): KeyValue | null {
-    return latestOf(this.#versions.get(name) ?? []);
+    return this.#index.get(name)?.current ?? null;
   }
 
   /** Iterates over the keys in a range as they were at a retained revision, in key order. */
   *scan(range: KeyRange, revision = this.#revision, isDescending = false): Generator<KeyValue> {
     if (range.rangeEnd.length === 0) {
-      const kv = versionAt(this.#versions.get(toKeyString(range.key)) ?? [], revision);
+      const kv = this.#index.get(toKeyString(range.key))?.at(revision) ?? null;
       if (kv !== null) yield kv;
       return;
     }
-    const { start, end } = toInterval(range);
-    const tree = revision === this.#revision ? this.#existing : this.#retained;
-    const entries = isDescending ? tree.entriesReversed(end, undefined, true) : tree.entries(start);
-    for (const [name, versions] of entries) {
-      if (name < start || name >= end) return;
-      const kv = versionAt(versions, revision);
-      if (kv !== null) yield kv;
-    }
+    const selection = revision === this.#revision ? "existing" : "retained";
+    for (const batch of this.#index.batches(toInterval(range), selection, isDescending))
+      for (const history of batch) {
+        const kv = history.at(revision);
+        if (kv !== null) yield kv;
+      }
   }
 
   /** Counts the keys that were in a range at a retained revision. */
   count(range: KeyRange, revision: Revision): number {
     const interval = toInterval(range);
-    const currentCount = countKeys(this.#existing, interval);
-    if (revision === this.#revision) return currentCount;
-    // Either undo the later events or visit the keys, whichever takes fewer steps.
-    const laterEventCount = this.#events.length - this.#positionOf(revision + 1);
+    if (revision === this.#revision) return this.#index.count(interval, "existing");
+    // Either undo the later writes or visit the keys, whichever takes fewer steps.
+    const firstLater = this.#positionOf(revision + 1);
     let count = 0;
-    if (laterEventCount < countKeys(this.#retained, interval)) {
-      for (const { kv } of this.eventsFrom(revision + 1))
-        if (kv.version <= 1 && rangeContains(range, kv.key)) count += isTombstone(kv) ? 1 : -1;
-      return currentCount + count;
+    if (this.#writes.length - firstLater < this.countRetained(range)) {
+      for (const write of this.#writes.slice(firstLater)) {
+        if (write.kv !== null && write.kv.version > 1) continue;
+        const { from, to } = locate(keysOf(write), interval);
+        count += write.kv === null ? to - from : from - to;
+      }
+      return this.#index.count(interval, "existing") + count;
     }
-    this.#retained.forRange(interval.start, interval.end, false, (_, versions) => {
-      if (versionAt(versions, revision) !== null) count++;
-    });
+    for (const batch of this.#index.batches(interval, "retained"))
+      for (const history of batch) if (history.at(revision) !== null) count++;
     return count;
   }
 
   /** Counts the keys in a range that exist at any retained revision. */
   countRetained(range: KeyRange): number {
-    return countKeys(this.#retained, toInterval(range));
+    return this.#index.count(toInterval(range), "retained");
   }
 
-  /** Iterates over the events from a revision on. A compaction invalidates the iterator. */
-  *eventsFrom(revision: Revision): Generator<WatchEvent> {
-    for (let position = this.#positionOf(revision); position < this.#events.length; position++)
-      yield this.#events[position]!;
+  /** Returns the keys that are attached to a lease, in byte order. */
+  attachedTo(id: LeaseId): Uint8Array[] {
+    return [...this.#leaseKeys.batches(id, this.#index)].flat().map(({ key }) => key);
+  }
+
+  /**
+   * Iterates over the events from a revision on. A compaction invalidates the iterator.
+   *
+   * @param skip - The number of events of that revision to leave out.
+   */
+  *eventsFrom(revision: Revision, skip = 0): Generator<WatchEvent> {
+    let remaining = skip;
+    for (let position = this.#positionOf(revision); position < this.#writes.length; position++) {
+      const write = this.#writes[position]!;
+      const keys = keysOf(write);
+      const first = write.revision === revision ? Math.min(remaining, keys.length) : 0;
+      remaining -= first;
+      for (let i = first; i < keys.length; i++) yield eventOf(write, keys[i]!);
+    }
+  }
+
+  /** Returns the events of the current revision if that is later than `revision`, or else none. */
+  latestEventsAfter(revision: Revision): RevisionEvents {
+    if (this.#revision <= revision) return new RevisionEvents([]);
+    const previous = this.#writes.findLastIndex((write) => write.revision < this.#revision);
+    return new RevisionEvents(this.#writes.slice(previous + 1));
   }
 
   /** Writes a version of a key at `revision`, which is the current revision or the next one. */
   put(revision: Revision, key: Uint8Array, value: Uint8Array, lease: LeaseId): void {
-    const name = toKeyString(key);
-    const previous = this.get(name);
+    const history = this.#index.getOrAdd(toKeyString(key), key);
+    const previous = history.current;
     const kv: KeyValue = {
-      key: previous?.key ?? key,
+      key: history.key,
       createRevision: previous?.createRevision ?? revision,
       modRevision: revision,
       version: (previous?.version ?? 0) + 1,
       value,
       lease,
     };
-    const versions = this.#append(name, kv);
-    if (versions.length === 1) this.#retained.set(name, versions);
-    if (previous === null) this.#existing.set(name, versions);
+    this.#writes.push(this.#put(history, kv));
     this.#advanceTo(revision);
   }
 
-  /** Deletes current versions at `revision`, which is the current revision or the next one. */
-  delete(revision: Revision, kvs: readonly KeyValue[]): void {
-    if (kvs.length === 0) return;
-    const names = kvs.map(({ key }) => toKeyString(key));
-    for (const [position, { key }] of kvs.entries())
-      this.#append(names[position]!, { ...MISSING_KEY, key, modRevision: revision });
-    this.#existing = removeKeys(this.#existing, names, (list) => latestOf(list) === null);
+  /**
+   * Deletes the keys in a range, or those of a lease, and returns their number.
+   *
+   * @param revision - The current revision or the next one.
+   */
+  delete(revision: Revision, keys: KeyRange | LeaseId): number {
+    const batches =
+      typeof keys === "bigint"
+        ? this.#leaseKeys.batches(keys, this.#index)
+        : this.#index.batches(toInterval(keys), "existing");
+    const target: KeyHistory[] = [];
+    let historyBytes = 0;
+    for (const batch of batches) {
+      historyBytes += this.#delete(batch, revision);
+      target.push(...batch);
+    }
+    if (target.length === 0) return 0;
+    this.#writes.push({ revision, historyBytes, kv: null, target });
     this.#advanceTo(revision);
+    return target.length;
+  }
+
+  /** Adds the next of the `versions` of some contents. It does not change the revision. */
+  load(kv: KeyValue): void {
+    const name = toKeyString(kv.key);
+    const revision = kv.modRevision;
+    let write: Write;
+    if (isTombstone(kv)) {
+      const history = this.#index.get(name) ?? new KeyHistory(name, kv.key, NO_LEAF);
+      const historyBytes = history.current === null ? 0 : this.#delete([history], revision);
+      write = { revision, historyBytes, kv: null, target: [history] };
+    } else write = this.#put(this.#index.getOrAdd(name, kv.key), kv);
+    if (revision >= this.#compactRevision) this.#writes.push(write);
+    if (revision <= this.#compactRevision && write.historyBytes > 0) this.#freeHistory([write]);
   }
 
   /** Returns the lowest revision at which a compaction frees at least `bytes` of history. */
   revisionThatFrees(bytes: number): Revision {
-    let position = 0;
-    for (let freed = this.#eventBytes[0]!; freed < bytes; freed += this.#eventBytes[position]!)
-      position++;
-    return this.#events[position]!.kv.modRevision;
+    let freed = 0;
+    return this.#writes.find(({ historyBytes }) => (freed += historyBytes) >= bytes)!.revision;
   }
 
   /**
@@ -208,36 +241,33 @@ export class KeySpace {
       revision >= this.#compactRevision,
       () => `a compaction at revision ${revision} follows one at ${this.#compactRevision}`,
     );
-    const start = this.#positionOf(revision);
-    const end = this.#positionOf(revision + 1);
-    const removed: KeyString[] = [];
-    for (let position = 0; position < end; position++) {
-      const bytes = this.#eventBytes[position]!;
-      if (bytes === 0) continue;
-      const event = this.#events[position]!;
-      const name = toKeyString(event.kv.key);
-      if (this.#discardVersions(name, revision)) removed.push(name);
-      this.#historyBytes -= bytes;
-      this.#eventBytes[position] = 0;
-      // The events at the compaction revision remain, but the versions before them do not.
-      if (position >= start)
-        this.#events[position] = { type: event.type, kv: event.kv, prevKv: null };
-    }
-    this.#retained = removeKeys(this.#retained, removed, (list) => list.length === 0);
-    this.#events.splice(0, start);
-    this.#eventBytes.splice(0, start);
     this.#compactRevision = revision;
     this.#revision = Math.max(this.#revision, revision);
+    // The writes at the compaction revision remain, but the versions before them do not.
+    this.#freeHistory(this.#writes.slice(0, this.#positionOf(revision + 1)));
+    this.#writes.splice(0, this.#positionOf(revision));
   }
 
-  /** Returns the contents as they are now. Later writes do not change the result. */
+  /**
+   * Returns the contents as they are now. Later commands do not change the result, so the caller
+   * can iterate over it in steps. The call copies only one reference for each key and each write.
+   */
   contents(): KeySpaceContents {
-    const versions: KeyValue[] = [];
-    this.#retained.forEachPair((_, list) => {
-      if (list[0]!.modRevision < this.#compactRevision) versions.push(list[0]!);
-    });
-    for (const { kv } of this.#events) versions.push(kv);
-    return { revision: this.#revision, compactRevision: this.#compactRevision, versions };
+    const { revision, compactRevision } = this;
+    const oldest = Array.from(this.#index.batches(ALL_KEYS, "retained"), (batch) =>
+      batch.map((history) => history.oldest),
+    );
+    const writes = this.#writes.slice();
+    function* versions(): Generator<KeyValue> {
+      for (const batch of oldest)
+        for (const kv of batch) if (kv.modRevision < compactRevision) yield kv;
+      for (const write of writes) {
+        if (write.kv === null)
+          for (const { key } of write.target) yield tombstoneOf(key, write.revision);
+        else yield write.kv;
+      }
+    }
+    return { revision, compactRevision, versions: { [Symbol.iterator]: versions } };
   }
 
   #advanceTo(revision: Revision): void {
@@ -248,65 +278,57 @@ export class KeySpace {
     this.#revision = revision;
   }
 
-  /** Appends a version or tombstone to the list of its key, and returns that list. */
-  #append(name: KeyString, kv: KeyValue): KeyValue[] {
-    let versions = this.#versions.get(name);
-    this.#record(kv, versions ?? []);
-    if (versions === undefined) this.#versions.set(name, (versions = [kv]));
-    else versions.push(kv);
-    return versions;
+  /** Makes `kv` the current version of its key, and updates the sizes. */
+  #put(history: KeyHistory, kv: KeyValue): Write {
+    const historyBytes = history.currentBytes;
+    if (history.current === null) this.#size++;
+    this.#leaseKeys.detach(history);
+    history.put(kv, sizeOf(kv));
+    this.#leaseKeys.attach(history);
+    this.#currentBytes += history.currentBytes - historyBytes;
+    this.#historyBytes += historyBytes;
+    return { revision: kv.modRevision, historyBytes, kv, target: history };
   }
 
-  /** Adds the event for a new version or tombstone, and updates the sizes. */
-  #record(kv: KeyValue, earlier: readonly KeyValue[]): void {
-    const superseded = latestOf(earlier);
-    const supersededBytes = superseded === null ? 0 : sizeOf(superseded);
-    this.#currentBytes += (isTombstone(kv) ? 0 : sizeOf(kv)) - supersededBytes;
-    if (kv.modRevision < this.#compactRevision) return;
-    // A transaction can write a key twice. As in etcd, `prevKv` is from before the transaction.
-    const prevKv = kv.version === 1 ? null : versionAt(earlier, kv.modRevision - 1);
-    this.#events.push({ type: isTombstone(kv) ? EVENT_TYPE.delete : EVENT_TYPE.put, kv, prevKv });
-    const bytes = supersededBytes + (isTombstone(kv) ? sizeOf(kv) : 0);
-    this.#eventBytes.push(bytes);
-    this.#historyBytes += bytes;
-  }
-
-  /**
-   * Discards the versions of a key that no read at `revision` or later can see. Returns true if it
-   * has discarded the last one.
-   */
-  #discardVersions(name: KeyString, revision: Revision): boolean {
-    const versions = this.#versions.get(name);
-    if (versions === undefined) return false;
-    const end = countLeading(versions, (kv) => kv.modRevision <= revision);
-    const count = end === 0 || isTombstone(versions[end - 1]!) ? end : end - 1;
-    if (count < versions.length) {
-      if (count > 0) versions.splice(0, count);
-      return false;
+  /** Deletes existing keys, updates the sizes, and returns the growth of the history in bytes. */
+  #delete(keys: readonly KeyHistory[], revision: Revision): number {
+    let versionBytes = 0;
+    let tombstoneBytes = 0;
+    for (const history of keys) {
+      versionBytes += history.currentBytes;
+      tombstoneBytes += history.key.length + OVERHEAD_BYTES;
     }
-    versions.length = 0;
-    return this.#versions.delete(name);
+    for (const history of keys) {
+      this.#leaseKeys.detach(history);
+      history.delete(revision);
+    }
+    this.#size -= keys.length;
+    this.#processedKeys += keys.length;
+    this.#currentBytes -= versionBytes;
+    this.#historyBytes += versionBytes + tombstoneBytes;
+    return versionBytes + tombstoneBytes;
   }
 
-  /** Returns the position of the first event at `revision` or later. */
+  /** Discards the versions that writes up to the compaction revision have superseded or deleted. */
+  #freeHistory(writes: readonly Write[]): void {
+    const leaves = new Set<Leaf>();
+    for (const write of writes) {
+      if (write.historyBytes === 0) continue;
+      this.#historyBytes -= write.historyBytes;
+      write.historyBytes = 0;
+      for (const history of keysOf(write)) {
+        this.#processedKeys++;
+        history.compact(this.#compactRevision);
+        if (!history.isEmpty) continue;
+        leaves.add(history.leaf);
+        history.leaf = NO_LEAF;
+      }
+    }
+    this.#index.removeEmpty(leaves);
+  }
+
+  /** Returns the position of the first write at `revision` or later. */
   #positionOf(revision: Revision): number {
-    return countLeading(this.#events, ({ kv }) => kv.modRevision < revision);
+    return countLeading(this.#writes, (write) => write.revision < revision);
   }
-}
-
-function isTombstone(kv: KeyValue): boolean {
-  return kv.version === 0;
-}
-
-/** Returns the version of a key that is visible at `revision`, or null if there is none. */
-function versionAt(versions: readonly KeyValue[], revision: Revision): KeyValue | null {
-  const count = countLeading(versions, (kv) => kv.modRevision <= revision);
-  return count === 0 || isTombstone(versions[count - 1]!) ? null : versions[count - 1]!;
-}
-
-/** Returns the current version of a key, or null if there is none. */
-function latestOf(versions: readonly KeyValue[]): KeyValue | null {
-  if (versions.length === 0) return null;
-  const last = versions[versions.length - 1]!;
-  return isTombstone(last) ? null : last;
 }

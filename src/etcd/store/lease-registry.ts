@@ -1,8 +1,7 @@
-/** Holds the leases, and the keys that are attached to each. It has no clock. */
+/** Holds the leases and their ages. It has no clock. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import type { KeyValue, LeaseId } from "../../protocol/kv/messages.ts";
-import { type KeyString, toKeyString } from "../../protocol/kv/keys.ts";
+import type { LeaseId } from "../../protocol/kv/messages.ts";
 
 /** A lease of the key-value store. A renewal replaces the object instead of changing it. */
 export interface StoreLease {
@@ -38,8 +37,6 @@ export function longestOutageMs({ outageMs, recordedAtMs }: LeaseAge, untilMs: W
 export class LeaseRegistry {
   readonly #leases = new Map<LeaseId, StoreLease>();
   readonly #ages = new Map<LeaseId, LeaseAge>();
-  /** The attached keys of each lease that has had any. */
-  readonly #keys = new Map<LeaseId, Set<KeyString>>();
 
   /** The number of leases. */
   get size(): number {
@@ -54,11 +51,6 @@ export class LeaseRegistry {
   /** Returns all leases, in the order in which they were granted. */
   list(): StoreLease[] {
     return [...this.#leases.values()];
-  }
-
-  /** Returns the keys that are attached to a lease, in byte order. */
-  keysOf(id: LeaseId): KeyString[] {
-    return [...(this.#keys.get(id) ?? [])].sort();
   }
 
   /** Adds a lease, or replaces it after a renewal. */
@@ -91,19 +83,5 @@ export class LeaseRegistry {
   delete(id: LeaseId): void {
     this.#leases.delete(id);
     this.#ages.delete(id);
-    this.#keys.delete(id);
-  }
-
-  /** Attaches a key to its lease, if it has one. */
-  attach({ key, lease }: Pick<KeyValue, "key" | "lease">): void {
-    if (lease === 0n) return;
-    const keys = this.#keys.get(lease);
-    if (keys === undefined) this.#keys.set(lease, new Set([toKeyString(key)]));
-    else keys.add(toKeyString(key));
-  }
-
-  /** Detaches a key from its lease, if it has one. */
-  detach({ key, lease }: KeyValue): void {
-    if (lease !== 0n) this.#keys.get(lease)?.delete(toKeyString(key));
   }
 }

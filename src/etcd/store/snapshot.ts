@@ -4,10 +4,13 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
 import type { LeaseAge, StoreLease } from "./lease-registry.ts";
-import type { StoreContents, UpgradedContents } from "./store.ts";
+import type { SnapshotLoader } from "../../index.ts";
+import type { SizeLimits } from "../../protocol/kv/limits.ts";
+import { KeySpace } from "./key-space.ts";
+import { Store, type StoreContents, type UpgradedContents } from "./store.ts";
 
 /** The format that release 1.1.0 can read. A store writes it until its upgrade. */
 const FIRST_FORMAT = 1;
@@ -28,31 +31,59 @@ type SnapshotHeader = readonly [
   upgraded?: UpgradedContents,
 ];
 
-/** Returns the values of a snapshot: a header, and blocks of leases and versions. */
-export function encodeSnapshot(contents: StoreContents): unknown[] {
+/** Yields the values of a snapshot: a header, and blocks of leases and versions. */
+export function* encodeSnapshot(contents: StoreContents): Generator {
   const { leases, versions } = contents;
-  const values: unknown[] = [encodeHeader(contents)];
+  yield encodeHeader(contents);
   const writer = new BinaryWriter();
   for (const lease of leases) {
     writer.leaseId(lease.id);
     writer.integer(lease.ttl);
     writer.integer(lease.renewalIndex);
-    if (writer.length >= BLOCK_BYTES) values.push(writer.take());
+    if (writer.length >= BLOCK_BYTES) yield writer.take();
   }
   for (const kv of versions) {
     writer.keyValue(kv);
-    if (writer.length >= BLOCK_BYTES) values.push(writer.take());
+    if (writer.length >= BLOCK_BYTES) yield writer.take();
   }
-  if (writer.length > 0) values.push(writer.take());
-  return values;
+  if (writer.length > 0) yield writer.take();
 }
 
-/**
- * Decodes the result of `encodeSnapshot`. The contents share no memory with the values.
- *
- * @throws {Error} If the values are not a snapshot that this release knows.
- */
-export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreContents {
+/** Builds a store from the values of `encodeSnapshot`. It shares no memory with the blocks. */
+export class StoreLoader implements SnapshotLoader<Store> {
+  readonly #limits: SizeLimits;
+  readonly #leases: StoreLease[] = [];
+  #keys = new KeySpace();
+  #header: DecodedHeader | null = null;
+
+  constructor(limits: SizeLimits) {
+    this.#limits = limits;
+  }
+
+  /** @throws {Error} If the value is not a part of a snapshot that this release knows. */
+  add(value: unknown): void {
+    if (this.#header === null) {
+      this.#header = decodeHeader(value);
+      this.#keys = new KeySpace({ ...this.#header, versions: [] });
+      return;
+    }
+    const leases = this.#leases;
+    const reader = new BinaryReader(value as Uint8Array);
+    while (!reader.isAtEnd && leases.length < this.#header.leaseCount)
+      leases.push({ id: reader.leaseId(), ttl: reader.integer(), renewalIndex: reader.integer() });
+    while (!reader.isAtEnd) this.#keys.load(reader.keyValue());
+  }
+
+  finish(): Store {
+    if (this.#header === null) throw new Error("The snapshot of the key-value store is empty.");
+    const contents = { ...this.#header, leases: this.#leases, versions: [] };
+    return new Store(this.#limits, contents, this.#keys);
+  }
+}
+
+type DecodedHeader = Omit<StoreContents, "leases" | "versions"> & { readonly leaseCount: number };
+
+function decodeHeader(header: unknown): DecodedHeader {
   if (!Array.isArray(header) || (header[0] !== FIRST_FORMAT && header[0] !== UPGRADED_FORMAT))
     throw new Error(
       "Cannot load the snapshot of the key-value store: its format is unknown. " +
@@ -60,23 +91,14 @@ export function decodeSnapshot([header, ...blocks]: readonly unknown[]): StoreCo
     );
   const [, clusterId, revision, compactRevision, leaseCount, checkpointIndex = 0, ages, upgraded] =
     header as unknown as SnapshotHeader;
-  const leases: StoreLease[] = [];
-  const versions: KeyValue[] = [];
-  for (const block of blocks) {
-    const reader = new BinaryReader(block as Uint8Array);
-    while (!reader.isAtEnd && leases.length < leaseCount)
-      leases.push({ id: reader.leaseId(), ttl: reader.integer(), renewalIndex: reader.integer() });
-    while (!reader.isAtEnd) versions.push(reader.keyValue());
-  }
   const leaseAges = ages === undefined ? [] : decodeAges(ages);
   return {
     clusterId,
     revision,
     compactRevision,
-    leases,
+    leaseCount,
     leaseAges,
     checkpointIndex,
-    versions,
     upgraded: upgraded ?? null,
   };
 }

@@ -7,7 +7,6 @@ import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
-  KeyValue,
   LeaseId,
   PutRequest,
   PutResponse,
@@ -40,6 +39,7 @@ import {
 } from "../../protocol/kv/limits.ts";
 import { type PendingPart, PendingParts } from "./pending-parts.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
+import type { RevisionEvents } from "./writes.ts";
 import { readRange } from "./range.ts";
 import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
@@ -67,10 +67,12 @@ export interface UpgradedContents {
   readonly parts: readonly PendingPart[];
 }
 
-/** The effects of one command. Later commands do not change this object. */
+/** The effects of one command. */
 export interface StoreChange {
   /** The events of the revision that the command has created, if any, in order. */
-  readonly events: readonly WatchEvent[];
+  readonly events: RevisionEvents;
+  /** The number of keys that the command has deleted or compacted. Its duration grows with them. */
+  readonly processedKeys: number;
   /** The lease that the command has granted or renewed, or null. */
   readonly renewedLease: StoreLease | null;
   /** The ID of the lease that was revoked or has expired, or null. */
@@ -102,11 +104,14 @@ export class Store {
   /** The lease that the current command has removed. */
   #removedLeaseId: LeaseId | null = null;
 
-  /** @param contents - The result of `contents`. By default, the store is empty. */
-  constructor(limits: SizeLimits, contents?: StoreContents) {
+  /**
+   * @param contents - The result of `contents`. By default, the store is empty.
+   * @param keys - The keys of `contents`, if the caller has loaded them in steps.
+   */
+  constructor(limits: SizeLimits, contents?: StoreContents, keys = new KeySpace(contents)) {
     this.#limits = limits;
-    this.#keys = new KeySpace(contents);
     this.#members = contents?.upgraded?.members ?? [];
+    this.#keys = keys;
     this.#clusterId = contents?.clusterId ?? null;
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
     this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
@@ -114,8 +119,6 @@ export class Store {
     this.#parts = new PendingParts(contents?.upgraded?.parts);
     for (const [position, lease] of contents?.leases.entries() ?? [])
       this.#leases.set(lease, contents?.leaseAges[position] ?? UNKNOWN_AGE);
-    for (const kv of contents?.versions ?? [])
-      if (kv.lease !== 0n && this.#keys.get(toKeyString(kv.key)) === kv) this.#leases.attach(kv);
   }
 
   /** The current revision. */
@@ -195,9 +198,10 @@ export class Store {
    *
    * @param revision - The first revision. The caller must check that it is at least
    *   `compactRevision`, because earlier events are silently missing.
+   * @param skip - The number of events of that revision to leave out.
    */
-  eventsFrom(revision: Revision): Iterable<WatchEvent> {
-    return this.#keys.eventsFrom(revision);
+  eventsFrom(revision: Revision, skip = 0): Iterable<WatchEvent> {
+    return this.#keys.eventsFrom(revision, skip);
   }
 
   /** Returns a lease, or null if it does not exist. */
@@ -217,7 +221,7 @@ export class Store {
 
   /** Returns the keys that are attached to a lease, in byte order. */
   leaseKeys(id: LeaseId): Uint8Array[] {
-    return this.#attachedVersions(id).map(({ key }) => key);
+    return this.#keys.attachedTo(id);
   }
 
   /** Returns the contents as they are now, for a snapshot. */
@@ -249,7 +253,7 @@ export class Store {
     command: StoreCommand,
     context: ApplyContext,
   ): { readonly result: StoreResult; readonly change: StoreChange } {
-    const { revision, historyBytes } = this;
+    const { revision, historyBytes, processedKeys } = this.#keys;
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
@@ -263,10 +267,11 @@ export class Store {
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
     );
-    const events = this.revision === revision ? [] : [...this.eventsFrom(revision + 1)];
+    const events = this.#keys.latestEventsAfter(revision);
     if (events.length > 0) this.#compactAfterWrite(revision, historyBytes, context);
     const change = {
       events,
+      processedKeys: this.#keys.processedKeys - processedKeys,
       renewedLease: this.#renewedLease,
       removedLeaseId: this.#removedLeaseId,
     };
@@ -381,20 +386,18 @@ export class Store {
 
   #put(request: PutRequest): PutResponse {
     const { key } = request;
-    const previous = this.#keys.get(toKeyString(key));
+    const needsPrevious = request.prevKv || request.ignoreValue || request.ignoreLease;
+    const previous = needsPrevious ? this.#keys.get(toKeyString(key)) : null;
     const value = request.ignoreValue ? previous!.value : request.value;
     const lease = request.ignoreLease ? previous!.lease : request.lease;
-    if (previous !== null) this.#leases.detach(previous);
-    this.#leases.attach({ key, lease });
     this.#keys.put(this.#writeRevision, key, value, lease);
     return { header: this.#header(), prevKv: request.prevKv ? previous : null };
   }
 
   #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
-    const kvs = [...this.#keys.scan(request)];
-    for (const kv of kvs) this.#leases.detach(kv);
-    this.#keys.delete(this.#writeRevision, kvs);
-    return { header: this.#header(), deleted: kvs.length, prevKvs: request.prevKv ? kvs : [] };
+    const prevKvs = request.prevKv ? [...this.#keys.scan(request)] : [];
+    const deleted = this.#keys.delete(this.#writeRevision, request);
+    return { header: this.#header(), deleted, prevKvs };
   }
 
   #txn(request: TxnRequest): TxnResponse | EtcdErrorName {
@@ -453,16 +456,8 @@ export class Store {
   }
 
   #removeLease(id: LeaseId): void {
-    this.#keys.delete(this.#writeRevision, this.#attachedVersions(id));
+    this.#keys.delete(this.#writeRevision, id);
     this.#leases.delete(id);
     this.#removedLeaseId = id;
-  }
-
-  #attachedVersions(id: LeaseId): KeyValue[] {
-    return this.#leases.keysOf(id).map((name) => {
-      const kv = this.#keys.get(name);
-      assert(kv?.lease === id, "a lease lists a key that is not attached to it");
-      return kv;
-    });
   }
 }

@@ -22,6 +22,9 @@ export interface KeyInterval {
   readonly end: KeyString;
 }
 
+/** The interval that contains every key. */
+export const ALL_KEYS: KeyInterval = { start: "", end: AFTER_ALL_KEYS };
+
 /** Converts a key to its {@link KeyString}. */
 export function toKeyString(key: Uint8Array): KeyString {
   if (key.length <= MAX_ARGUMENTS) return Reflect.apply(String.fromCharCode, null, key) as string;

@@ -10,10 +10,8 @@ import type {
   TxnRequest,
 } from "../../../src/protocol/kv/messages.ts";
 import { decodeValue, encodeValue } from "../../../src/client/state-machine/plain-data.ts";
-import {
-  captureSnapshot,
-  restoreSnapshot,
-} from "../../../src/client/state-machine/snapshot-format.ts";
+import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
+import { restoreSnapshot } from "../restore-snapshot.ts";
 import {
   encodeCommand,
   type StoreCommand,
@@ -143,9 +141,18 @@ export class StoreFixture {
   /** Replaces the store with one that is restored from its snapshot. */
   reload(): void {
     const chunks = captureSnapshot(this.definition, this.store, 4_096);
-    this.store = restoreSnapshot(
-      this.definition,
-      Array.from(chunks, (chunk) => chunk.slice()),
-    );
+    this.store = restoreSnapshot(this.definition, chunks);
+  }
+
+  /** Returns the values of the store's snapshot. */
+  snapshot(): unknown[] {
+    return [...this.definition.snapshot(this.store)];
+  }
+
+  /** Replaces the store with the one in the values of a snapshot. */
+  restore(values: Iterable<unknown>): void {
+    const loader = this.definition.createLoader();
+    for (const value of values) loader.add(value);
+    this.store = loader.finish();
   }
 }

@@ -6,7 +6,7 @@
 import { partitionPoint } from "../../../src/base/lists.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
-import { restoreSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
+import { restoreSnapshot } from "../restore-snapshot.ts";
 import { ENTRY_KINDS, RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { DurableRecord, PrefixedPayload } from "./record-tree.ts";

@@ -26,7 +26,7 @@ export class StoreLog {
   constructor(limits: SizeLimits) {
     this.#definition = createStoreDefinition({
       limits,
-      onApplied: ({ events }) => this.changes.push(...events.map(({ kv }) => toVersion(kv))),
+      onApplied: ({ events }) => this.changes.push(...[...events].map(({ kv }) => toVersion(kv))),
     });
     this.store = this.#definition.initial();
   }

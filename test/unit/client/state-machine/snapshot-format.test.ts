@@ -4,8 +4,9 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   captureSnapshot,
-  restoreSnapshot,
+  SnapshotReader,
 } from "../../../../src/client/state-machine/snapshot-format.ts";
+import { restoreSnapshot } from "../../../support/restore-snapshot.ts";
 
 const LIST = { snapshot: (state: unknown[]) => state, restore: (values: unknown[]) => values };
 
@@ -48,6 +49,11 @@ describe("captureSnapshot", () => {
     );
   });
 
+  it("rejects an iterator over the state itself, which would show later commands", () => {
+    const definition = { snapshot: (state: Set<number>) => state.values() as never };
+    expect(() => captureSnapshot(definition, new Set([1]), 10)).toThrow("array or a generator");
+  });
+
   it("keeps the stored layout, which is a length of 4 bytes before each value", () => {
     const [chunk] = copies(captureSnapshot(LIST, [1, "ab"], 100));
     expect(Buffer.from(chunk!).toString("hex")).toBe(
@@ -56,7 +62,46 @@ describe("captureSnapshot", () => {
   });
 });
 
-describe("restoreSnapshot", () => {
+describe("SnapshotReader", () => {
+  it("passes each value to a loader before a generator has produced the next but one", () => {
+    const steps: string[] = [];
+    function* produce(): Generator<string> {
+      for (const letter of "abc") {
+        steps.push(`write ${letter}`);
+        yield letter.repeat(20);
+      }
+    }
+    const add = (value: unknown) => steps.push(`read ${(value as string)[0]}`);
+    const definition = {
+      snapshot: () => produce(),
+      createLoader: () => ({ add, finish: () => steps }),
+    };
+    expect(restoreSnapshot(definition, captureSnapshot(definition, [], 10)).join()).toBe(
+      "write a,write b,read a,write c,read b,read c",
+    );
+  });
+
+  it("reads a snapshot that exceeds the 4 GiB of the largest Buffer", () => {
+    const state = { count: 0 };
+    const createLoader = () => ({ add: () => state.count++, finish: () => state });
+    const reader = new SnapshotReader({ createLoader }, 1);
+    const [layout] = copies(captureSnapshot(LIST, [], 100));
+    const [chunk] = copies(captureSnapshot(LIST, [new Uint8Array(2 ** 18)], 2 ** 19));
+    reader.add(layout!);
+    for (let i = 0; i < 2 ** 14; i++) reader.add(chunk!.subarray(layout!.length));
+    expect(reader.bytes).toBeGreaterThan(2 ** 32);
+    expect(reader.finish().count).toBe(2 ** 14);
+  }, 60_000);
+
+  it("returns byte arrays that later chunks do not overwrite", () => {
+    const state = [1, 2, 3].flatMap((n) => [
+      Buffer.alloc(9, n),
+      new Uint8Array(9).fill(n),
+      Int32Array.of(n),
+    ]);
+    expect(restoreSnapshot(LIST, captureSnapshot(LIST, state, 16))).toEqual(state);
+  });
+
   it("loads a snapshot of the whole state unchanged if restore() was added later", () => {
     const chunks = copies(captureSnapshot({}, { value: 1 }, 100));
     expect(restoreSnapshot(LIST, chunks)).toEqual({ value: 1 });

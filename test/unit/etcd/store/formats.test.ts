@@ -174,25 +174,26 @@ describe("a snapshot", () => {
     fixture.apply({ type: "compact", revision: 4 });
     const values = fixture.definition.snapshot(fixture.store);
     fixture.apply({ type: "revoke", id: 7n });
-    expect(values).toEqual(GOLDEN_SNAPSHOT);
+    expect([...values]).toEqual(GOLDEN_SNAPSHOT);
 
-    fixture.store = fixture.definition.restore(GOLDEN_SNAPSHOT);
+    fixture.restore(GOLDEN_SNAPSHOT);
     expect([fixture.list({ revision: 4 }), fixture.list()]).toEqual([["a=1"], ["a=3"]]);
     expect(fixture.store.leaseKeys(7n)).toEqual([bytes("a")]);
   });
 
   it("has the ages of the leases at the end of its header after a checkpoint", () => {
-    const { store, definition } = new StoreFixture();
+    const fixture = new StoreFixture();
+    const { store } = fixture;
     store.apply({ type: "grant", id: 7n, ttl: 5 }, { index: 12, timeMs: 1 });
     store.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3 }, { index: 13, timeMs: 9 });
     const golden = [[1, null, 1, -1, 1, 13, fromHex("03 05 09")], fromHex("0007 05 0c")];
-    expect(definition.snapshot(store)).toEqual(golden);
-    expect(definition.restore(golden).contents()).toEqual(store.contents());
+    expect(fixture.snapshot()).toEqual(golden);
+    fixture.restore(golden);
+    expect(fixture.snapshot()).toEqual(golden);
   });
 
   it("is rejected if its version is unknown", () => {
-    const { definition } = new StoreFixture();
-    expect(() => definition.restore([[3, null, 1, -1, 0]])).toThrow(/upgrade this server/);
+    expect(() => new StoreFixture().restore([[3, null, 1, -1, 0]])).toThrow(/upgrade this server/);
   });
 
   it("splits many leases and versions into small values", () => {
@@ -204,7 +205,7 @@ describe("a snapshot", () => {
       );
     for (const key of "abcdef") fixture.put(key, key.repeat(100_000));
     const contents = fixture.store.contents();
-    const blocks = fixture.definition.snapshot(fixture.store).slice(1) as Uint8Array[];
+    const blocks = fixture.snapshot().slice(1) as Uint8Array[];
     expect(Math.max(...blocks.map(({ length }) => length))).toBeLessThan(400_000);
     fixture.reload();
     expect(fixture.store.leases()).toEqual(contents.leases);

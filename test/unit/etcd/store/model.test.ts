@@ -34,7 +34,7 @@ describe("the store", () => {
             expect(store.readTxn(command.request)).toEqual(result);
           actual.push([
             ...[fixture.apply(command), store.range(range)],
-            ...[fixture.change.events, store.compactRevision],
+            ...[[...fixture.change.events], store.compactRevision],
             ...[store.dataBytes, store.historyBytes],
             store.leases().map((lease) => [lease, store.leaseKeys(lease.id)]),
           ]);
@@ -63,8 +63,13 @@ describe("the store", () => {
             if (reloads) fixture.reload();
             const { store, change } = fixture;
             return [
-              ...[result, change, store.range(range), [...store.eventsFrom(0)]],
-              ...[store.dataBytes, store.historyBytes, fixture.definition.snapshot(store)],
+              ...[
+                result,
+                { ...change, events: [...change.events] },
+                store.range(range),
+                [...store.eventsFrom(0)],
+              ],
+              ...[store.dataBytes, store.historyBytes, fixture.snapshot()],
               store.leases().map(({ id }) => store.leaseKeys(id)),
             ];
           });

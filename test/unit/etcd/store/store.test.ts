@@ -202,7 +202,7 @@ describe("a compaction", () => {
     const fixture = new StoreFixture({ maxHistoryBytes: 400, retainedHistoryBytes: 200 });
     for (const key of "abcde") fixture.put(key, "v");
     const { revision } = fixture.delete("a", "z").header;
-    const { events } = fixture.change;
+    const events = [...fixture.change.events];
     fixture.put("f");
     fixture.put("g");
     expect(formatKvs(events.map(({ prevKv }) => prevKv!))).toEqual([
@@ -261,12 +261,16 @@ describe("a lease", () => {
     expect(renewed).toEqual({ id: 7n, ttl: 5, renewalIndex: fixture.index });
 
     fixture.apply({ type: "expire", ...granted });
-    expect(fixture.change).toMatchObject({ events: [], renewedLease: null, removedLeaseId: null });
-    fixture.apply({ type: "expire", ...renewed });
     expect(fixture.change).toMatchObject({
-      removedLeaseId: 7n,
-      events: ["a", "c"].map((key) => ({ kv: { key: bytes(key), modRevision: 6 } })),
+      events: { length: 0 },
+      renewedLease: null,
+      removedLeaseId: null,
     });
+    fixture.apply({ type: "expire", ...renewed });
+    expect(fixture.change.removedLeaseId).toBe(7n);
+    expect([...fixture.change.events]).toMatchObject(
+      ["a", "c"].map((key) => ({ kv: { key: bytes(key), modRevision: 6 } })),
+    );
     expect(fixture.list()).toEqual(["b=detached"]);
     expect(fixture.apply({ type: "renew", id: 7n })).toMatchObject({ ttl: 0 });
     expect(fixture.change.removedLeaseId).toBeNull();
@@ -283,7 +287,7 @@ describe("the cluster ID", () => {
 
     fixture.index = 999_999;
     fixture.apply({ type: "setClusterId", clusterId: "new" });
-    expect(fixture.change.events).toEqual([]);
+    expect(fixture.change.events).toHaveLength(0);
     expect(fixture.store).toMatchObject({ clusterId: "new", revision: 1e6, compactRevision: 1e6 });
     expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
     expect(fixture.list()).toEqual(["a=2"]);
