@@ -3,6 +3,7 @@
  * implements etcd's methods.
  */
 
+import type { Steps } from "../base/steps.ts";
 import type {
   AlarmRequest,
   CompactionRequest,
@@ -38,11 +39,19 @@ export interface EtcdCall {
   readonly timeoutMs: number | null;
   /** A signal that aborts when the call ends, for example because the client has canceled it. */
   readonly signal?: AbortSignal;
+  /**
+   * Runs long work between other requests, once there is memory for it. The memory stays reserved
+   * until the call's next response has been sent. Rejects with an `EtcdError` if the client leaves.
+   */
+  readonly runLarge?: <Result>(estimatedBytes: number, steps: Steps<Result>) => Promise<Result>;
 }
 
 /** The server's side of a streaming call. Its methods do nothing once the call has ended. */
 export interface ResponseStream<Response> {
-  /** Sends a message. Returns false if the server should send no more until `handleDrain`. */
+  /**
+   * Sends a message, which must stay unchanged afterward, because a large one is encoded later.
+   * Returns false if the server should send no more until `handleDrain`.
+   */
   send(response: Response): boolean;
   /** Ends the call, successfully or with an `EtcdError`. */
   end(error?: Error): void;

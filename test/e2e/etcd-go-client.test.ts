@@ -43,6 +43,14 @@ describe.skipIf(skipReason !== null)("etcd's Go client", () => {
     expect((await client.exited).code).toBe(0);
   });
 
+  it("completes twenty parallel reads of 30 MB, beside puts and renewals", async () => {
+    const { fixture, server } = await startEtcdCluster(createFixture(), 1);
+    const client = fixture.start([server(1).address, "reads"], { program });
+    await client.waitForLine(/all reads took/, TIMEOUT_MS);
+    // The client logs each failed attempt, and repeats the read.
+    expect(client.lines).toHaveLength(1);
+  });
+
   it("keeps its leases while two of three nodes restart, unlike a dead client", async () => {
     const { fixture, server, servers } = await startEtcdCluster(createFixture());
     const holders = servers.map(({ address }) => fixture.start([address, "leases"], { program }));

@@ -12,7 +12,7 @@ import {
 } from "../../src/storage/directory/corruption-marker.ts";
 import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import { listSegmentNames } from "../../src/storage/log/file-names.ts";
-import { runToCompletion } from "../../src/storage/log/steps.ts";
+import { runToCompletion } from "../../src/base/steps.ts";
 import { BackupWriter } from "../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { recover, restore } from "../../src/storage/offline/restore.ts";

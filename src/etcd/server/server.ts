@@ -1,6 +1,7 @@
 /** Defines `EtcdServer`, which implements etcd's methods on one replica of the store. */
 
 import type { LogIndex, RaftClient, ReplicateOptions } from "../../index.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import type { Clock } from "../../os/clock.ts";
 import {
   ETCD_VERSION,
@@ -60,6 +61,7 @@ import {
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
 import { appendInParts } from "../../protocol/kv/parts.ts";
+import { STEP_KEYS } from "../store/range.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,
@@ -71,6 +73,7 @@ import {
 } from "../../protocol/kv/validation.ts";
 import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
+import { estimateTxnKeys, rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { LeaseTimers } from "./lease-timers.ts";
 import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
@@ -247,6 +250,9 @@ export class EtcdServer implements EtcdApi {
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {
     const defect = validateRange(request);
     if (defect !== null) return Promise.reject(etcdError(defect));
+    const keys = this.#store.estimateKeys(request);
+    if (keys > STEP_KEYS)
+      return this.#readLarge(keys, rangeInSteps(this.#store, request), call, request.serializable);
     return this.#read((store) => store.range(request), call, request.serializable);
   }
 
@@ -266,6 +272,14 @@ export class EtcdServer implements EtcdApi {
     const defect = validateTxn(request);
     if (defect !== null) return Promise.reject(etcdError(defect));
     if (!isReadOnlyTxn(request)) return this.#write({ type: "txn", request }, call);
+    const keys = estimateTxnKeys(this.#store, request);
+    if (keys > STEP_KEYS)
+      return this.#readLarge(
+        keys,
+        txnInSteps(this.#store, request),
+        call,
+        isSerializableTxn(request),
+      );
     return this.#read((store) => store.readTxn(request), call, isSerializableTxn(request));
   }
 
@@ -405,6 +419,21 @@ export class EtcdServer implements EtcdApi {
     } finally {
       this.#pendingCalls--;
     }
+  }
+
+  /** Serves a read that examines about `keys` keys, in turns with other requests. */
+  async #readLarge<Response extends EmptyResponse>(
+    keys: number,
+    steps: Steps<Response | EtcdErrorName>,
+    call: EtcdCall,
+    stale: boolean,
+  ): Promise<Response> {
+    // Once the replica has caught up, every later state of the store is recent enough.
+    await this.#read(() => ({ header: this.#header() }), call, stale);
+    const result = await (call.runLarge?.(keys * READ_BYTES_PER_KEY, steps) ??
+      runToCompletion(steps));
+    if (this.#isStopped) throw etcdError("stopped");
+    return this.#respond(result);
   }
 
   async #write<Type extends StoreCommand["type"]>(

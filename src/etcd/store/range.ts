@@ -1,6 +1,8 @@
 /** Evaluates Range requests: filters, order, limit and count. */
 
+import { runToCompletion, sortInSteps, type Steps } from "../../base/steps.ts";
 import {
+  type KeyRange,
   type KeyValue,
   type RangeRequest,
   type RangeResponse,
@@ -9,6 +11,12 @@ import {
 } from "../../protocol/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
+
+/** The number of keys that one step of a range examines. */
+export const STEP_KEYS = 2_048;
+
+/** The keys that a range returns. */
+export type SelectedKeys = Pick<RangeResponse, "kvs" | "more">;
 
 const SORT_ORDERS: readonly number[] = Object.values(SORT_ORDER);
 
@@ -27,7 +35,36 @@ const COMPARATORS: Readonly<Record<number, (a: KeyValue, b: KeyValue) => number>
 export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResponse, "header"> {
   const revision = request.revision > 0 ? request.revision : keys.revision;
   if (request.countOnly) return { kvs: [], more: false, count: keys.count(request, revision) };
+  const { kvs, more } = runToCompletion(selectKeys(keys, request, revision))!;
+  return {
+    kvs,
+    more,
+    count: more || hasFilter(request) ? keys.count(request, revision) : kvs.length,
+  };
+}
 
+/** Estimates the number of keys that a range examines, without examining them. */
+export function estimateKeys(keys: KeySpace, request: RangeRequest): number {
+  if (request.rangeEnd.length === 0) return 1;
+  const hasLimit =
+    request.limit > 0 && request.sortTarget === SORT_TARGET.key && !hasFilter(request);
+  const selected = request.countOnly ? 0 : hasLimit ? request.limit : Infinity;
+  // A count at a past revision also examines the later writes.
+  const examined = selected + (request.revision > 0 ? keys.revision - request.revision : 0);
+  return examined <= STEP_KEYS
+    ? Math.max(0, examined)
+    : Math.min(examined, keys.countRetained(request));
+}
+
+/**
+ * Selects and orders the keys of a range at a revision that is not in the future. Commands may run
+ * between the steps. Returns null if the revision is compacted before all keys have been found.
+ */
+export function* selectKeys(
+  keys: KeySpace,
+  request: RangeRequest,
+  revision: number,
+): Steps<SelectedKeys | null> {
   const limit = request.limit > 0 ? request.limit : Infinity;
   // As in etcd, an unknown sort order leaves the keys in ascending key order.
   const comparator = SORT_ORDERS.includes(request.sortOrder)
@@ -39,20 +76,45 @@ export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResp
     comparator !== undefined && (request.sortOrder !== SORT_ORDER.none || hasFilter(request));
 
   let kvs: KeyValue[] = [];
-  let count = 0;
-  for (const kv of keys.scan(request, revision, isDescending && comparator === undefined)) {
-    count++;
-    if (passesFilters(request, kv)) kvs.push(kv);
-    if (kvs.length > limit && !needsAllKeys) {
-      count = keys.count(request, revision);
-      break;
+  const isReversed = isDescending && comparator === undefined;
+  for (let rest: KeyRange | null = request; rest !== null;) {
+    if (revision < keys.compactRevision) return null;
+    // A command invalidates the iterator, so each step starts a new one.
+    const scan: Iterable<KeyValue> = keys.scan(rest, revision, isReversed);
+    let examined = 0;
+    rest = null;
+    for (const kv of scan) {
+      if (++examined > STEP_KEYS) {
+        rest = remainderOf(request, kv.key, isReversed);
+        break;
+      }
+      if (passesFilters(request, kv)) kvs.push(kv);
+      if (kvs.length > limit && !needsAllKeys) break;
     }
+    if (rest !== null) yield;
   }
-  if (comparator !== undefined) kvs.sort(isDescending ? (a, b) => comparator(b, a) : comparator);
+  if (comparator !== undefined)
+    kvs = yield* sortInSteps(
+      kvs,
+      isDescending ? (a, b) => comparator(b, a) : comparator,
+      STEP_KEYS,
+    );
   const more = kvs.length > limit;
   if (more) kvs.length = limit;
-  if (request.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: NO_BYTES }));
-  return { kvs, more, count };
+  if (request.keysOnly)
+    for (const [position, kv] of kvs.entries()) {
+      if (position % STEP_KEYS === 0) yield;
+      kvs[position] = { ...kv, value: NO_BYTES };
+    }
+  return { kvs, more };
+}
+
+/** Returns the part of a range that a scan has yet to visit, given the next key that it visits. */
+function remainderOf({ key, rangeEnd }: KeyRange, next: Uint8Array, isReversed: boolean): KeyRange {
+  if (!isReversed) return { key: next, rangeEnd };
+  const afterNext = new Uint8Array(next.length + 1);
+  afterNext.set(next);
+  return { key, rangeEnd: afterNext };
 }
 
 /** Returns true if a range selects keys by their create or mod revision. */

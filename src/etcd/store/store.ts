@@ -1,6 +1,7 @@
 /** Implements the key-value store: the reads, and the effect of each command. */
 
 import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { ApplyContext } from "../../index.ts";
 import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
@@ -40,7 +41,7 @@ import {
 import { type PendingPart, PendingParts } from "./pending-parts.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
 import type { RevisionEvents } from "./writes.ts";
-import { readRange } from "./range.ts";
+import { estimateKeys, readRange, type SelectedKeys, selectKeys } from "./range.ts";
 import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
@@ -184,6 +185,16 @@ export class Store {
     if (request.revision > this.revision) return "futureRevision";
     if (request.revision > 0 && request.revision < this.compactRevision) return "compacted";
     return this.#range(request);
+  }
+
+  /** Estimates the number of keys that `range` examines for a request. */
+  estimateKeys(request: RangeRequest): number {
+    return estimateKeys(this.#keys, request);
+  }
+
+  /** Finds the keys of a range at `revision` in steps. Returns null if that gets compacted. */
+  selectKeys(request: RangeRequest, revision: Revision): Steps<SelectedKeys | null> {
+    return selectKeys(this.#keys, request, revision);
   }
 
   /** Evaluates a transaction that has passed `validateTxn` and `isReadOnlyTxn`. */

@@ -3,7 +3,6 @@
  * memory and time that all calls together can use.
  */
 
-import type { DescMessage } from "@bufbuild/protobuf";
 import type { Readable, Writable } from "node:stream";
 import type { Clock } from "../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
@@ -18,26 +17,28 @@ import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { decodeJson } from "./codecs.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
+import { AdmissionQueue, StepScheduler } from "./pacing.ts";
+import { CANCELED, type ResponseChannel, ResponseWriter } from "./response-writer.ts";
 
 /** The limits that all clients of a listener share. */
 export interface Limits {
   readonly maxConnections: number;
   /** The maximum number of open calls, including streams. */
   readonly maxCalls: number;
-  /** The total size of unfinished requests and unread responses above which large ones fail. */
+  /** The total size of unfinished requests and unread responses above which large requests fail. */
   readonly maxBufferedBytes: number;
+  /** The estimated memory of the large reads and responses above which further ones wait. */
+  readonly maxAdmittedBytes: number;
 }
 
 /** The size up to which a message is accepted even if the buffers are full. */
 const SMALL_MESSAGE_BYTES = 16 << 10;
-/** The size of a stream's unread responses at which the server is told to wait. */
-const STREAM_BUFFER_BYTES = 64 << 10;
 /** The time within which a client must finish a request that it has started. */
 export const REQUEST_TIMEOUT_MS = 20_000;
-/** The time for which a call may occupy memory without progress while the buffers are full. */
+/** The time for which a call may occupy memory without progress while other calls need it. */
 const STALL_TIMEOUT_MS = 5_000;
-
-const CANCELED = new EtcdError(GRPC_STATUS.canceled, "context canceled");
+/** The time after which a large unary response is dropped unread, because it retains old values. */
+const UNREAD_TIMEOUT_MS = 60_000;
 
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -49,7 +50,7 @@ const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
 };
 
 /** The parts of a call that differ between gRPC and JSON. */
-export interface Channel {
+export interface Channel extends ResponseChannel {
   readonly input: Readable;
   /** The destination of the responses, whose `close` event marks the end of the call. */
   readonly output: Writable;
@@ -61,14 +62,6 @@ export interface Channel {
   readonly isLenient: boolean;
   /** Returns the error for a body that ends in the middle of a request. */
   truncationError(): EtcdError;
-  encode(schema: DescMessage, response: object): Uint8Array;
-  /** Sends a message of a stream, and calls `onWritten` when it has left this process's buffers. */
-  write(bytes: Uint8Array, onWritten: () => void): void;
-  /** Ends the call successfully, with a last message unless that is null. */
-  succeed(bytes: Uint8Array | null): void;
-  fail(error: EtcdError): void;
-  /** Ends the call without waiting for the client to read, and frees its buffers. */
-  abort(): void;
 }
 
 /**
@@ -88,6 +81,8 @@ export class CallRegistry {
   readonly api: EtcdApi;
   readonly clock: Clock;
   readonly calls = new Set<Call>();
+  readonly admission: AdmissionQueue;
+  readonly scheduler: StepScheduler;
   /** The total size of the unfinished requests and unread responses. */
   bufferedBytes = 0;
   readonly #meter: RequestMeter;
@@ -108,6 +103,8 @@ export class CallRegistry {
     this.#meter = meter;
     this.clock = clock;
     this.#limits = limits;
+    this.admission = new AdmissionQueue(limits.maxAdmittedBytes);
+    this.scheduler = new StepScheduler(clock);
     this.#onInternalError = onInternalError;
   }
 
@@ -123,8 +120,7 @@ export class CallRegistry {
   }
 
   /**
-   * Reports whether a message may be buffered. A response of any size is accepted while at least
-   * half of the space is free, because it could otherwise never be sent.
+   * Reports whether a message may be buffered.
    *
    * @param countedBytes - The part of the message that `bufferedBytes` already includes.
    */
@@ -132,8 +128,7 @@ export class CallRegistry {
     const { maxBufferedBytes } = this.#limits;
     const otherBytes = this.bufferedBytes - countedBytes;
     const isAdmitted =
-      messageBytes <= SMALL_MESSAGE_BYTES ||
-      otherBytes + Math.min(messageBytes, maxBufferedBytes / 2) <= maxBufferedBytes;
+      messageBytes <= SMALL_MESSAGE_BYTES || otherBytes + messageBytes <= maxBufferedBytes;
     this.#hasRefused ||= !isAdmitted;
     return isAdmitted;
   }
@@ -166,6 +161,7 @@ class Call implements ResponseStream<object> {
   readonly #method: Method;
   readonly #channel: Channel;
   readonly #options: EtcdCall;
+  readonly #writer: ResponseWriter;
   /** Null for a stream, whose duration says nothing about the server. */
   readonly #record: RecordResult | null;
   #handler: StreamHandler<unknown> | null = null;
@@ -176,14 +172,10 @@ class Call implements ResponseStream<object> {
   #inputState: "open" | "ended" | "done" = "open";
   #isPaused = false;
   #isReading = false;
-  #needsDrain = false;
   #hasEnded = false;
   #requestBytes = 0;
-  #responseBytes = 0;
   /** The time at which `maybeExpire` first saw the current unfinished request. */
   #requestSinceMs: number | null = null;
-  /** The time at which `maybeExpire` first saw the oldest unread response. */
-  #responseSinceMs: number | null = null;
   /** The source of `EtcdCall.signal`. It is created on demand, because few methods need it. */
   #abort: AbortController | null = null;
   #cancelDeadline: (() => void) | null = null;
@@ -199,10 +191,15 @@ class Call implements ResponseStream<object> {
     this.#registry = registry;
     this.#method = method;
     this.#channel = channel;
+    this.#writer = new ResponseWriter(registry, channel, method.response, () =>
+      this.#handler?.handleDrain(),
+    );
     const getSignal = (): AbortSignal =>
       this.#hasEnded ? AbortSignal.abort(CANCELED) : (this.#abort ??= new AbortController()).signal;
     this.#options = {
-      ...options,
+      requiresLeader: options.requiresLeader,
+      timeoutMs: options.timeoutMs,
+      runLarge: (bytes, steps) => this.#writer.runLarge(bytes, steps),
       get signal() {
         return getSignal();
       },
@@ -238,17 +235,17 @@ class Call implements ResponseStream<object> {
   }
 
   send(response: object): boolean {
-    const bytes = this.#encode(response);
-    if (bytes === null) return false;
-    const { length } = bytes;
-    this.#channel.write(bytes, () => this.#handleWritten(length));
-    this.#needsDrain ||= this.#responseBytes >= STREAM_BUFFER_BYTES;
-    return !this.#needsDrain;
+    try {
+      return !this.#hasEnded && this.#writer.send(response);
+    } catch (error) {
+      this.#fail(error);
+      return false;
+    }
   }
 
   end(error?: Error): void {
     if (error !== undefined) this.#fail(error);
-    else if (this.#markEnded()) this.#channel.succeed(null);
+    else if (this.#markEnded()) this.#writer.end(null);
   }
 
   setPaused(isPaused: boolean): void {
@@ -269,23 +266,16 @@ class Call implements ResponseStream<object> {
       !this.#isPaused &&
       (this.#requestBytes > 0 || !this.isStreaming);
     this.#requestSinceMs = isReceiving ? (this.#requestSinceMs ?? nowMs) : null;
-    this.#responseSinceMs = this.#responseBytes > 0 ? (this.#responseSinceMs ?? nowMs) : null;
     const requestAgeMs = nowMs - (this.#requestSinceMs ?? nowMs);
-    const responseAgeMs = nowMs - (this.#responseSinceMs ?? nowMs);
-    const isStalled = isFull && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
-    if (isStalled || requestAgeMs >= REQUEST_TIMEOUT_MS) {
+    const responseAgeMs = this.#writer.stalledMs(nowMs);
+    const { hasReservation } = this.#writer;
+    const blocksOthers = isFull || (hasReservation && this.#registry.admission.isFull);
+    const isStalled = blocksOthers && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
+    const isUnread = hasReservation && !this.isStreaming && responseAgeMs >= UNREAD_TIMEOUT_MS;
+    if (isStalled || isUnread || requestAgeMs >= REQUEST_TIMEOUT_MS) {
       this.#handleClose();
       this.#channel.abort();
     }
-  }
-
-  #handleWritten(bytes: number): void {
-    this.#responseSinceMs = null;
-    // The count is already 0 if the connection has been closed.
-    this.#setResponseBytes(Math.max(0, this.#responseBytes - bytes));
-    if (!this.#needsDrain || this.#responseBytes > 0) return;
-    this.#needsDrain = false;
-    this.#handler?.handleDrain();
   }
 
   #handleData(chunk: Buffer): void {
@@ -324,10 +314,7 @@ class Call implements ResponseStream<object> {
     if (request === null) throw this.#channel.truncationError();
     this.#stopReading();
     method.invoke(this.#registry.api, request, this.#options).then(
-      (response) => {
-        const bytes = this.#encode(response);
-        if (bytes !== null && this.#markEnded()) this.#channel.succeed(bytes);
-      },
+      (response) => this.#respond(response),
       (error) => this.#fail(error),
     );
   }
@@ -351,33 +338,23 @@ class Call implements ResponseStream<object> {
     }
   }
 
-  /** Encodes a response and counts it as unread. Returns null if the call has ended. */
-  #encode(response: object): Uint8Array | null {
-    if (this.#hasEnded) return null;
+  #respond(response: object): void {
     try {
-      const bytes = this.#channel.encode(this.#method.response, response);
-      if (!this.#registry.admit(bytes.length)) {
-        throw new EtcdError(
-          GRPC_STATUS.unavailable,
-          "the server dropped the response, because too many large responses are waiting to be read. If the request was a write, it has taken effect.",
-        );
-      }
-      this.#setResponseBytes(this.#responseBytes + bytes.length);
-      return bytes;
+      if (!this.#hasEnded) this.#writer.respond(response);
+      this.#markEnded();
     } catch (error) {
       this.#fail(error);
-      return null;
     }
   }
 
   #fail(error: unknown): void {
     const failure = this.#registry.toEtcdError(error);
-    if (this.#markEnded(failure.status)) this.#channel.fail(failure);
+    if (this.#markEnded(failure.status)) this.#writer.end(failure);
   }
 
   #handleClose(): void {
     this.#markEnded(GRPC_STATUS.canceled);
-    this.#setResponseBytes(0);
+    this.#writer.close();
     this.#registry.calls.delete(this);
   }
 
@@ -408,10 +385,5 @@ class Call implements ResponseStream<object> {
   #setRequestBytes(bytes: number): void {
     this.#registry.bufferedBytes += bytes - this.#requestBytes;
     this.#requestBytes = bytes;
-  }
-
-  #setResponseBytes(bytes: number): void {
-    this.#registry.bufferedBytes += bytes - this.#responseBytes;
-    this.#responseBytes = bytes;
   }
 }

@@ -5,6 +5,7 @@ import { gunzipSync } from "node:zlib";
 import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { decodeJson, decodeProtobuf, encodeProtobuf, invalidJson } from "./codecs.ts";
+import { type DividedMessage, encodeProtobufParts } from "./large-messages.ts";
 
 /** The maximum size of a request in JSON, which leaves space for base64 and field names. */
 const MAX_JSON_BYTES = 2 * MAX_REQUEST_BYTES;
@@ -103,6 +104,14 @@ export function encodeGrpcMessage(schema: DescMessage, message: object): Uint8Ar
   bytes.writeUInt32BE(body.length, 1);
   bytes.set(body, GRPC_PREFIX_BYTES);
   return bytes;
+}
+
+/** Encodes a large message in parts, of which the first is the prefix of gRPC. */
+export function* encodeGrpcParts(message: DividedMessage): Generator<Uint8Array> {
+  const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
+  prefix.writeUInt32BE(message.bytes, 1);
+  yield prefix;
+  yield* encodeProtobufParts(message);
 }
 
 function decompress(bytes: Uint8Array): Uint8Array {

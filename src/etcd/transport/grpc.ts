@@ -5,7 +5,6 @@
  * cannot reach this code, and gRPC clients send names that need not be those of this machine.
  */
 
-import type { DescMessage } from "@bufbuild/protobuf";
 import {
   constants,
   createServer,
@@ -18,16 +17,11 @@ import { hostname } from "node:os";
 import { checkLocalRequest, toRequestHeaders } from "../../service/access.ts";
 import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
-import { encodeGrpcMessage, GrpcReader } from "./framing.ts";
+import { encodeGrpcMessage, encodeGrpcParts, GrpcReader } from "./framing.ts";
 import { findMethod } from "./methods.ts";
 
 /** The maximum number of open streams on one connection. Clients queue further calls. */
 const MAX_STREAMS_PER_CONNECTION = 10_000;
-/**
- * The maximum size of one write. If the socket is not full yet, Bun reports a write of any size as
- * complete and keeps the rest in a buffer that the registry cannot count.
- */
-const MAX_WRITE_BYTES = 128 << 10;
 /**
  * The size of a connection's unsent data, in megabytes, at which the runtime rejects its calls and
  * then closes it. It is above the registry's limit, so it stops only a client that never reads.
@@ -93,15 +87,17 @@ class GrpcChannel implements Channel {
   readonly input: ServerHttp2Stream;
   readonly output: ServerHttp2Stream;
   readonly reader: GrpcReader;
+  readonly connection: object;
   readonly isLenient = false;
+  readonly writesLines = false;
+  readonly encode = encodeGrpcMessage;
+  readonly encodeParts = encodeGrpcParts;
   #trailers: OutgoingHttpHeaders = SUCCESS_TRAILERS;
-  /** A message above `MAX_WRITE_BYTES` that is being written, and the messages after it. */
-  readonly #queue: { bytes: Uint8Array; readonly onWritten: () => void }[] = [];
-  #isEnding = false;
 
   constructor(stream: ServerHttp2Stream, isGzipAllowed: boolean) {
     this.input = stream;
     this.output = stream;
+    this.connection = stream.session!;
     this.reader = new GrpcReader(isGzipAllowed);
   }
 
@@ -109,22 +105,15 @@ class GrpcChannel implements Channel {
     return new EtcdError(GRPC_STATUS.internal, "grpc: the request is missing or truncated");
   }
 
-  encode(schema: DescMessage, response: object): Uint8Array {
-    return encodeGrpcMessage(schema, response);
-  }
-
   write(bytes: Uint8Array, onWritten: () => void): void {
     if (isClosed(this.output)) return;
     this.#sendHeaders();
-    if (this.#queue.length === 0 && bytes.length <= MAX_WRITE_BYTES)
-      this.output.write(bytes, onWritten);
-    else if (this.#queue.push({ bytes, onWritten }) === 1) this.#writeQueue();
+    this.output.write(bytes, onWritten);
   }
 
   succeed(bytes: Uint8Array | null): void {
     if (bytes !== null) this.write(bytes, ignore);
-    this.#isEnding = true;
-    if (this.#queue.length > 0 || isClosed(this.output)) return;
+    if (isClosed(this.output)) return;
     this.#sendHeaders();
     this.output.end();
   }
@@ -147,21 +136,6 @@ class GrpcChannel implements Channel {
       if (isClosed(stream)) return;
       stream.sendTrailers(this.#trailers);
       stopRequests(stream);
-    });
-  }
-
-  /** Writes the next part of the first queued message, and continues when it has been written. */
-  #writeQueue(): void {
-    const message = this.#queue[0]!;
-    const part = message.bytes.subarray(0, MAX_WRITE_BYTES);
-    message.bytes = message.bytes.subarray(part.length);
-    this.output.write(part, () => {
-      if (isClosed(this.output)) return;
-      const isComplete = message.bytes.length === 0;
-      if (isComplete) this.#queue.shift();
-      if (this.#queue.length > 0) this.#writeQueue();
-      else if (this.#isEnding) this.output.end();
-      if (isComplete) message.onWritten();
     });
   }
 }

@@ -15,6 +15,7 @@ import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../protocol/kv/error
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";
 import { encodeJson, invalidJson } from "./codecs.ts";
+import { type DividedMessage, encodeJsonParts } from "./large-messages.ts";
 import { findMethod } from "./methods.ts";
 import { MONITORING_PATH, serveMonitoring } from "./monitoring.ts";
 
@@ -101,22 +102,29 @@ class JsonChannel implements Channel {
   readonly output: ServerResponse;
   readonly reader = new JsonReader();
   readonly isLenient = true;
-  readonly #isStreaming: boolean;
+  readonly connection: Socket;
+  readonly writesLines: boolean;
 
   constructor(request: IncomingMessage, response: ServerResponse, isStreaming: boolean) {
     this.input = request;
     this.output = response;
-    this.#isStreaming = isStreaming;
+    this.connection = request.socket;
+    this.writesLines = isStreaming;
   }
 
   truncationError(): EtcdError {
     return invalidJson("unexpected EOF");
   }
 
-  /** A line of a stream is one chunk, because some clients parse each chunk by itself. */
   encode(schema: DescMessage, response: object): Uint8Array {
     const text = JSON.stringify(encodeJson(schema, response));
-    return Buffer.from(this.#isStreaming ? `{"result":${text}}\n` : text);
+    return Buffer.from(this.writesLines ? `{"result":${text}}\n` : text);
+  }
+
+  *encodeParts(response: DividedMessage): Generator<Uint8Array> {
+    if (this.writesLines) yield Buffer.from('{"result":');
+    for (const text of encodeJsonParts(response)) yield Buffer.from(text);
+    if (this.writesLines) yield Buffer.from("}\n");
   }
 
   write(bytes: Uint8Array, onWritten: () => void): void {
@@ -131,7 +139,8 @@ class JsonChannel implements Channel {
   }
 
   fail(error: EtcdError): void {
-    if (!this.#isStreaming) return sendError(this.output, error);
+    if (!this.writesLines)
+      return this.output.headersSent ? this.abort() : sendError(this.output, error);
     const { status, message } = error;
     const httpStatus = HTTP_STATUS[status];
     // Clients of etcd 3.5 read `grpc_code`, and clients of later versions read `code`.

@@ -18,6 +18,7 @@ const DEFAULT_LIMITS: Limits = {
   maxConnections: 4_096,
   maxCalls: 20_000,
   maxBufferedBytes: 256 << 20,
+  maxAdmittedBytes: 256 << 20,
 };
 
 /** The start of every HTTP/2 connection (RFC 9113 §3.4). No method of HTTP/1.1 has this name. */

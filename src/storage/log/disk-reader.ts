@@ -14,7 +14,7 @@ import type { LogRead } from "../types.ts";
 import { ReadBufferPool } from "./read-buffers.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import type { SegmentList } from "./segment-list.ts";
-import type { Steps } from "./steps.ts";
+import type { Steps } from "../../base/steps.ts";
 
 interface Seek {
   readonly segment: SegmentFile;

@@ -26,7 +26,8 @@ import {
 } from "./segment-header.ts";
 import type { SegmentList } from "./segment-list.ts";
 import type { SegmentCorruption } from "./segment-scan.ts";
-import { type BackgroundTask, STEP_BYTES, type Steps } from "./steps.ts";
+import type { Steps } from "../../base/steps.ts";
+import { type BackgroundTask, STEP_BYTES } from "./steps.ts";
 import type { LogWriter } from "./writer.ts";
 
 /** The data that other members have sent so far for one corrupt range. */

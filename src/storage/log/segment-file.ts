@@ -31,7 +31,8 @@ import {
   isUnsupportedHeader,
 } from "./segment-header.ts";
 import { type SegmentCorruption, type SegmentScan, scanSegment } from "./segment-scan.ts";
-import { runToCompletion, STEP_BYTES, type Steps } from "./steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
+import { STEP_BYTES } from "./steps.ts";
 
 /** The approximate distance between two positions in the index of an open segment file. */
 const INDEX_INTERVAL_BYTES = 32_768;

@@ -23,7 +23,8 @@ import {
   readBatchHeader,
 } from "./batch-header.ts";
 import type { BriefHeader } from "./segment-header.ts";
-import { STEP_BYTES, type Steps } from "./steps.ts";
+import type { Steps } from "../../base/steps.ts";
+import { STEP_BYTES } from "./steps.ts";
 
 /** The header and contents of the segment to scan. */
 interface ScanInput extends BriefHeader {

@@ -7,19 +7,10 @@
  * loop iteration. Startup and the offline tools execute all steps without a pause.
  */
 
-/** A computation that yields after each step and finally returns a `T`. */
-export type Steps<T> = Generator<void, T, void>;
+import type { Steps } from "../../base/steps.ts";
 
 /** The number of log bytes that one step processes. This takes a few milliseconds at most. */
 export const STEP_BYTES = 65_536;
-
-/** Executes all steps without a pause and returns the result. A running node must not call this. */
-export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
-}
 
 /** Runs at most one computation in the background, one step per call of `step`. */
 export class BackgroundTask {

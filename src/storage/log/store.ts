@@ -33,7 +33,8 @@ import { SegmentRepair } from "./repair.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import { decodeSegmentHeader, type SegmentHeader } from "./segment-header.ts";
 import { SegmentList } from "./segment-list.ts";
-import { BackgroundTask, STEP_BYTES, type Steps } from "./steps.ts";
+import type { Steps } from "../../base/steps.ts";
+import { BackgroundTask, STEP_BYTES } from "./steps.ts";
 import { LogWriter, type WriterStart } from "./writer.ts";
 
 /** The pause between two steps of background work, such as a seek or a repair. */

@@ -27,7 +27,7 @@ import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
 import { SegmentList } from "../log/segment-list.ts";
 import { formatCorruption, type SegmentScan } from "../log/segment-scan.ts";
 import { replayState } from "../log/state-replay.ts";
-import { runToCompletion } from "../log/steps.ts";
+import { runToCompletion } from "../../base/steps.ts";
 import { type LogStoreOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
 const CORRUPT_HEADER_REASON = "the segment header is corrupt";

@@ -2,6 +2,7 @@
 //
 //	go-client ADDRESS burst    writes in bursts, and checks that every watch reports every write
 //	go-client ADDRESS leases   holds leases, and prints each round of renewals
+//	go-client ADDRESS reads    runs twenty reads of 30 MB at once, beside puts and renewals
 //
 // The program panics if a check fails.
 package main
@@ -32,7 +33,7 @@ const (
 var ctx = context.Background()
 
 func main() {
-	map[string]func(){"burst": burst, "leases": holdLeases}[os.Args[2]]()
+	map[string]func(){"burst": burst, "leases": holdLeases, "reads": readInParallel}[os.Args[2]]()
 }
 
 func check(err error) {
@@ -130,4 +131,45 @@ func holdLeases() {
 		})
 		fmt.Println("renewed")
 	}
+}
+
+func readInParallel() {
+	const keyCount = 3000
+	client := connect()
+	value := strings.Repeat(".", 10000)
+	inParallel(100, func(writer int) {
+		for i := writer; i < keyCount; i += 100 {
+			_, err := client.Put(ctx, fmt.Sprintf("large/%04d", i), value)
+			check(err)
+		}
+	})
+	lease, err := client.Grant(ctx, 60)
+	check(err)
+	started := time.Now()
+	done := make(chan bool, 1)
+	go func() {
+		inParallel(20, func(int) {
+			response, err := client.Get(ctx, "large/", clientv3.WithPrefix())
+			check(err)
+			for i := 0; i < keyCount; i++ {
+				kv := response.Kvs[i]
+				if string(kv.Key) != fmt.Sprintf("large/%04d", i) || string(kv.Value) != value {
+					panic("wrong key or value: " + string(kv.Key))
+				}
+			}
+		})
+		done <- true
+	}()
+	var slowest time.Duration
+	for len(done) == 0 {
+		sent := time.Now()
+		_, err := client.Put(ctx, "small", "", clientv3.WithLease(lease.ID))
+		check(err)
+		_, err = client.KeepAliveOnce(ctx, lease.ID)
+		check(err)
+		if elapsed := time.Since(sent); elapsed > slowest {
+			slowest = elapsed
+		}
+	}
+	fmt.Println("all reads took", time.Since(started), "and the slowest put with a renewal", slowest)
 }

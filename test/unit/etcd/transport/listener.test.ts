@@ -1,6 +1,7 @@
 /** Tests how the etcd listener opens and closes its port, and limits what clients can occupy. */
 
 import { once } from "node:events";
+import { constants } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
@@ -146,17 +147,63 @@ describe("the limits of the etcd listener", () => {
         http2Frame(0, 1, 1, grpcMessage()),
       ]),
     ],
-  ])("drop large responses until a %s client that does not read is removed", async (_, request) => {
-    const fixture = await TransportFixture.start({ maxBufferedBytes: 1e6 });
-    fixture.api.respond = (method) => ({
-      kvs: [{ value: new Uint8Array(method === "range" ? 30e6 : 0) }],
-      prevKv: { value: new Uint8Array(100_000) },
+  ])(
+    "queue a large response until the %s clients that do not read are removed",
+    async (_, request) => {
+      const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
+      const kvs = Array(1_000).fill({ value: new Uint8Array(100_000) });
+      fixture.api.respond = () => ({ kvs, prevKv: kvs[0] });
+      for (let count = 0; count < 4; count++) (await fixture.connect(request)).socket.pause();
+      await vi.waitUntil(() => fixture.api.calls.length === 4, WAIT);
+      let hasEnded = false;
+      const large = fixture.callGrpc("KV/Put", grpcMessage()).finally(() => (hasEnded = true));
+      for (let count = 0; count < 10; count++)
+        expect((await fixture.callGrpc("KV/Txn", grpcMessage())).status).toBe(0);
+      expect(hasEnded).toBe(false);
+      for (let second = 0; second < 30; second++) {
+        await fixture.callGrpc("KV/Txn", grpcMessage());
+        fixture.skipSeconds(1);
+      }
+      expect((await large).status).toBe(0);
+    },
+  );
+
+  it("deliver twenty responses that together exceed the memory limits", async () => {
+    const fixture = await TransportFixture.start({ maxBufferedBytes: 1e6, maxAdmittedBytes: 1e6 });
+    fixture.api.respond = () => ({ kvs: Array(100).fill({ value: new Uint8Array(10_000) }) });
+    const reads = Array.from({ length: 10 }, async () => {
+      const grpc = fixture.callGrpc("KV/Range", grpcMessage());
+      expect(JSON.parse((await fixture.post("/v3/kv/range", "{}")).text).kvs).toHaveLength(100);
+      const { status, body } = await grpc;
+      expect([status, body.length - 5]).toEqual([0, body.readUInt32BE(1)]);
     });
-    (await fixture.connect(request)).socket.pause();
-    await vi.waitUntil(() => fixture.api.calls.length === 1, WAIT);
-    expect((await fixture.callGrpc("KV/Put", grpcMessage())).status).toBe(GRPC_STATUS.unavailable);
-    expect((await fixture.callGrpc("KV/Txn", grpcMessage())).status).toBe(0);
-    fixture.skipSeconds(7);
+    await Promise.all(reads);
+  });
+
+  it("stop the steps of a canceled call, and free its memory", async () => {
+    const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
+    let stoppedCalls = 0;
+    function* endless(): Generator<void, object> {
+      for (;;) yield;
+    }
+    fixture.api.respond = () =>
+      fixture.api.calls.at(-1)!.call.runLarge!(1e6, endless()).finally(() => stoppedCalls++);
+    const streams = Array.from({ length: 9 }, () =>
+      fixture.openGrpc("KV/Range").end(grpcMessage()),
+    );
+    await vi.waitUntil(() => fixture.api.calls.length === 9, WAIT);
+    const signals = fixture.api.calls.map(({ call }) => call.signal!);
+    for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+    await vi.waitUntil(() => stoppedCalls === 9 && signals.every(({ aborted }) => aborted), WAIT);
+    fixture.api.respond = () => ({ prevKv: { value: new Uint8Array(1e6) } });
     expect((await fixture.callGrpc("KV/Put", grpcMessage())).status).toBe(0);
+    expect(fixture.internalErrors).toEqual([]);
+  });
+
+  it("reject a response that gRPC cannot carry", async () => {
+    const fixture = await TransportFixture.start();
+    fixture.api.respond = () => ({ kvs: Array(5_000).fill({ value: new Uint8Array(1e6) }) });
+    const { status } = await fixture.callGrpc("KV/Range", grpcMessage());
+    expect(status).toBe(GRPC_STATUS.resourceExhausted);
   });
 });

@@ -26,7 +26,7 @@ import {
   isSuccessorOf,
   whichIsSuccessor,
 } from "../../../../src/protocol/successor.ts";
-import { runToCompletion } from "../../../../src/storage/log/steps.ts";
+import { runToCompletion } from "../../../../src/base/steps.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/offline/backup.ts";
 import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../../../src/protocol/state-machines.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
-import { runToCompletion } from "../../../../src/storage/log/steps.ts";
+import { runToCompletion } from "../../../../src/base/steps.ts";
 import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { firstRestorableIndex, restore } from "../../../../src/storage/offline/restore.ts";
