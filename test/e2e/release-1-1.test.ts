@@ -21,6 +21,7 @@ if (noPreviousReleaseReason !== null)
   console.warn(`skipped: the tests with release 1.1.0 (${noPreviousReleaseReason})`);
 
 const TIMEOUT = { timeoutMs: 60_000 };
+const LARGE_VALUE = "x".repeat(1 << 20);
 
 /** Version 1 silently skips the commands that it does not know. */
 const BANK_1 = {
@@ -56,6 +57,15 @@ async function keysOf(server: EtcdEndpoint): Promise<string[]> {
   const all = { key: btoa("\0"), range_end: btoa("\0") };
   const { kvs } = await server.post<{ kvs: { key: string }[] }>("kv/range", all);
   return kvs.map(({ key }) => atob(key));
+}
+
+/** Checks that neither a client nor a server appends a command that would stop an old server. */
+async function expectOldLimits({ kv }: Library.RaftClient, server: EtcdEndpoint): Promise<void> {
+  expect(await kv.quota()).toMatchObject({ quotaBytes: 48e6 });
+  await expect(kv.setQuota(1e9)).rejects.toMatchObject({ code: "UPGRADE_REQUIRED" });
+  await expect(kv.put("large", LARGE_VALUE)).rejects.toMatchObject({ code: "UPGRADE_REQUIRED" });
+  const request = { key: btoa("large"), value: btoa(LARGE_VALUE) };
+  await expect(server.post("kv/put", request)).rejects.toThrow("request is too large");
 }
 
 /** Starts a cluster of release 1.1.0 with a store. `upgrade` restarts a node with this build. */
@@ -119,7 +129,10 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.1.0", () =
       expect(await client.kv.get(`after node ${id}`)).toMatchObject({ version: 3 });
       await client.kv.put(`native after node ${id}`, "x");
       expect(await keysOf(server(3))).toContain(`native after node ${id}`);
+      if (id === 1) await expectOldLimits(client, server(1));
     }
+    await until("the store is upgraded", async () => (await client.kv.quota()).quotaBytes > 48e6);
+    await client.kv.put("large", LARGE_VALUE);
     await current.runUntil(["log", "--all"], /require raft 1\.2\.0/);
     const { rounds } = load;
     await until("both libraries have written in the new format", () => load.rounds > rounds + 3);
@@ -147,18 +160,17 @@ describe.skipIf(noPreviousReleaseReason !== null)("nodes of release 1.1.0", () =
     expect(await keysOf(server(1))).toEqual(["before", "later"]);
   });
 
-  it("leave a separate server of 1.1.0 able to write and to renew leases", async () => {
-    const { old, current, server, upgrade } = await startOldCluster(1);
+  it("stop a separate server of 1.1.0 after their upgrade, and keep its keys and leases", async () => {
+    const { old, server, upgrade } = await startOldCluster(1);
     const separate = await startEtcdServer(old);
     await separate.ready();
     await separate.post("lease/grant", { ID: 7, TTL: 600 });
+    await put(separate, "before");
     await upgrade(1);
-    await current.runUntil(["log", "--all"], /require raft 1\.2\.0/);
-    await separate.ready();
-    await put(separate, "later");
-    const renewal = await separate.post("lease/keepalive", { ID: 7 });
+    await separate.owner.waitForLine(/upgrade this server/);
+    const renewal = await server(1).post("lease/keepalive", { ID: 7 });
     expect(renewal).toMatchObject({ result: { TTL: "600" } });
-    expect(await keysOf(server(1))).toEqual(["later"]);
+    expect(await keysOf(server(1))).toEqual(["before"]);
   });
 
   it("delete the store at the request of the current executable", async () => {

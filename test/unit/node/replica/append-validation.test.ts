@@ -7,6 +7,7 @@ import { encodeCommand } from "../../../../src/protocol/kv/commands.ts";
 import { MAX_TXN_OPERATIONS } from "../../../../src/protocol/kv/limits.ts";
 import {
   mayMisuseReservedName,
+  upgradesStoreTooEarly,
   validateAppend,
 } from "../../../../src/node/replica/append-validation.ts";
 import { FIRST_FORMAT } from "../../../../src/protocol/format.ts";
@@ -98,5 +99,24 @@ describe("mayMisuseReservedName, for a payload of release 1.1.0", () => {
     ["a transaction that would take long to decode", txn(1_000)],
   ])("refuses %s", (_, value) => {
     expect(isRefused(value)).toBe(true);
+  });
+});
+
+describe("upgradesStoreTooEarly", () => {
+  it.each([
+    ["the store before the format upgrade", 2, STATE_MACHINES_FORMAT, true],
+    ["the store after the format upgrade", 2, VERSIONS_FORMAT, false],
+    ["another state machine", 3, STATE_MACHINES_FORMAT, false],
+  ])("judges a new command for %s", (_, id, format, expected) => {
+    const rows = [{ name: "etcd", id: 2, snapshot: null, version: 1 }];
+    const summary = { format, stateMachines: { rows, lastDeleteIndex: 0 } };
+    const entries = [
+      encodeCommand({ type: "renew", id: 7n }),
+      encodeCommand({ type: "upgrade" }),
+    ].map((command, counter) =>
+      encodePrefixed({ id, senderId: 1, version: 1, counter }, encodeValue("command", command)),
+    );
+    expect(upgradesStoreTooEarly(request("command", entries[0]!), summary)).toBe(false);
+    expect(upgradesStoreTooEarly(request("command", ...entries), summary)).toBe(expected);
   });
 });
