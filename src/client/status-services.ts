@@ -4,6 +4,7 @@ import type { NodeId } from "../base/types.ts";
 import type { ServiceDiagnostic } from "../diagnostics/messages/services.ts";
 import {
   diagnoseServices,
+  diagnoseStoreMemory,
   diagnoseStoreSize,
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
@@ -24,12 +25,15 @@ export function diagnoseClusterServices(
     ...diagnoseUnavailableStore(members),
     ...members.flatMap(diagnoseServices),
     ...diagnoseStoreSize(clusterStoreUsage(reports)),
+    ...diagnoseStoreMemory(members, clusterStoreUsage(reports)),
   ];
 }
 
 /** Returns the most serious problem that makes requests fail, or undefined if there is none. */
 export function findServiceFailure(reports: readonly NodeReport[]): ServiceDiagnostic | undefined {
-  return diagnoseClusterServices(reports).find(({ type }) => type !== "store filling");
+  return diagnoseClusterServices(reports).find(
+    ({ type }) => type !== "store filling" && type !== "store memory low",
+  );
 }
 
 /** Returns the size of the store according to the most up-to-date member, or null if unknown. */

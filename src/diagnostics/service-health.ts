@@ -3,14 +3,19 @@
  * node's log, `raft status` and `/readyz` all use these rules. Performs no I/O.
  */
 
+import { MIN_QUOTA_BYTES } from "../protocol/kv/limits.ts";
 import type { NodeReport, StoreUsage } from "../protocol/status-report.ts";
 import type { PeerName } from "./format.ts";
-import type { ServiceDiagnostic } from "./messages/services.ts";
+import type { ServiceDiagnostic, StoreMemoryDiagnostic } from "./messages/services.ts";
 
 /** The share of its quota from which the store causes a warning. docs/alerts.yml repeats it. */
 const FILLING_FRACTION = 0.8;
 /** The time that a service gets to find a leader after its node has found one. */
 const LEADER_GRACE_MS = 10_000;
+/** The memory of a node and its store service while the store is small. */
+const BASE_MEMORY_BYTES = 400e6;
+/** The memory for each byte of the quota, with a full history. docs/etcd.md has measurements. */
+const MEMORY_PER_QUOTA_BYTE = 4;
 
 /** Returns a diagnostic for each service of a node that cannot serve requests. */
 export function diagnoseServices(
@@ -53,4 +58,35 @@ export function diagnoseStoreSize(usage: StoreUsage | null): readonly ServiceDia
   if (usage.isRefusingWrites) return [{ type: "store full", dataBytes, quotaBytes }];
   const isFilling = dataBytes >= FILLING_FRACTION * quotaBytes;
   return isFilling ? [{ type: "store filling", dataBytes, quotaBytes }] : [];
+}
+
+/** Returns the memory that each machine needs for a full store, in bytes. It is an estimate. */
+export function neededMemoryBytes(quotaBytes: number): number {
+  return BASE_MEMORY_BYTES + MEMORY_PER_QUOTA_BYTE * quotaBytes;
+}
+
+/**
+ * Returns a diagnostic if any of the nodes has too little memory for a full store.
+ *
+ * @param usage - The quota to judge, and the size of the store. Null if there is no store.
+ */
+export function diagnoseStoreMemory(
+  nodes: readonly Pick<NodeReport, "id" | "services">[],
+  usage: Pick<StoreUsage, "dataBytes" | "quotaBytes"> | null,
+): readonly StoreMemoryDiagnostic[] {
+  if (usage === null) return [];
+  const { dataBytes, quotaBytes } = usage;
+  const neededBytes = neededMemoryBytes(quotaBytes);
+  const small = nodes
+    .map((node) => ({ id: node.id, bytes: storeUsageOf([node])?.memoryLimitBytes ?? Infinity }))
+    .filter(({ bytes }) => bytes < neededBytes);
+  if (small.length === 0) return [];
+  const memoryBytes = Math.min(...small.map(({ bytes }) => bytes));
+  const fitting = Math.floor((memoryBytes - BASE_MEMORY_BYTES) / MEMORY_PER_QUOTA_BYTE / 1e6) * 1e6;
+  const isUsable = fitting >= MIN_QUOTA_BYTES && dataBytes < FILLING_FRACTION * fitting;
+  const ids = small.map(({ id }) => id).sort((a, b) => a - b);
+  const suggestedQuotaBytes = isUsable ? fitting : null;
+  return [
+    { type: "store memory low", ids, memoryBytes, neededBytes, quotaBytes, suggestedQuotaBytes },
+  ];
 }

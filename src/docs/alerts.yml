@@ -159,7 +159,7 @@ groups:
           severity: warning
         annotations:
           summary: The key-value store is {{ $value | humanizePercentage }} full.
-          description: Delete the keys that you no longer need, with 'raft kv delete'.
+          description: Delete keys with 'raft kv delete', or raise the quota with 'raft kv quota'.
 
       - alert: RaftStoreFull
         expr: max by (job) (raft_store_full) == 1
@@ -167,4 +167,4 @@ groups:
           severity: critical
         annotations:
           summary: The key-value store is full, and refuses writes that do not fit.
-          description: Reads and deletions still work. Delete keys with 'raft kv delete'.
+          description: Reads and deletions still work. Use 'raft kv delete' or 'raft kv quota'.

@@ -10,6 +10,7 @@
 
 import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
+import { memoryLimitBytes } from "../os/memory.ts";
 import { EtcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
 import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import { ListenError } from "../service/listen.ts";
@@ -127,7 +128,7 @@ export class StoreService implements Service {
     const server = this.#server;
     const common = {
       address: this.#url,
-      store: server?.usage() ?? null,
+      store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
       requests: this.#meter.stats(),
     };
     if (this.#listenError !== null)

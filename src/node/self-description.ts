@@ -14,6 +14,7 @@ import { formatHost } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import {
   diagnoseServices,
+  diagnoseStoreMemory,
   diagnoseStoreSize,
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
@@ -213,6 +214,7 @@ export class SelfDescription {
       ...(unset === undefined ? [] : [{ type: "retention unset", ...unset } as const]),
       ...diagnoseServices({ ...peer, services, leaderSinceMs: this.#leaderSinceMs() }),
       ...diagnoseStoreSize(storeUsageOf([{ services }])),
+      ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
     ];
   }
 

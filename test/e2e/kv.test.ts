@@ -152,6 +152,17 @@ describe("raft kv", () => {
     expect(await mustKv("get", "large")).toBe(`${value}\n`);
   });
 
+  it("shows and changes the quota, but not to less than the store holds", async () => {
+    expect(await json("quota")).toMatchObject({ quotaBytes: 512e6 });
+    for (const key of "abcdef") await put(`quota/${key}`, "x".repeat(1_400_000));
+    await expectFailure(fixture, ["kv", "quota", "8MB"], 8, "the store holds more than that");
+    await expectFailure(fixture, ["kv", "quota", "3GB"], 2, "from 8MB to 2GiB");
+    expect(await json("quota", "2GiB")).toMatchObject({ quotaBytes: 2 ** 31 });
+    expect(await mustKv("quota")).toMatch(/^The store holds [\d.]+ MB of 2\.1 GB/);
+    await store.delete({ prefix: "quota/" });
+    await store.setQuota(512e6);
+  });
+
   it("deletes all keys only after confirmation", async () => {
     await put("/precious", "x");
     for (const prefix of ["", "/"]) {

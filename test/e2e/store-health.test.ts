@@ -67,6 +67,7 @@ describe("the health of a node with a store", () => {
       for (let i = from; i < to; i++) await client.kv.put(`large/${i}`, LARGE);
     };
     await client.send("hello");
+    await client.kv.setQuota(48e6);
     await fill(0, 40);
     await expectCheck(/^0 [^]*\(81%\), 40 keys[^]*healthy:[^]*store is nearly full/);
     await expectGet("/readyz", /^200 .*"warnings":.*nearly full/);

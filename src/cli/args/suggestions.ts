@@ -26,6 +26,7 @@ export const COMMAND_GUESSES: Guesses = {
   "kv list": "keys, kv ls, kv keys, kv range",
   "kv delete KEY": "del, kv del, kv rm, kv remove",
   "kv watch KEY": "watch, kv follow",
+  "kv quota": "quota",
   "kv defrag": "defrag, defragment, kv defragment, kv snapshot",
   "log --follow": "tail, follow, watch, subscribe, sub",
   status: "ps, ls, list, info, state, stats, top, monitor, endpoint, alarm, describe, cluster",

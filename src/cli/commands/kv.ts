@@ -8,6 +8,7 @@ import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { explainKvError } from "../kv/failures.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
+import { showOrSetQuota } from "../kv/quota.ts";
 import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
 import { watchKeys } from "../kv/watch.ts";
 
@@ -35,11 +36,12 @@ export const kvCommand: RaftCommand = {
     "`kv list [PREFIX]` prints all keys, or those that start with PREFIX, one per line: the key, a tab and the value, always escaped. `kv get --prefix PREFIX` does the same.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "`kv watch KEY` prints one line per change until you press Ctrl-C or --count is reached: the revision, put or delete, the key and the new value, escaped and separated by tabs. If a node fails, the watch resumes through another one, without losing or repeating a change. While no node can serve it, it says so on standard error and waits. If it would miss a change, it exits with code 8.",
+    "`kv quota [SIZE]` shows or changes the limit on the current keys and values. SIZE is from 8MB to 2GiB, and must not be less than the store holds; the default is 512MB. A change needs the cluster key. Every node holds the whole store in memory, so the command warns about nodes that have too little.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. The cluster also does this automatically.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
-    usage: "put|get|list|delete|watch|defrag [KEY [VALUE]]",
+    usage: "put|get|list|delete|watch|quota|defrag [KEY [VALUE]]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
@@ -89,6 +91,7 @@ export const kvCommand: RaftCommand = {
       ["watch", 'Adds type, which is "put" or "delete"; a delete has only key and revision'],
       ["put", "Prints {key, revision, lease}"],
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
+      ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
       ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
       ["code", "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv`"],
       ["current", "In the error of a failed condition: the key as get prints it, or null"],
@@ -106,6 +109,7 @@ export const kvCommand: RaftCommand = {
     ["kv watch --prefix app/", 'Print every change to the keys that start with "app/"'],
     ["kv watch color --count 1", "Wait for the next change to the key"],
     ["kv delete color", "Delete the key"],
+    ["kv quota 1GB", "Let the store hold up to 1 GB"],
   ],
   exitCodes: [3, 4, 5, 8, 9, 10, 130],
   hasSideEffects: true,
@@ -116,10 +120,14 @@ export const kvCommand: RaftCommand = {
     return withClient(
       args,
       context,
-      ({ client, timeoutMs, explain, suggestions }) =>
-        ACTIONS[action](request, client.kv, context, timeoutMs).catch((error: unknown) => {
-          throw explainKvError(error, request, { explain, suggestions });
-        }),
+      async (opened) => {
+        try {
+          if (action === "quota") return await showOrSetQuota(request, opened, context);
+          return await ACTIONS[action](request, opened.client.kv, context, opened.timeoutMs);
+        } catch (error) {
+          throw explainKvError(error, request, opened);
+        }
+      },
       {
         defaultTimeoutMs: action === "defrag" ? DEFRAGMENT_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS,
         // A watch reports its own interruptions, and a put may be waiting for its input.

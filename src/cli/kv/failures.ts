@@ -30,6 +30,13 @@ function formatRemedy(
   { action, key, isPrefix }: KvRequest,
   suggestions: CommandSuggestions,
 ): string | null {
+  if (action === "quota" && code === "OUTCOME_UNKNOWN")
+    return advice("The quota may have been changed. To check:", suggestions.command("kv quota"));
+  if (action === "quota" && code === "STORE_FULL")
+    return advice(
+      "Nothing was changed. Delete keys, or choose a larger quota. To see the size of the store:",
+      suggestions.command("kv quota"),
+    );
   const command = suggestions.command(isPrefix ? "kv list" : "kv get");
   const read = `${command}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
   if (code === "OUTCOME_UNKNOWN" && action !== "defrag")
@@ -43,9 +50,10 @@ function formatRemedy(
     return advice("To read at the current revision:", read);
   if (code === "STORE_FULL")
     return advice(
-      "Nothing was changed. Reads and deletions still work. To list the keys, and delete one:",
+      "Nothing was changed. Reads and deletions still work. To list the keys, delete one, or raise the quota:",
       suggestions.command("kv list --keys-only"),
       `${suggestions.command("kv delete")} KEY`,
+      `${suggestions.command("kv quota")} SIZE`,
     );
   // The library's advice is about its abort signal, which here stands for Ctrl-C.
   return code === "ABORTED" ? SAFE_TO_RETRY : null;

@@ -5,7 +5,11 @@ import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../ba
 import { quoted } from "../../base/text.ts";
 import type { KvCondition, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { MIN_LEASE_TTL_SECONDS } from "../../protocol/kv/limits.ts";
+import {
+  MAX_QUOTA_BYTES,
+  MIN_LEASE_TTL_SECONDS,
+  MIN_QUOTA_BYTES,
+} from "../../protocol/kv/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FLAGS } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
@@ -17,6 +21,7 @@ export const KV_ARGUMENTS = {
   list: ["[PREFIX]"],
   delete: ["KEY"],
   watch: ["KEY"],
+  quota: ["[SIZE]"],
   defrag: [],
 } as const;
 
@@ -49,6 +54,12 @@ const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 const MIN_TTL_MS = MIN_LEASE_TTL_SECONDS * 1_000;
 const MAX_TTL_MS = 365 * 24 * 3_600_000;
 const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { m: 60, h: 3_600, d: 86_400 };
+const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
+  mb: 1e6,
+  gb: 1e9,
+  mib: 2 ** 20,
+  gib: 2 ** 30,
+};
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
 const REPLACEMENT_CHARACTER = "\ufffd";
 
@@ -71,6 +82,8 @@ export interface KvRequest {
   readonly fromRevision: number | null;
   /** The number of changes after which `watch` exits. Null for no limit. */
   readonly count: number | null;
+  /** The size that `quota` sets, in bytes. Null to show the quota. */
+  readonly quotaBytes: number | null;
   readonly format: "text" | "json" | "raw";
   /** True if the user has confirmed in advance with --yes. */
   readonly isConfirmed: boolean;
@@ -110,6 +123,7 @@ export function readKvRequest(
     revision: args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER),
     fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
     count: args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER),
+    quotaBytes: action === "quota" ? readQuotaBytes(args) : null,
     format: args.isEnabled("json") ? "json" : args.isEnabled("raw") ? "raw" : "text",
     isConfirmed: args.isEnabled("yes"),
   };
@@ -136,6 +150,7 @@ function checkPositionals(
   const names: readonly string[] = KV_ARGUMENTS[action];
   const given = args.positionals.slice(1);
   if (action === "list" && given.length === 0) return;
+  if (action === "quota" && given.length <= 1) return;
   const [key, value] = given;
   const usage = advice("Usage:", [executable, "kv", action, ...names].join(" "));
   const fromInput = `${executable} kv put KEY - < FILE`;
@@ -167,6 +182,18 @@ function checkPositionals(
         fromInput,
       ),
     );
+}
+
+function readQuotaBytes(args: ArgumentReader): number | null {
+  const text = args.positionals[1];
+  if (text === undefined) return null;
+  const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)([mg]i?b)?$/.exec(text.toLowerCase()) ?? [];
+  const bytes = Math.round(Number(amount) * (BYTES_PER_UNIT[unit] ?? 1));
+  if (bytes >= MIN_QUOTA_BYTES && bytes <= MAX_QUOTA_BYTES) return bytes;
+  args.problems.push(
+    `invalid quota ${quoted(text)}: expected a size from 8MB to 2GiB, such as 512MB or 1.5GB`,
+  );
+  return null;
 }
 
 function readCondition(args: ArgumentReader, key: string): KvCondition | null {

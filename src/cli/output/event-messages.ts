@@ -302,6 +302,10 @@ function diagnosticFields(diagnostic: Diagnostic): LogMessage["fields"] {
       }),
     };
   if (diagnostic.type === "service down") return { service: diagnostic.kind };
+  if (diagnostic.type === "store memory low") {
+    const { memoryBytes, neededBytes, quotaBytes } = diagnostic;
+    return { memoryBytes, neededBytes, quotaBytes };
+  }
   if ("quotaBytes" in diagnostic)
     return { dataBytes: diagnostic.dataBytes, quotaBytes: diagnostic.quotaBytes };
   if ("peer" in diagnostic) return peerFields(diagnostic.peer);

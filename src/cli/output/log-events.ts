@@ -148,6 +148,7 @@ export const EVENT_LEVELS = {
   "service.down": "error",
   "store.loading": "info",
   "store.filling": "warn",
+  "store.memory_low": "warn",
   "store.full": "error",
 
   "diagnostic.cleared": "info",
@@ -198,6 +199,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "store loading": ["store.loading", null],
   "store unavailable": ["service.down", "diagnostic.cleared"],
   "store filling": ["store.filling", null],
+  "store memory low": ["store.memory_low", null],
   "store full": ["store.full", "diagnostic.cleared"],
   "voting disabled": ["member.not_voting", "diagnostic.cleared"],
   stalled: ["peer.stalled", "diagnostic.cleared"],

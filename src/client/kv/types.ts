@@ -197,7 +197,7 @@ export interface KvClient {
   list(prefix?: KvData, options?: KvListOptions): Promise<KvList>;
 
   /**
-   * Writes one key. The key and the value together must be smaller than 1 MB.
+   * Writes one key. The key and the value together must be smaller than 1.5 MiB.
    *
    * @throws {RaftError} `TOO_LARGE`, `STORE_FULL` or `LEASE_NOT_FOUND`.
    *

@@ -1,5 +1,8 @@
 /** Diagnostics for the services of a node, and for the size of the key-value store. */
 
+import { formatNodes } from "../../base/lists.ts";
+import type { NodeId } from "../../base/types.ts";
+import { MAX_QUOTA_BYTES } from "../../protocol/kv/limits.ts";
 import type { ServiceReport, StoreUsage } from "../../protocol/status-report.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
 import { advice, asParagraph, formatSize, lines, onHost, type PeerName } from "../format.ts";
@@ -10,6 +13,7 @@ export type ServiceDiagnostic =
   | ServiceDownDiagnostic
   | StoreLoadingDiagnostic
   | StoreUnavailableDiagnostic
+  | StoreMemoryDiagnostic
   | StoreSizeDiagnostic<"store filling">
   | StoreSizeDiagnostic<"store full">;
 
@@ -37,6 +41,18 @@ export interface StoreSizeDiagnostic<Type> extends Pick<StoreUsage, "dataBytes" 
   readonly type: Type;
 }
 
+/** Reports nodes that may run out of memory before the key-value store reaches its quota. */
+export interface StoreMemoryDiagnostic {
+  readonly type: "store memory low";
+  readonly ids: readonly NodeId[];
+  /** The memory of the smallest of these nodes. */
+  readonly memoryBytes: number;
+  readonly neededBytes: number;
+  readonly quotaBytes: number;
+  /** A quota of whole megabytes that suits both the memory and the data, or null if none does. */
+  readonly suggestedQuotaBytes: number | null;
+}
+
 const UNAVAILABLE_CAUSES = {
   loading: "The store services are still loading it. If they keep restarting, see the nodes' logs.",
   down: "The store service of every reachable node is down. The data remains in the log.",
@@ -62,11 +78,27 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
   "store unavailable": ({ cause }) =>
     lines("no node can serve the key-value store", UNAVAILABLE_CAUSES[cause]),
 
+  "store memory low": (
+    { ids, memoryBytes, neededBytes, quotaBytes, suggestedQuotaBytes },
+    { suggestions },
+  ) =>
+    lines(
+      `${formatNodes(ids)} may run out of memory before the key-value store is full`,
+      `The quota of ${formatSize(quotaBytes)} needs about ${formatSize(neededBytes)} on each machine, but the machine or container has only ${formatSize(memoryBytes)}.`,
+      suggestedQuotaBytes === null
+        ? "Add memory, or raise the container's limit."
+        : advice(
+            "Add memory, or lower the quota:",
+            suggestions.command(`kv quota ${suggestedQuotaBytes / 1e6}MB`),
+          ),
+    ),
+
   "store filling": (usage, { suggestions }) =>
     lines(
       `the key-value store is nearly full: it holds ${formatStoreSize(usage)}`,
       "Once it is full, it refuses writes that add data.",
       deleteKeysAdvice(suggestions),
+      raiseQuotaAdvice(usage.quotaBytes, suggestions),
     ),
 
   "store full": (usage, { suggestions }) =>
@@ -74,6 +106,7 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       `the key-value store is full: it holds ${formatStoreSize(usage)}`,
       `It refuses writes that add more than ${formatSize(Math.max(0, usage.quotaBytes - usage.dataBytes))}. Reads, deletions and lease renewals still work.`,
       deleteKeysAdvice(suggestions),
+      raiseQuotaAdvice(usage.quotaBytes, suggestions),
     ),
 };
 
@@ -88,4 +121,9 @@ function deleteKeysAdvice(suggestions: CommandSuggestions): string {
     "To make room, permanently delete the keys that you no longer need, such as all that start with PREFIX:",
     suggestions.command("kv delete --prefix PREFIX"),
   );
+}
+
+function raiseQuotaAdvice(quotaBytes: number, suggestions: CommandSuggestions): string | false {
+  if (quotaBytes >= MAX_QUOTA_BYTES) return false;
+  return advice("Or raise the quota, to at most 2GiB:", suggestions.command("kv quota SIZE"));
 }

@@ -231,7 +231,7 @@ export class EtcdServer implements EtcdApi {
   }
 
   /** Returns the size of the store as far as the replica has applied it, in constant time. */
-  usage(): StoreUsage {
+  usage(): Omit<StoreUsage, "memoryLimitBytes"> {
     const usage = this.#store.usage();
     // A store hardly ever reaches its quota, because it rejects the write that would exceed it.
     const isRefusingWrites = usage.dataBytes + MAX_GROWTH_BYTES > usage.quotaBytes;

@@ -14,6 +14,7 @@ const USAGE = {
   keys: 1,
   leases: 0,
   watches: 0,
+  memoryLimitBytes: 8e9,
 };
 const STORE = { name: "etcd", id: 2, version: 1, snapshot: null, retainedBytes: 0 };
 const address = "http://127.0.0.1:2379";
@@ -38,6 +39,7 @@ const LOADING = running({ state: "loading", store: null });
 const WAITING = running({ state: "waiting" });
 const FILLING = running({ store: { ...USAGE, dataBytes: 80 } });
 const FULL = running({ store: { ...USAGE, dataBytes: 98, isRefusingWrites: true } });
+const SMALL = running({ store: { ...USAGE, memoryLimitBytes: 1e6 } });
 const NO_STORE = { services: [], stateMachines: [] };
 
 /** Returns the reports of a cluster with a store, in which node 1 is the leader. */
@@ -65,6 +67,7 @@ describe("the status of a cluster with services", () => {
   it.each<[string, Fields, Fields, string[]]>([
     ["the store is 79% full", SERVING, SERVING, []],
     ["the store is 80% full", FILLING, FILLING, ["store filling"]],
+    ["two followers have too little memory", SERVING, SMALL, ["store memory low"]],
     ["there is no store", NO_STORE, NO_STORE, []],
     ["a service without a port loads while others serve", LOADING, SERVING, []],
     ["a service has yet to notice a new leader", { ...WAITING, leaderSinceMs: 900 }, SERVING, []],
