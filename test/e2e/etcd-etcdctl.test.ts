@@ -21,8 +21,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
 
   /** Returns the arguments for a command line, whose words must not contain spaces. */
   const argsFor = (id: NodeId, line: string) => [
-    // Given a URL, etcdctl 3.4 sends it as the `:authority` of maintenance calls, which is invalid.
-    ...["--endpoints", etcd.server(id).address],
+    ...["--endpoints", etcd.server(id).url],
     ...["--command-timeout", "20s", "--dial-timeout", "20s"],
     ...line.split(" "),
   ];
@@ -144,13 +143,21 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
       expect(health.stdout + health.stderr).toContain(`${url} is healthy`);
   });
 
+  it("reports one leader among the statuses of --cluster", async () => {
+    await until("exactly one server is the leader", async () => {
+      const lines = (await output(3, "endpoint status --cluster")).trim().split("\n");
+      expect(lines).toHaveLength(3);
+      return lines.filter((line) => line.includes(", true, ")).length === 1;
+    });
+  });
+
   it("reports the status and health of an endpoint, and no alarms", async () => {
-    const { address } = etcd.server(1);
+    const { url } = etcd.server(1);
     expect(await output(1, "endpoint status")).toMatch(
-      new RegExp(`^${address}, [0-9a-f]+, 3\\.5\\.30, `),
+      new RegExp(`^${url}, [0-9a-f]+, 3\\.5\\.30, `),
     );
     const health = await run(1, "endpoint health");
-    expect(health.stdout + health.stderr).toContain(`${address} is healthy`);
+    expect(health.stdout + health.stderr).toContain(`${url} is healthy`);
     expect(await output(1, "alarm list")).toBe("");
     expect(await output(1, "alarm disarm")).toBe("");
   });
@@ -159,13 +166,20 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(await output(1, "defrag")).toContain("Finished defragmenting");
   });
 
+  it("rejects 'move-leader', and names 'raft transfer-leader'", async () => {
+    // etcdctl sends the request only if one of its endpoints is the leader at that moment.
+    const line = `--endpoints ${etcd.urls.join()} move-leader 1`;
+    await until("the leader has rejected the request", async () =>
+      (await run(1, line)).stderr.includes("'raft transfer-leader'"),
+    );
+  });
+
   it.each([
     ["auth enable", "raft key new"],
     ["user list", "raft key new"],
     ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
     ["member remove 1", "raft members"],
     ["snapshot save snapshot.db", "raft backup"],
-    ["move-leader 1", "raft transfer-leader"],
     ["endpoint hashkv", "raft verify"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {
     const { code, stderr } = await run(1, line);

@@ -13,6 +13,7 @@ import { RequestMeter } from "../request-meter.ts";
 import { CallRegistry, type Limits, REQUEST_TIMEOUT_MS } from "./call.ts";
 import { createGrpcServer } from "./grpc.ts";
 import { createJsonServer } from "./json.ts";
+import { repairUrlAuthority } from "./url-authority.ts";
 
 const DEFAULT_LIMITS: Limits = {
   maxConnections: 4_096,
@@ -143,12 +144,14 @@ class Connections {
       const start = bytes.toString("latin1", 0, HTTP2_PREFIX.length);
       if (start !== HTTP2_PREFIX && HTTP2_PREFIX.startsWith(start))
         return this.#selectProtocol(socket, bytes);
-      socket.unshift(bytes);
       if (start === HTTP2_PREFIX) {
         // A gRPC client may connect long before its first call.
         this.#stopTimer(socket);
-        this.#grpc.emit("connection", socket);
-      } else this.#json.emit("connection", socket);
+        repairUrlAuthority(socket, bytes, this.#clock, () => this.#grpc.emit("connection", socket));
+      } else {
+        socket.unshift(bytes);
+        this.#json.emit("connection", socket);
+      }
     });
   }
 
