@@ -25,7 +25,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   transport: FOUNDATION,
   discovery: ["transport", ...FOUNDATION],
   bench: FOUNDATION,
-  service: FOUNDATION,
+  service: ["transport", ...FOUNDATION],
   // The examples import the package by its name, as a user's program does.
   examples: [],
   // The etcd server also imports src/index.ts, so that it uses only what any program can use.
@@ -89,7 +89,13 @@ const SIDE_EFFECTS: readonly Restriction[] = [
   },
   {
     message: "Only the servers may use HTTP or TCP.",
-    except: ["http/gateway.ts", "ui/server.ts", "etcd/transport/"],
+    except: [
+      "http/gateway.ts",
+      "ui/server.ts",
+      "etcd/transport/",
+      "service/listen.ts",
+      "service/tls/",
+    ],
     modules: { regex: "^(node:)?(https?|net|http2|tls)$" },
     properties: ["Bun.serve", "Bun.listen", "Bun.connect"],
   },

@@ -11,10 +11,13 @@
 import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { memoryLimitBytes } from "../os/memory.ts";
+import { localHosts } from "../os/host.ts";
 import { EtcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
 import { RESERVED_NAME } from "../protocol/state-machines.ts";
+import { type ServiceEndpoint, endpointUrls } from "../service/endpoint.ts";
 import { ListenError } from "../service/listen.ts";
 import type { Service, ServiceStatus } from "../service/service.ts";
+import type { TlsTerminator } from "../service/tls/terminator.ts";
 import { ApiGate } from "./gate.ts";
 import { RequestMeter } from "./request-meter.ts";
 import type { ServerIdentity } from "./server/membership.ts";
@@ -37,7 +40,7 @@ const DELETED_PROBLEM =
 /** What a {@link StoreService} reports while it runs. */
 export type EtcdEvent =
   /** The port is open. Calls wait until the server is "serving". */
-  | { readonly type: "listening"; readonly port: number; readonly url: string }
+  | { readonly type: "listening"; readonly port: number; readonly urls: readonly string[] }
   /** A replica has caught up. */
   | { readonly type: "serving" }
   /** The port cannot be opened. Reported once, although the attempts continue. */
@@ -58,10 +61,12 @@ export type EtcdEvent =
 /** The settings of a {@link StoreService}. */
 export interface StoreServiceOptions {
   /**
-   * The TCP port for etcd's clients, 0 for any free port, or null for none. Only a service with a
-   * port creates the store.
+   * The address for etcd's clients, or null for none. Port 0 means any free port. Only a service
+   * with a port creates the store.
    */
-  readonly port: number | null;
+  readonly endpoint: ServiceEndpoint | null;
+  /** The terminator of that port, which the service closes, or null if the port is plain. */
+  readonly tls: TlsTerminator | null;
   /**
    * True for `raft etcd`, which ends if it cannot open its port or the store is deleted. A service
    * of `raft up` reports these problems and waits, because its node may still need it.
@@ -127,12 +132,12 @@ export class StoreService implements Service {
   status(): ServiceStatus {
     const server = this.#server;
     const common = {
-      address: this.#url,
       store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
+      address: this.clientUrls()[0] ?? null,
       requests: this.#meter.stats(),
     };
-    if (this.#listenError !== null)
-      return { ...common, state: "down", problem: this.#listenError.message };
+    const problem = this.#listenError?.message ?? this.#options.tls?.problem ?? null;
+    if (problem !== null) return { ...common, state: "down", problem };
     if (server === null) return { ...common, ...this.#absence };
     return { ...common, state: server.hasLeader ? "serving" : "waiting", problem: null };
   }
@@ -150,6 +155,7 @@ export class StoreService implements Service {
 
   async close(): Promise<void> {
     this.#closing.abort();
+    this.#options.tls?.close();
     await Promise.allSettled([this.#listening, this.#serving]);
     // The listener waits for the pending calls, so the server must run until it has closed.
     await this.#listener?.close();
@@ -157,24 +163,29 @@ export class StoreService implements Service {
     await this.#client?.close();
   }
 
-  get #url(): string | null {
-    const port = this.#listener?.port ?? this.#options.port;
-    return port === null ? null : `http://127.0.0.1:${port}`;
+  /** Returns the current URLs for etcd's clients. A service without a port has none. */
+  clientUrls(): readonly string[] {
+    const { endpoint, tls } = this.#options;
+    if (endpoint === null) return [];
+    const port = this.#listener?.port ?? endpoint.port;
+    return endpointUrls({ ...endpoint, port }, tls?.isPlain === false, localHosts(false));
   }
 
   async #listen(): Promise<void> {
-    const { port, isStandalone, onEvent } = this.#options;
-    if (port === null) return;
+    const { endpoint, tls, isStandalone, onEvent } = this.#options;
+    if (endpoint === null) return;
     const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
     try {
       this.#listener = await listenEtcd({
-        port,
+        host: endpoint.host,
+        port: endpoint.port,
+        tls,
         api: this.#gate.api,
         meter: this.#meter,
         onInternalError,
       });
       this.#listenError = null;
-      onEvent({ type: "listening", port: this.#listener.port, url: this.#url! });
+      onEvent({ type: "listening", port: this.#listener.port, urls: this.clientUrls() });
     } catch (error) {
       if (isStandalone || !(error instanceof ListenError)) throw error;
       const isNew = this.#listenError === null;
@@ -205,9 +216,9 @@ export class StoreService implements Service {
 
   /** Runs servers for the cluster of `client`. After "ended", the last one may still run. */
   async #serve(client: RaftClient): Promise<"ended" | "replaced"> {
-    const { clock, port, isStandalone } = this.#options;
+    const { clock, endpoint, isStandalone } = this.#options;
     const { signal } = this.#closing;
-    let mustExist = port === null;
+    let mustExist = endpoint === null;
     let delayMs = MIN_RETRY_DELAY_MS;
     while (!signal.aborted) {
       try {
@@ -247,7 +258,10 @@ export class StoreService implements Service {
       clock,
       mustExist,
       signal: this.#closing.signal,
-      identity: { ...identity, clientUrls: () => (this.#listener === null ? [] : [this.#url!]) },
+      identity: {
+        ...identity,
+        clientUrls: () => (this.#listener === null ? [] : this.clientUrls()),
+      },
       onProgress,
       meter: this.#meter,
       onSnapshotError: (error) => onEvent({ type: "snapshot failed", error }),
@@ -282,9 +296,9 @@ export class StoreService implements Service {
   }
 
   #handleDeletion(): void {
-    const { port, onEvent } = this.#options;
+    const { endpoint, onEvent } = this.#options;
     // A service without a port has no clients left, and its node is about to stop it.
-    if (port === null) return;
+    if (endpoint === null) return;
     const isNew = this.#absence.problem !== DELETED_PROBLEM;
     this.#refuse(DELETED_PROBLEM);
     if (isNew) onEvent({ type: "deleted" });

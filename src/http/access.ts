@@ -1,10 +1,11 @@
 /**
  * Decides which requests the gateway accepts. The monitoring paths are public. All other paths need
- * the bearer token if there is one, and otherwise are limited to programs on this machine.
+ * the bearer token if there is one, and otherwise are limited to programs that run on this machine
+ * or have a client certificate.
  */
 
 import { isSameSecret } from "../os/secrets.ts";
-import { bearerToken, checkLocalRequest } from "../service/access.ts";
+import { bearerToken, checkLocalRequest, checkTlsRequest } from "../service/access.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
@@ -19,6 +20,8 @@ export interface AccessPolicy {
   readonly token: string | null;
   /** The host name of this machine. */
   readonly hostname: string;
+  /** True if every client has shown a valid certificate. */
+  readonly hasTls?: boolean;
 }
 
 /**
@@ -29,11 +32,15 @@ export function checkAccess(
   path: string,
   headers: Headers,
   remoteHost: string,
-  { token, hostname }: AccessPolicy,
+  { token, hostname, hasTls = false }: AccessPolicy,
 ): Problem | null {
   if (PUBLIC_PATHS.includes(path)) return null;
   // A malicious web page cannot know the token, so the Host and Origin headers need no check.
   if (token !== null) return checkToken(bearerToken(headers), token);
+  if (hasTls) {
+    const denial = checkTlsRequest(headers);
+    return denial === null ? null : new Problem(403, denial);
+  }
   const denial = checkLocalRequest(headers, hostname, remoteHost);
   return denial === null ? null : new Problem(403, `${denial} ${TOKEN_ADVICE}`);
 }

@@ -9,6 +9,8 @@ import type { RaftClient } from "../client/client.ts";
 import { sleep } from "../os/clock.ts";
 import { orNull } from "../os/disk.ts";
 import { listen } from "../service/listen.ts";
+import { openRelay, type Relay } from "../service/tls/relay.ts";
+import type { TlsTerminator } from "../service/tls/terminator.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
@@ -16,6 +18,7 @@ import type { RouteDependencies } from "./route-context.ts";
 import { createRouter, pathOf } from "./routes.ts";
 import { type HttpExchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-budget.ts";
 
+const TITLE = "the HTTP gateway";
 const CLUSTER_ID_HEADER = "raft-cluster-id";
 
 /** The time that pending requests have to finish normally when the gateway shuts down. */
@@ -38,9 +41,11 @@ export interface GatewayOptions extends RouteDependencies {
   readonly client: RouteDependencies["client"] & Pick<RaftClient, "clusterId" | "close">;
   /**
    * The bearer token that clients must send. If null, the gateway needs no token, but serves the
-   * log only to programs on this machine.
+   * log only to programs on this machine or with a client certificate.
    */
   readonly token: string | null;
+  /** The terminator for mutual TLS, which the gateway closes. Without one, the port is plain. */
+  readonly tls?: TlsTerminator | null;
 }
 
 /** A running HTTP gateway, as returned by `openGateway`. */
@@ -59,12 +64,14 @@ export interface Gateway {
  *
  * @throws {ListenError} If the gateway cannot listen on that address.
  */
-export function openGateway({ host, port }: Address, options: GatewayOptions): Gateway {
-  const { client, clock } = options;
+export async function openGateway(address: Address, options: GatewayOptions): Promise<Gateway> {
+  const { client, clock, tls } = options;
+  const { host, port } = tls ? { host: "127.0.0.1", port: 0 } : address;
+  let relay: Relay | null = null;
   const budget = new TransferBudget();
   const stopping = new AbortController();
   const handle = createHandler(options, budget, stopping.signal);
-  const server = listen("the HTTP gateway", { host, port }, () =>
+  const server = listen(TITLE, { host, port }, () =>
     Bun.serve({
       hostname: host,
       port,
@@ -76,6 +83,11 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
       // Bun would reject a large body without an explanation, so body.ts enforces the limit.
       maxRequestBodySize: Number.MAX_SAFE_INTEGER,
       fetch(request, server) {
+        if (tls) {
+          const peer = server.requestIP(request);
+          if (peer === null || relay?.isRelayed({ host: peer.address, port: peer.port }) !== true)
+            throw new Problem(403, `This port is internal. Use TLS on port ${address.port}.`);
+        }
         // Skip the address lookup on a loopback socket, because all its clients are local.
         const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
         return handle(request, remoteHost, {
@@ -87,6 +99,12 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
       error: (error) => toProblem(error).response(),
     }),
   );
+  try {
+    if (tls) relay = await openRelay(TITLE, address, tls, { host, port: server.port! });
+  } catch (error) {
+    void server.stop(true);
+    throw error;
+  }
   const outOfMemory = Promise.withResolvers<void>();
   const checkMemory = (): void => {
     budget.reclaim();
@@ -99,6 +117,8 @@ export function openGateway({ host, port }: Address, options: GatewayOptions): G
     outOfMemory: outOfMemory.promise,
     async close() {
       cancelCheck();
+      relay?.close();
+      tls?.close();
       // Stop listening. Bun closes idle connections now, and each busy connection after its
       // response.
       const drained = server.stop();
@@ -134,7 +154,7 @@ export function createHandler(
 ): RequestHandler {
   const { client, token, clock } = options;
   const router = createRouter(options, budget, stopping);
-  const policy: AccessPolicy = { token, hostname: hostname() };
+  const policy: AccessPolicy = { token, hostname: hostname(), hasTls: Boolean(options.tls) };
   const contactCluster = coalesce(clock, () => client.leader());
   const checkClusterId = async (expected: string): Promise<void> => {
     if (client.clusterId === null) await contactCluster();

@@ -5,6 +5,11 @@
 
 import { isIpv4, isLoopback } from "../base/hosts.ts";
 
+const REMOTE_DENIAL =
+  "Access is denied, because this server accepts only clients on its own machine, and the request comes from another machine, directly or through a proxy.";
+const CROSS_SITE_DENIAL =
+  "Access is denied, because the request comes from a web page on another site. Cross-origin requests are not allowed.";
+
 /** The headers of a request, by their lowercase names. An absent header is null. */
 export type RequestHeaders = Pick<Headers, "get">;
 
@@ -25,13 +30,35 @@ export function checkLocalRequest(
   hostname: string,
   remoteHost = "127.0.0.1",
 ): string | null {
-  if (!isLoopback(remoteHost) || isForwardedForRemoteClient(headers))
-    return "Access is denied, because this server accepts only clients on its own machine, and the request comes from another machine, directly or through a proxy.";
+  if (!isLoopback(remoteHost) || isForwardedForRemoteClient(headers)) return REMOTE_DENIAL;
   if (!namesThisMachine(headers.get("host"), hostname))
     return "Access is denied, because the Host header does not name the server's machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL.";
-  if (isFromAnotherSite(headers))
-    return "Access is denied, because the request comes from a web page on another site. Cross-origin requests are not allowed.";
-  return null;
+  return isFromAnotherSite(headers, "http") ? CROSS_SITE_DENIAL : null;
+}
+
+/** Returns the text with which to reject a request, or null if the request is allowed. */
+export type AccessCheck = (headers: RequestHeaders) => string | null;
+
+/**
+ * Creates the check for an API that has no web page and accepts only POST. Browsers add the Origin
+ * header to every POST, also after DNS rebinding, so other programs may use any host name.
+ *
+ * @param host - The address on which the API listens.
+ */
+export function allowOnlyPrograms(host: string): AccessCheck {
+  return (headers) => {
+    if (isLoopback(host) && isForwardedForRemoteClient(headers)) return REMOTE_DENIAL;
+    if (headers.get("origin") === null && headers.get("sec-fetch-site") === null) return null;
+    return "Access is denied, because the request has an Origin or Sec-Fetch-Site header. Web pages may not use this server.";
+  };
+}
+
+/**
+ * Checks a request over mutual TLS. A browser presents its certificate for any page, so pages on
+ * other sites must still be rejected. DNS rebinding fails on the names in the server's certificate.
+ */
+export function checkTlsRequest(headers: RequestHeaders): string | null {
+  return isFromAnotherSite(headers, "https") ? CROSS_SITE_DENIAL : null;
 }
 
 /** Returns the bearer token of a request (RFC 6750 §2.1), or undefined if it has none. */
@@ -62,10 +89,10 @@ export function namesThisMachine(host: string | null, hostname: string): boolean
 }
 
 /** Reports whether a browser has sent the request for a web page on another site. */
-function isFromAnotherSite(headers: RequestHeaders): boolean {
+function isFromAnotherSite(headers: RequestHeaders, scheme: "http" | "https"): boolean {
   // Browsers add the Origin header to every cross-origin POST.
   const origin = headers.get("origin");
-  if (origin !== null && origin !== `http://${headers.get("host")}`) return true;
+  if (origin !== null && origin !== `${scheme}://${headers.get("host")}`) return true;
   // Another page may link to a service, but may not embed or fetch it.
   const site = headers.get("sec-fetch-site");
   const isForeign = site === "cross-site" || site === "same-site";

@@ -1,6 +1,10 @@
-/** Explains why a service cannot open its TCP port. */
+/** Opens the TCP port of a service, and explains a failure. */
 
+import { createServer, type Server, type Socket } from "node:net";
 import { type Address, formatAddress } from "../base/hosts.ts";
+
+/** The number of connections that may wait in the kernel until the service accepts them. */
+const BACKLOG = 4_096;
 
 /** The cause of each common failure to listen, and what to do about it. */
 const REASONS: Readonly<Record<string, string>> = {
@@ -26,11 +30,32 @@ export class ListenError extends Error {
 }
 
 /**
+ * Listens on `address`, and calls `accept` for each connection.
+ *
+ * @throws {ListenError} If the operating system refuses the address.
+ */
+export function listenTcp(
+  title: string,
+  { host, port }: Address,
+  accept: (socket: Socket) => void,
+): Promise<Server> {
+  return new Promise((resolve, reject) => {
+    // Nagle's algorithm would delay a response until the previous one has been acknowledged.
+    const server = createServer({ noDelay: true }, accept);
+    const shown = { host: host.includes(":") ? `[${host}]` : host, port };
+    server.on("error", (error: NodeJS.ErrnoException) =>
+      reject(new ListenError(title, shown, error.code ?? error.message)),
+    );
+    server.listen({ host, port, backlog: BACKLOG }, () => resolve(server));
+  });
+}
+
+/**
  * Calls `open`, which starts to listen on `address`, and returns its result.
  *
  * @throws {ListenError} If the operating system refuses the address.
  */
-export function listen<Server>(title: string, address: Address, open: () => Server): Server {
+export function listen<Result>(title: string, address: Address, open: () => Result): Result {
   try {
     return open();
   } catch (error) {

@@ -161,10 +161,32 @@ export const FLAGS = {
     "File with a bearer token that HTTP clients must send to access the log. Without a token, only this machine can access the log over HTTP",
     "none",
   ),
+  "http-tls": booleanFlag(
+    "Serve the HTTP API with mutual TLS. A client certificate then gives access to the log from any machine",
+  ),
   etcd: valueFlag(
-    "PORT",
-    `Open this port for the etcd clients of this machine. Without PORT, it is ${DEFAULT_ETCD_PORT}; 0 means any free port`,
+    "[HOST:]PORT",
+    `Open this port for etcd clients. Without a value, it is ${DEFAULT_ETCD_PORT}; 0 means any free port. Without HOST, only this machine can connect, in plain text. With a HOST such as 0.0.0.0, the port requires mutual TLS`,
     "none",
+  ),
+  "etcd-advertise": valueFlag(
+    "URL,...",
+    "URL by which etcd clients reach this server, such as https://etcd1:2379. It appears in the member list and in the server's certificate",
+    "the addresses on which the server listens",
+  ),
+  "etcd-insecure": booleanFlag(
+    "Serve etcd clients on the network without TLS, so that anyone can read and write all keys",
+  ),
+  "tls-cert": valueFlag(
+    "FILE",
+    "Your own server certificate in PEM format. It needs --tls-key and --tls-ca. The three files are reloaded when they change",
+    "a certificate issued from the cluster key",
+  ),
+  "tls-key": valueFlag("FILE", "Private key of --tls-cert", "none"),
+  "tls-ca": valueFlag(
+    "FILE",
+    "Certificates of the CAs whose clients get full access",
+    "the CA of the cluster key",
   ),
   ui: booleanFlag(
     "Serve the page of `raft ui` to this machine, and log its address. No browser is opened",
@@ -278,6 +300,7 @@ export const FLAGS = {
   "ignore-clock": booleanFlag(
     "Continue even if this machine's clock seems wrong. Revisions and fencing tokens may then repeat",
   ),
+  out: valueFlag("DIR", "For `key cert`: directory for the three files", "the working directory"),
   // Options of `raft ui`.
   "no-open": booleanFlag("Print the address of the page, but do not open a browser"),
   // Options of `raft trim`.

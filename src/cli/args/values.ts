@@ -9,6 +9,9 @@ import type { LogIndex, NodeId } from "../../base/types.ts";
 import { validateClusterName } from "../../transport/key.ts";
 import { DEFAULT_ETCD_PORT, OFF } from "./options.ts";
 
+const MAX_ADVERTISED_URLS = 8;
+const ADVERTISED_URL = /^https?:\/\/(?=.{1,240}$)([\w-]+(\.[\w-]+)*|\[[\da-f:]+\]):[1-9]\d*$/;
+
 /** Parses a node ID, which is an integer from 1 to 999. */
 export function parseNodeId(text: string): Parsed<NodeId> {
   return parseInteger(text, "a node ID", 1, MAX_NODE_ID);
@@ -92,17 +95,27 @@ export function parseHttpAddress(text: string): Parsed<Address> {
   return parseFailure("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
 }
 
-/** Parses the port of the etcd server. 0 stands for any free port, and "on" for the default. */
-export function parseEtcdPort(text: string): Parsed<number> {
-  if (text === "on") return { ok: true, value: DEFAULT_ETCD_PORT };
+/** Parses `[HOST:]PORT` of the etcd server. Port 0 is any free port, and "on" is the default. */
+export function parseEtcdAddress(text: string): Parsed<Address> {
+  if (text === "on") return parseEtcdAddress(String(DEFAULT_ETCD_PORT));
   // RAFT_UI=1 turns the page on, so RAFT_ETCD=1 is unlikely to mean port 1.
   if (["1", "true", "false"].includes(text))
     return parseFailure(
       `expected a port, such as ${DEFAULT_ETCD_PORT}\nTo start a node without the port, use the value ${OFF}.`,
     );
-  if (text.includes(":"))
-    return parseFailure(
-      "expected only a port, such as 2379\nThe etcd server has no authentication, so it listens only on this machine's loopback address. Run one on each machine that has clients.",
-    );
-  return parseInteger(text, "a port", 0, 65_535);
+  if (!/^(.+:)?0$/.test(text)) return parseHttpAddress(text);
+  const address = parseHttpAddress(`${text.slice(0, -1)}${DEFAULT_ETCD_PORT}`);
+  return address.ok ? { ok: true, value: { ...address.value, port: 0 } } : address;
+}
+
+/** Parses URLs that are separated by commas. Each needs a port, because etcd's clients do. */
+export function parseAdvertisedUrls(text: string): Parsed<readonly string[]> {
+  const urls = text.split(",").map((url) => url.trim().replace(/\/$/, "").toLowerCase());
+  if (urls.length > MAX_ADVERTISED_URLS)
+    return parseFailure(`expected at most ${MAX_ADVERTISED_URLS} URLs`);
+  if (!urls.every((url) => ADVERTISED_URL.test(url) && URL.canParse(url)))
+    return parseFailure("expected a URL with a port and no path, such as https://etcd1:2379");
+  if (urls.some((url) => ["0.0.0.0", "[::]"].includes(new URL(url).hostname)))
+    return parseFailure("expected a name or address to which clients can connect");
+  return { ok: true, value: urls };
 }

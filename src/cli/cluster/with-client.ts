@@ -44,6 +44,7 @@ export const CHANGE_FLAGS = {
 /** An open client, together with the settings that it was opened with. */
 export interface CommandClient {
   readonly client: RaftClient;
+  readonly target: ClusterTarget;
   readonly cluster: string;
   /** The authentication mode: "key" if a cluster key is in use, or "open" if not. */
   readonly auth: "open" | "key";
@@ -112,6 +113,7 @@ export async function withClient<Code extends number = ExitCode>(
     const { auth } = key;
     return await task({
       client,
+      target,
       cluster,
       auth,
       keyPath,

@@ -1,5 +1,5 @@
-/** `raft etcd [PORT]`: serves the key-value store to etcd clients. `raft up` runs this command as
- *  its store service (see up/services.ts). */
+/** `raft etcd [[HOST:]PORT]`: serves the key-value store to etcd clients. `raft up` runs this
+ *  command as its store service (see up/services.ts). */
 
 import { hostname } from "node:os";
 import type { RaftError } from "../../client/errors.ts";
@@ -10,16 +10,18 @@ import type { ParentStatus } from "../../http/parent-node.ts";
 import { loopbackId } from "../../os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
-import { parseEtcdPort } from "../args/values.ts";
+import { parseEtcdAddress } from "../args/values.ts";
 import { explainClientError } from "../cluster/client-failure.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, formatCommandLine, type RaftCommand } from "../command.ts";
 import { EXIT } from "../exit-codes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import type { EventName } from "../output/log-events.ts";
 import type { Logger } from "../output/logger.ts";
+import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
 import { prepareService } from "../up/service-command.ts";
+import { startTls } from "../up/service-tls.ts";
 
 /** The declaration of `raft etcd`. */
 export const etcdCommand: RaftCommand = {
@@ -27,24 +29,26 @@ export const etcdCommand: RaftCommand = {
   summary: "Serve a key-value store to etcd clients",
   notes: [
     "Starts a server that speaks version 3 of etcd's API, over gRPC and JSON. The server is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a server together with a node, use `raft up --etcd` instead.",
-    "PORT 0 means any free port. Only this machine can connect, so run a server on each machine that has clients. All servers of a cluster serve the same keys.",
-    "Every user of this machine can read and write all keys through the server, even if there is a cluster key.",
+    "PORT 0 means any free port. All servers of a cluster serve the same keys.",
+    "Without HOST, only this machine can connect. The port is then plain, so every user of this machine can read and write all keys, even if there is a cluster key.",
+    "With a HOST such as 0.0.0.0, the port requires mutual TLS. The server issues its own certificate from the cluster key, and `raft key cert NAME` creates the files for a client.",
     "The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails. The keys are stored in the state machine `etcd`, which the server creates if necessary. If you delete that state machine, the server exits with code 8.",
     "`raft help etcd` has examples, and lists the limits and the differences from etcd.",
   ],
-  positionals: { usage: "[PORT]", min: 0, max: 1 },
+  positionals: { usage: "[[HOST:]PORT]", min: 0, max: 1 },
   args: {
     etcd: customFlag(
       "etcd",
-      "Port to listen on, if PORT is not given",
+      "Address to listen on, if the argument is not given",
       `port ${DEFAULT_ETCD_PORT}`,
     ),
-    ...pickFlags("log-level", "log-format"),
+    ...pickFlags("etcd-advertise", "etcd-insecure", ...TLS_FILE_FLAGS, "log-level", "log-format"),
     ...CLIENT_FLAGS,
     timeout: SEND_TIMEOUT_FLAG,
   },
   examples: [
     ["etcd", `Serve the store at http://127.0.0.1:${DEFAULT_ETCD_PORT}`],
+    ["etcd 0.0.0.0:2379", "Serve the store to the network, with mutual TLS"],
     ["etcd 12379 --cluster lab", 'Serve the store of cluster "lab" on another port'],
   ],
   exitCodes: [8, 130],
@@ -53,16 +57,20 @@ export const etcdCommand: RaftCommand = {
   async run(args, commandContext) {
     const { parent, context, openLog } = await prepareService(args, commandContext);
     // Under `raft up`, the service opens only a port that is on its command line.
-    const port =
-      args.readPositional(args.positionals[0], parseEtcdPort) ??
-      (parent === null ? args.read("etcd", parseEtcdPort, DEFAULT_ETCD_PORT) : null);
+    const defaultAddress = { host: "127.0.0.1", port: DEFAULT_ETCD_PORT };
+    const etcd =
+      args.readPositional(args.positionals[0], parseEtcdAddress) ??
+      (parent === null ? args.read("etcd", parseEtcdAddress, defaultAddress) : null);
+    const port = readPorts(args, { etcd, http: null }, context).etcd;
     const defaultTimeoutMs = DEFAULT_SEND_TIMEOUT_MS;
     const { target, connect } = readClientSettings(args, context, { defaultTimeoutMs });
-    const reporter = new EventReporter(target, port, parent, openLog(target.cluster), context);
+    const log = openLog(target.cluster);
+    const reporter = new EventReporter(target, port, parent, log, context);
     // Import lazily, because the help and the shell completion load every command.
     const { StoreService } = await import("../../etcd/run.ts");
     const service = await StoreService.start({
-      port,
+      endpoint: port,
+      tls: port && (await startTls(port, target, log, context)),
       isStandalone: parent === null,
       identity: {
         name: parent?.nodeId ? `node-${parent.nodeId}` : hostname(),
@@ -90,7 +98,7 @@ export const etcdCommand: RaftCommand = {
 
 /** Reports the events of the service to the log and to the parent process. */
 class EventReporter {
-  readonly #port: number | null;
+  readonly #port: PortSettings | null;
   /** The name of the service in messages. A user without `--etcd` may not know etcd. */
   readonly #title: string;
   readonly #target: ClusterTarget;
@@ -100,7 +108,7 @@ class EventReporter {
 
   constructor(
     target: ClusterTarget,
-    port: number | null,
+    port: PortSettings | null,
     parent: ParentLink | null,
     log: Logger,
     context: CommandContext,
@@ -117,7 +125,7 @@ class EventReporter {
     this.#parent?.reportStatus();
     switch (event.type) {
       case "listening":
-        return this.#handleListening(event.port, event.url);
+        return this.#handleListening(event.port, event.urls);
       case "serving":
         return this.#log({ event: "etcd.serving", message: `${this.#title} has loaded the store` });
       case "listen failed": {
@@ -147,16 +155,22 @@ class EventReporter {
     }
   }
 
-  #handleListening(port: number, url: string): void {
+  #handleListening(port: number, urls: readonly string[]): void {
+    const { host, security } = this.#port!;
     const { cluster, key } = this.#target;
     const owner = this.#parent === null ? ` of cluster "${cluster}"` : "";
-    const message = `serving the key-value store${owner} to etcd clients at ${url}`;
-    this.#log({ event: "etcd.listening", message, fields: { address: `127.0.0.1:${port}` } });
-    if (key.auth === "key")
+    const message = `serving the key-value store${owner} to etcd clients at ${urls.join(" and ")}`;
+    this.#log({ event: "etcd.listening", message, fields: { address: `${host}:${port}` } });
+    if (security === "insecure")
+      this.#log({
+        event: "etcd.insecure",
+        message: `anyone who can reach port ${port} can read and write the key-value store, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd'.`,
+      });
+    else if (security === "plain" && key.auth === "key")
       this.#log({
         event: "etcd.insecure",
         message:
-          "every user of this machine can read and write the key-value store without the cluster key\nThe etcd server has no authentication. The cluster key protects only the traffic between machines.",
+          "every user of this machine can read and write the key-value store without the cluster key\nA loopback port has no authentication. The cluster key protects only the traffic between machines.",
       });
   }
 
@@ -178,7 +192,7 @@ class EventReporter {
       this.#parent === null
         ? advice(
             "the etcd server has stopped, because its state machine was deleted\nTo start a server with a new, empty store:",
-            suggestions.command(`etcd ${this.#port}`),
+            formatCommandLine(this.#context),
           )
         : advice(
             "the etcd server refuses all requests, because the store was deleted\nTo create a new, empty store, write a key:",

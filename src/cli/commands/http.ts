@@ -9,14 +9,17 @@ import type { ParentNode, ParentStatus } from "../../http/parent-node.ts";
 import { Problem } from "../../http/problem.ts";
 import { localHosts } from "../../os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
-import { servingAt } from "../../service/service.ts";
+import { endpointUrls } from "../../service/endpoint.ts";
+import { type ServiceStatus, servingAt } from "../../service/service.ts";
 import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
+import { readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
 import { prepareService } from "../up/service-command.ts";
+import { startTls } from "../up/service-tls.ts";
 
 /** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {
@@ -24,13 +27,13 @@ export const httpCommand: RaftCommand = {
   summary: "Serve the HTTP API",
   notes: [
     "Starts an HTTP gateway, through which programs in any language can append to the log and read it. The gateway is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a gateway together with a node, use `raft up --http` instead.",
-    "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-token-file.",
-    "Without --http-token-file, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
+    "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
+    "With neither of those options, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
     "Run `raft help http` for the API reference.",
   ],
   positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
   args: {
-    ...pickFlags("http-token-file", "log-level", "log-format"),
+    ...pickFlags("http-token-file", "http-tls", ...TLS_FILE_FLAGS, "log-level", "log-format"),
     ...CLIENT_FLAGS,
     timeout: SEND_TIMEOUT_FLAG,
   },
@@ -40,27 +43,36 @@ export const httpCommand: RaftCommand = {
       "http 0.0.0.0:8080 --http-token-file http.token",
       "Serve the log to any machine that sends the token",
     ],
+    ["http 0.0.0.0:8443 --http-tls", "Serve the log to clients with files from `raft key cert`"],
   ],
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
   async run(args, commandContext) {
     const { parent, context, openLog } = await prepareService(args, commandContext);
-    const address = args.readPositional(args.positionals[0], parseHttpAddress);
+    const http = args.readPositional(args.positionals[0], parseHttpAddress);
+    const address = readPorts(args, { etcd: null, http }, context).http;
     args.throwIfInvalid();
     if (address === null) return 2;
     const { signal, version, clock, machine } = context;
     const tokenFile = readTokenFile(args, machine);
     const token = tokenFile?.token ?? null;
     const node = parent && toParentNode(parent);
-    const serve = async ({ client, cluster, auth, explain }: CommandClient): Promise<ExitCode> => {
+    const serve = async ({ client, target, auth, explain }: CommandClient): Promise<ExitCode> => {
+      const { cluster } = target;
       const log = openLog(cluster);
-      const gateway = openGateway(address, { client, node, token, version, clock });
+      const tls = await startTls(address, target, log, context);
+      const gateway = await openGateway(address, { client, node, token, tls, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
-      for (const message of formatAddresses(subject, address, token !== null, localHosts(false)))
+      const tlsUrls = () => endpointUrls(address, true, localHosts(false));
+      const messages =
+        tls === null
+          ? formatAddresses(subject, address, token !== null, localHosts(false))
+          : tlsUrls().map((url) => `serving ${subject} at ${url}/log`);
+      for (const message of messages)
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
       const warning = formatAccessWarning(auth === "key", tokenFile);
-      if (warning !== null) log({ event: "http.insecure", message: warning });
+      if (warning !== null && tls === null) log({ event: "http.insecure", message: warning });
       if (parent === null) {
         // Warn if the cluster is unreachable, because its name may be mistyped. Keep the gateway
         // running, because the nodes may start later.
@@ -76,7 +88,11 @@ export const httpCommand: RaftCommand = {
           8,
         );
       });
-      const status = () => servingAt(`http://${formatAddress(address)}`);
+      const status = (): ServiceStatus => {
+        if (tls === null) return servingAt(`http://${formatAddress(address)}`);
+        const { problem } = tls;
+        return { ...servingAt(tlsUrls()[0]!), ...(problem !== null && { state: "down", problem }) };
+      };
       await runService({ ended, status, close: () => gateway.close() }, parent, signal);
       return 0;
     };

@@ -1,4 +1,4 @@
-/** `raft key`: creates, rotates and shows the cluster key, and derives a client key from it. */
+/** `raft key`: creates, rotates and shows the cluster key, and derives client credentials. */
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
@@ -29,12 +29,13 @@ import {
   withPreviousKey,
   type ClusterKey,
 } from "../../transport/key.ts";
-import { customFlag } from "../args/options.ts";
+import { customFlag, pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import { TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
+import { createClientCertificate, readCertificateRequest } from "../host/client-certificate.ts";
 import { findLocalNodes, readOwnNodes } from "../host/local-nodes.ts";
 import { SERVICE_USER } from "../host/paths.ts";
 import { readUserFile } from "../host/user-file.ts";
@@ -56,21 +57,24 @@ export const keyCommand: RaftCommand = {
     "`key rotate` changes the cluster key of a running cluster without downtime, or gives a running cluster its first key. It adds a new key to the key file, keeps the previous key there, and prints the remaining steps. The file is rewritten in place, so its owner, mode and links are preserved.",
     "`key client` creates a client key in the file client.key, next to the cluster key. A client key allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster. Copy client.key to each client machine and rename it to raft.key.",
     "During a key rotation, run `key client` again to update an existing client.key for the new cluster key.",
+    "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. The certificate gives full access to the data for ten years, and only a key rotation revokes it. No file is overwritten.",
     "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
     "Some file systems, such as FAT on a USB stick, have no file permissions. Anyone who can open a directory there can read a key file in it.",
     "raft refuses to use a raft.key that belongs to another user and is in a directory that other users can write to, because someone could have planted it there. If you trust such a file, pass its path with --key-file.",
   ],
   positionals: {
-    usage: "new | rotate | client | show",
+    usage: "new | rotate | client | cert NAME | show",
     min: 1,
-    max: 1,
-    choices: ["new", "rotate", "client", "show"],
+    max: 2,
+    choices: ["new", "rotate", "client", "cert", "show"],
   },
   args: {
     yes: customFlag(
       "yes",
       "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one",
     ),
+    ...pickFlags("out"),
+    json: customFlag("json", "For `key cert`: print the result, or the error, as one JSON object"),
     ...TARGET_FLAGS,
     "key-file": customFlag(
       "key-file",
@@ -86,6 +90,7 @@ export const keyCommand: RaftCommand = {
     ["key new --cluster g4", 'Create a cluster key for "g4"'],
     ["key rotate", "Start changing the cluster key without downtime"],
     ["key client", "Create a client key, which cannot administer the cluster"],
+    ["key cert app --out certs", "Create the TLS files for an etcd client"],
     ["key show", "Show which key file is in use"],
   ],
   exitCodes: [4, 8, 130],
@@ -94,11 +99,13 @@ export const keyCommand: RaftCommand = {
     const { machine, terminal, executable } = context;
     const specifiedCluster = args.read("cluster", parseClusterName, null);
     const [action] = args.positionals;
+    const certificate = readCertificateRequest(args);
     args.throwIfInvalid();
     const specifiedPath = args.text("key-file");
     const findActiveKey = (): FoundKey | null =>
       findClusterKey({ specifiedCluster, specifiedPath, listCandidates: () => [] }, machine).found;
     if (action === "show") return showKey(findActiveKey(), context);
+    if (certificate !== null) return createClientCertificate(findActiveKey(), certificate, context);
     if (action === "client") return createClientKey(findActiveKey(), context);
     const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
     // The name in a key file overrides the local nodes, so it must be theirs even if they are
@@ -234,13 +241,19 @@ function formatRotationSteps(
     "Before you restart the next node, wait until this command succeeds:",
     command("status --check"),
   );
+  const certificates = advice(
+    isFirstKey
+      ? "A restarted node forgets --etcd-insecure. If you use it, give it again in step 2, or give each etcd client a certificate first:"
+      : "Give each client that has a certificate from the previous key three new files:",
+    command("key cert NAME --out DIR"),
+  );
   const steps = [
     copy,
     `${restart}\n${check}`,
     advice(
       `Copy ${path} to every client machine. If a client should not administer the cluster, give it a client key instead. To create one:`,
       command("key client"),
-    ),
+    ) + `\n${certificates}`,
     `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
   ];
   return [

@@ -62,6 +62,7 @@ import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembe
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
 import { printUnit } from "../up/service-setup.ts";
+import { insecureEnded } from "../up/service-tls.ts";
 
 /** The declaration of `raft up`. */
 export const upCommand: RaftCommand = {
@@ -70,7 +71,7 @@ export const upCommand: RaftCommand = {
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
-    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, --http, --http-token-file, --etcd and --ui, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it.",
+    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, --ui, and --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it. A node with a cluster key does not remember --etcd-insecure.",
     "--size and --voters are used only to bootstrap a new cluster. --heartbeat-interval and --election-timeout must be the same on every node.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
@@ -87,6 +88,7 @@ export const upCommand: RaftCommand = {
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
     ["up --local 3 --ui", "Start that cluster, and print an address at which to watch it"],
     ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
+    ["up --id 1 --etcd 0.0.0.0:2379", "Serve etcd clients on the network, with mutual TLS"],
     ["up --id 1 --etcd off", "Restart the node with its remembered options, except --etcd"],
     ["up --id 1 -d", "Start the node in the background"],
     [
@@ -133,6 +135,7 @@ export const upCommand: RaftCommand = {
     dropLinesIfBlocked(options, context);
     if (notice !== null && !settings.isChild)
       log({ event: "node.options_remembered", message: notice });
+    if (resolved.hasEndedInsecure && !settings.isChild) log(insecureEnded(settings));
     if (!isParent) return runNode(resolved, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);

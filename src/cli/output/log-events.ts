@@ -138,6 +138,11 @@ export const EVENT_LEVELS = {
   "etcd.failed": "error",
   "etcd.restarting": "warn",
 
+  "tls.loaded": "info",
+  "tls.load_failed": "error",
+  "tls.rejected": "warn",
+  "tls.required": "warn",
+
   "ui.listening": "info",
   "ui.continuing": "info",
   "ui.stopped": "info",

@@ -1,6 +1,6 @@
 /** Declares the options of `raft up`, validates them, and converts them to node settings. */
 
-import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
+import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
@@ -17,11 +17,13 @@ import {
 } from "../../lookup/paths.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
+import { localHosts } from "../../os/host.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
+import { endpointUrls } from "../../service/endpoint.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, DEFAULT_ETCD_PORT, FLAGS, OFF, pickFlags } from "../args/options.ts";
-import { parseEtcdPort, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
+import { parseEtcdAddress, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
@@ -29,6 +31,13 @@ import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
+import {
+  checkCredentials,
+  formatPortArguments,
+  type Ports,
+  readPorts,
+  TLS_FILE_FLAGS,
+} from "./port-options.ts";
 import type { ServiceSettings } from "./services.ts";
 
 /** The command-line options of `raft up`, in the order of its help. */
@@ -45,18 +54,22 @@ export const UP_FLAGS = {
     "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
   ),
   ...pickFlags("key-file", "listen", "port", "http", "http-token-file"),
-  etcd: { ...FLAGS.etcd, valueHint: "[PORT]", impliedValue: String(DEFAULT_ETCD_PORT) },
-  ui: {
-    ...FLAGS.ui,
-    type: "string" as const,
-    valueHint: `[${OFF}]`,
-    defaultText: OFF,
-    impliedValue: "on",
-  },
+  "http-tls": rememberedSwitch("http-tls"),
+  etcd: { ...FLAGS.etcd, valueHint: "[[HOST:]PORT]", impliedValue: String(DEFAULT_ETCD_PORT) },
+  ...pickFlags("etcd-advertise"),
+  "etcd-insecure": rememberedSwitch("etcd-insecure"),
+  ...pickFlags(...TLS_FILE_FLAGS),
+  ui: rememberedSwitch("ui"),
   ...pickFlags("detach", "print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };
+
+/** Returns a boolean option that also takes the value "off", which makes a node forget it. */
+function rememberedSwitch(name: keyof typeof FLAGS) {
+  const type = "string" as const;
+  return { ...FLAGS[name], type, valueHint: `[${OFF}]`, defaultText: OFF, impliedValue: "on" };
+}
 
 /**
  * The environment variable that marks a process as a node started by `raft up --local`. Such a
@@ -135,9 +148,8 @@ export function readUpSettings(
   const http = reader.read("http", parseHttpAddress, null);
   if (reader.isSpecified("http-token-file") && !reader.isSpecified("http"))
     reader.problems.push("--http-token-file has no effect without --http");
-  const etcdPort = reader.read("etcd", parseEtcdPort, null);
-  if (etcdPort !== null && etcdPort === http?.port)
-    reader.problems.push(`--http and --etcd cannot both use port ${etcdPort}`);
+  const etcd = reader.read("etcd", parseEtcdAddress, null);
+  const ports = readPorts(reader, { etcd, http }, context);
   if (reader.isEnabled("ui")) checkUiConflicts(reader, logging.level);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
@@ -181,7 +193,7 @@ export function readUpSettings(
     version: context.version,
   });
   const [first = id, ...others] = isParent ? initialVoters : [id];
-  const wanted = { http, etcdPort, isParent, isChild };
+  const wanted = { ...ports, isParent, isChild };
   return {
     nodes: [settingsOf(first), ...others.map(settingsOf)],
     isParent,
@@ -194,7 +206,7 @@ export function readUpSettings(
       usesCustomDirectories: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
     }),
-    services: readServices(reader, machine, wanted, { cluster, keyPath }),
+    services: readServices(reader, machine, wanted, { cluster, key, keyPath, suggestions }),
   };
 }
 
@@ -222,20 +234,16 @@ function checkUiConflicts(reader: ArgumentReader, level: LogLevel): void {
     );
 }
 
-/** Returns the services to start. Also reads the token file, so that an invalid one prevents the
- *  node from starting. */
+/** Returns the services to start. Also reads the token and certificate files, so that an invalid
+ *  one prevents the node from starting. */
 function readServices(
   reader: ArgumentReader,
   machine: HostEnvironment,
-  wanted: {
-    readonly http: Address | null;
-    readonly etcdPort: number | null;
-    readonly isParent: boolean;
-    readonly isChild: boolean;
-  },
-  { cluster, keyPath }: Pick<ClusterTarget, "cluster" | "keyPath">,
+  wanted: Ports & { readonly isParent: boolean; readonly isChild: boolean },
+  target: Omit<ClusterTarget, "reloadKey">,
 ): readonly ServiceSettings[] {
-  const { http, etcdPort, isParent, isChild } = wanted;
+  const { http, etcd, isParent, isChild } = wanted;
+  const { cluster, keyPath } = target;
   const clientArgs = [
     `--cluster=${cluster}`,
     // The explicit timeout keeps a service from inheriting RAFT_TIMEOUT, which does not apply to
@@ -250,12 +258,15 @@ function readServices(
   if (http !== null) {
     const tokenFile = readTokenFile(reader, machine);
     const tokenArgs = tokenFile === null ? [] : [`--http-token-file=${tokenFile.path}`];
-    const args = [formatAddress(http), ...clientArgs, ...tokenArgs];
-    services.push({ kind: "http", address: `http://${formatAddress(http)}`, args });
+    checkCredentials(http, target);
+    const args = [...formatPortArguments(http), ...clientArgs, ...tokenArgs];
+    const scheme = http.security === "tls" ? "https" : "http";
+    services.push({ kind: "http", address: `${scheme}://${formatAddress(http)}`, args });
   }
-  if (etcdPort !== null) {
-    const args = [String(etcdPort), ...clientArgs];
-    services.push({ kind: "store", address: `http://127.0.0.1:${etcdPort}`, args });
+  if (etcd !== null) {
+    checkCredentials(etcd, target);
+    const address = endpointUrls(etcd, etcd.security === "tls", localHosts(false))[0]!;
+    services.push({ kind: "store", address, args: [...formatPortArguments(etcd), ...clientArgs] });
   } else if (!isParent) services.push(store);
   if (reader.isEnabled("ui")) services.push({ kind: "ui", address: null, args: clientArgs });
   return services;

@@ -7,6 +7,7 @@ import type { HostEnvironment } from "../../lookup/paths.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAG_VARIABLES, type FLAGS, OFF, variableOf } from "../args/options.ts";
 import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
+import { TLS_FILE_FLAGS, usesTls } from "./port-options.ts";
 
 type FlagName = keyof typeof FLAGS;
 
@@ -25,7 +26,8 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   if (args.isSpecified("size") || args.isSpecified("voters")) excluded.push("size", "voters");
   if (args.isSpecified("log-level")) excluded.push("verbose");
   if (args.isSpecified("print-systemd-unit")) excluded.push("detach", "ui");
-  if (args.text("http") === OFF) excluded.push("http-token-file");
+  if (args.text("http") === OFF) excluded.push("http-token-file", "http-tls");
+  if (args.text("etcd") === OFF) excluded.push("etcd-advertise", "etcd-insecure");
   let result = args;
   for (const name of Object.keys(UP_FLAGS) as FlagName[]) {
     const variable = variableOf(name);
@@ -35,6 +37,10 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
     if (text !== "" && !isAlreadyVisible && !excluded.includes(name))
       result = result.with(name, text, `the environment variable ${variable}`);
   }
+  // The certificate files of the environment are not a mistake if the user has closed their port.
+  const closesPort = args.text("etcd") === OFF || args.text("http") === OFF;
+  if (closesPort && !usesTls(result))
+    result = result.without(TLS_FILE_FLAGS.filter((name) => !args.isSpecified(name)));
   // Validate the switches now, because some of them are used only after the other options.
   for (const [name, { type }] of Object.entries(UP_FLAGS))
     if (type === "boolean") result.isEnabled(name as FlagName);

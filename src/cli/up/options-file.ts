@@ -26,7 +26,13 @@ export const REMEMBERED_FLAGS = [
   "mtu",
   "http",
   "http-token-file",
+  "http-tls",
   "etcd",
+  "etcd-advertise",
+  "etcd-insecure",
+  "tls-cert",
+  "tls-key",
+  "tls-ca",
   "ui",
 ] as const;
 

@@ -29,6 +29,10 @@ import {
   type StoredOptions,
   writeOptionsFile,
 } from "./options-file.ts";
+import { hasEtcdOnNetwork, TLS_FILE_FLAGS, usesTls } from "./port-options.ts";
+
+/** The remembered options that are either on or off. */
+const SWITCHES: readonly string[] = ["ui", "http-tls", "etcd-insecure"];
 
 /** The options of one start, from all sources. */
 export interface ResolvedOptions {
@@ -38,18 +42,44 @@ export interface ResolvedOptions {
   readonly notice: string | null;
   /** The options to remember for the next start. */
   readonly values: OptionValues;
+  /** True if `--etcd-insecure` was ignored, because it dates from before the cluster key. */
+  readonly hasEndedInsecure: boolean;
 }
 
 /** A node together with the content of its options file. */
 type KnownNode = ChosenNode & StoredOptions;
 
 /**
- * Adds the remembered options to those that the user has given, and validates them together.
+ * Adds the remembered options to those that the user has given, and validates them together. A
+ * node that has a cluster key neither uses nor saves a remembered `--etcd-insecure`.
  *
  * @throws {CommandError} If the node is ambiguous, an option is invalid, the options file is
  *   corrupt (`OPTIONS_CORRUPT`), or the node's cluster key is gone (`CLUSTER_KEY_MISSING`).
  */
 export function resolveOptions(
+  given: ArgumentReader,
+  logging: LogSettings,
+  context: CommandContext,
+): ResolvedOptions {
+  const resolved = addRememberedOptions(given, logging, context);
+  const { args, settings, values } = resolved;
+  if (settings.keyPath === null) return resolved;
+  const [{ id, key, dataDir: directory }] = settings.nodes;
+  // A unit remembers options too. It has --key-file if the cluster had a key when it was printed.
+  const isUnitWithoutKey =
+    belongsToUnit({ cluster: key.cluster, id, directory }, context.machine) &&
+    given.text("key-file") === null &&
+    !given.isEnabled("print-systemd-unit");
+  const isDeliberate = given.isEnabled("etcd-insecure") && !isUnitWithoutKey;
+  if (args.isEnabled("etcd-insecure") && !isDeliberate) {
+    const secured = given.with("etcd-insecure", OFF, "--etcd-insecure");
+    return { ...addRememberedOptions(secured, logging, context), hasEndedInsecure: true };
+  }
+  const entries = Object.entries(values).filter(([name]) => name !== "etcd-insecure");
+  return { ...resolved, values: Object.fromEntries(entries) };
+}
+
+function addRememberedOptions(
   given: ArgumentReader,
   logging: LogSettings,
   context: CommandContext,
@@ -71,14 +101,17 @@ export function resolveOptions(
       const text = values[name];
       if (text === undefined || isSuspended(name, args, logging, node, context)) continue;
       args = args.with(name, text, `--${name} in ${optionsPath(directory)}`);
-      used.push(name === "ui" ? "--ui" : `--${name} ${shellQuote(text, machine.platform)}`);
+      used.push(
+        SWITCHES.includes(name) ? `--${name}` : `--${name} ${shellQuote(text, machine.platform)}`,
+      );
     }
   }
   const notice = used.length === 0 ? null : formatNotice(used);
   const settings = withNotice(notice, () => readUpSettings(args, logging, context, node?.cluster));
   if (node !== null && settings.keyPath === null && !turnedOff.includes("key-file"))
     checkNeedsNoKey(node, settings, context);
-  return { args, settings, notice, values: { ...retained, ...readValues(args, context) } };
+  const values = { ...retained, ...readValues(args, context) };
+  return { args, settings, notice, values, hasEndedInsecure: false };
 }
 
 /**
@@ -132,9 +165,17 @@ function retainedOptions({ options, directory }: KnownNode, given: ArgumentReade
     readLocalIdentity(directory)?.bootstrapRecord === null &&
     !given.isSpecified("size") &&
     !given.isSpecified("voters");
-  const names = REMEMBERED_FLAGS.filter((name) =>
-    name === "size" || name === "voters" ? retainsVoters : given.text(name) === null,
-  );
+  const fileValues = TLS_FILE_FLAGS.flatMap((name) => given.text(name) ?? []);
+  const names = REMEMBERED_FLAGS.filter((name) => {
+    if (name === "size" || name === "voters") return retainsVoters;
+    // The three files are removed together.
+    if (name.startsWith("tls-") && fileValues.includes(OFF)) return false;
+    // The consent to an open port covers one address, and ends if the user supplies certificates.
+    const hasMoved = (given.text("etcd") ?? options.etcd) !== options.etcd;
+    if (name === "etcd-insecure" && (hasMoved || fileValues.some((text) => text !== OFF)))
+      return false;
+    return given.text(name) === null;
+  });
   return Object.fromEntries(names.map((name) => [name, options[name]]));
 }
 
@@ -146,8 +187,10 @@ function isSuspended(
   { id, directory }: KnownNode,
   { machine }: CommandContext,
 ): boolean {
-  // Keep the token, so that turning the gateway off and on again does not remove its protection.
-  if (name === "http-token-file") return !args.isSpecified("http");
+  // Keep the options of a port, so that closing and opening it does not remove its protection.
+  if (name === "http-token-file" || name === "http-tls") return !args.isSpecified("http");
+  if (name === "etcd-advertise" || name === "etcd-insecure") return !hasEtcdOnNetwork(args);
+  if (name.startsWith("tls-")) return !usesTls(args);
   const hidesPageAddress =
     level === "warn" || level === "error" || args.isEnabled("print-systemd-unit");
   if (name === "ui" && hidesPageAddress) return true;
@@ -160,10 +203,10 @@ function isSuspended(
 function readValues(args: ArgumentReader, { machine }: CommandContext): OptionValues {
   const entries = REMEMBERED_FLAGS.flatMap((name): [string, string][] => {
     const text = args.text(name);
-    if (text === null || (name === "ui" && !args.isEnabled(name))) return [];
+    if (text === null || (SWITCHES.includes(name) && !args.isEnabled(name))) return [];
     // `--local` tolerates RAFT_PEERS, but would reject a remembered `--peers`.
     if (name === "peers" && args.isSpecified("local")) return [];
-    return [[name, name.endsWith("-file") ? absolutePath(machine, text) : text]];
+    return [[name, /-file$|^tls-/.test(name) ? absolutePath(machine, text) : text]];
   });
   return Object.fromEntries(entries);
 }

@@ -23,12 +23,13 @@ import { openRealDisk } from "../../os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FlagDefinition, FLAGS } from "../args/options.ts";
-import { parseEtcdPort, parseHttpAddress } from "../args/values.ts";
+import { parseEtcdAddress, parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
 import { sudoUserDataDirectory } from "../host/paths.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
+import { TLS_FILE_FLAGS } from "./port-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 
 /** The path at which the executable is installed if the service cannot run it in place. */
@@ -42,6 +43,7 @@ const REPLACED_FLAGS = new Set([
   "data-dir",
   "key-file",
   "http-token-file",
+  ...TLS_FILE_FLAGS,
 ]);
 /**
  * The environment variables that are copied into the systemd unit, because they affect a node and
@@ -80,6 +82,11 @@ export async function printUnit(
       from: args.text("http-token-file"),
       to: join(configDirectory, `http-token-${id}`),
     },
+    ...TLS_FILE_FLAGS.map((name) => ({
+      flag: `--${name}`,
+      from: args.text(name),
+      to: join(configDirectory, `${name}-${id}.pem`),
+    })),
   ];
   const specifiedSecrets = secrets.flatMap(({ from, ...rest }) =>
     from === null ? [] : { ...rest, from: absolutePath(machine, from) },
@@ -103,7 +110,7 @@ export async function printUnit(
     hasPrivilegedPort: [
       node.port,
       args.read("http", parseHttpAddress, null)?.port,
-      args.read("etcd", parseEtcdPort, null),
+      args.read("etcd", parseEtcdAddress, null)?.port,
     ].some((port) => (port || Infinity) < MIN_UNPRIVILEGED_PORT),
   };
   const copies = specifiedSecrets.filter(({ from, to }) => !isSameFile(from, to));
@@ -174,9 +181,10 @@ function checkContents(directory: string, { id, key }: NodeSettings): void {
 /** Returns the flags that the service takes unchanged, including those from the environment. */
 function inheritedFlags(args: ArgumentReader): readonly string[] {
   const flags = Object.entries(UP_FLAGS) as [keyof typeof FLAGS, FlagDefinition][];
-  return flags.flatMap(([name, { type }]) => {
+  return flags.flatMap(([name, { type, impliedValue }]) => {
     if (REPLACED_FLAGS.has(name)) return [];
-    if (type === "boolean") return args.isEnabled(name) ? [`--${name}`] : [];
+    if (type === "boolean" || impliedValue === "on")
+      return args.isEnabled(name) ? [`--${name}`] : [];
     const value = args.text(name);
     return value === null ? [] : [`--${name}`, value];
   });

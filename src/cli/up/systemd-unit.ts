@@ -35,7 +35,7 @@ export interface InstallPreparation {
   readonly stopCommand: string | null;
   /** The copy to make of the executable. Null if the service can run the executable in place. */
   readonly executable: FileCopy | null;
-  /** The copies to make of the key file and the HTTP token file. */
+  /** The copies to make of the key file, the HTTP token file and the TLS files. */
   readonly secrets: readonly FileCopy[];
 }
 

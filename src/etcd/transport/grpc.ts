@@ -1,8 +1,8 @@
 /**
  * Serves gRPC on HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md).
  *
- * The `:authority` of a call is not checked. Browsers speak HTTP/2 only over TLS, so a web page
- * cannot reach this code, and gRPC clients send names that need not be those of this machine.
+ * The `:authority` of a call is not checked. gRPC clients send names that need not be those of this
+ * machine, and a web page is recognized by its other headers.
  */
 
 import {
@@ -13,8 +13,7 @@ import {
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from "node:http2";
-import { hostname } from "node:os";
-import { checkLocalRequest, toRequestHeaders } from "../../service/access.ts";
+import { type AccessCheck, toRequestHeaders } from "../../service/access.ts";
 import { EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, encodeGrpcParts, GrpcReader } from "./framing.ts";
@@ -36,7 +35,7 @@ const RESPONSE_OPTIONS = { waitForTrailers: true, sendDate: false };
 const SUCCESS_TRAILERS = { "grpc-status": "0" };
 
 /** Creates a server that does not listen. Pass it sockets with its `connection` event. */
-export function createGrpcServer(registry: CallRegistry): Http2Server {
+export function createGrpcServer(registry: CallRegistry, checkAccess: AccessCheck): Http2Server {
   const options = {
     settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
     maxSessionMemory: MAX_CONNECTION_MEMORY_MB,
@@ -44,26 +43,25 @@ export function createGrpcServer(registry: CallRegistry): Http2Server {
     streamResetBurst: UNLIMITED,
     streamResetRate: UNLIMITED,
   };
-  const machineName = hostname();
   const server = createServer(options);
   server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // A failed stream also emits `close`, which ends its call.
     stream.on("error", ignore);
-    if (!stream.destroyed) handleStream(registry, machineName, stream, headers);
+    if (!stream.destroyed) handleStream(registry, checkAccess, stream, headers);
   });
   return server;
 }
 
 function handleStream(
   registry: CallRegistry,
-  machineName: string,
+  checkAccess: AccessCheck,
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
 ): void {
   const path = headers[":path"] ?? "";
   const encoding = headers["grpc-encoding"] ?? "identity";
   const method = path.startsWith("/") ? findMethod(path) : null;
-  const denial = checkLocalRequest(toRequestHeaders(headers), machineName);
+  const denial = checkAccess(toRequestHeaders(headers));
   if (headers[":method"] !== "POST" || !CONTENT_TYPE.test(headers["content-type"] ?? "")) {
     const message = "HTTP/2 on this port carries only gRPC. Use HTTP/1.1 for JSON.";
     reject(stream, new EtcdError(GRPC_STATUS.invalidArgument, message), { ":status": 415 });

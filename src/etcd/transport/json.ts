@@ -9,8 +9,7 @@ import {
   STATUS_CODES,
 } from "node:http";
 import type { Socket } from "node:net";
-import { hostname } from "node:os";
-import { checkLocalRequest, toRequestHeaders } from "../../service/access.ts";
+import { type AccessCheck, toRequestHeaders } from "../../service/access.ts";
 import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../protocol/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";
@@ -41,8 +40,7 @@ const HTTP_STATUS: Readonly<Record<GrpcStatus, number>> = {
 };
 
 /** Creates a server that does not listen. Pass it sockets with its `connection` event. */
-export function createJsonServer(registry: CallRegistry): Server {
-  const machineName = hostname();
+export function createJsonServer(registry: CallRegistry, checkAccess: AccessCheck): Server {
   const pipelined = new WeakMap<Socket, number>();
   // Like etcd, the server never closes an idle connection, because a client that is about to reuse
   // it could not tell whether its write has been applied.
@@ -51,7 +49,7 @@ export function createJsonServer(registry: CallRegistry): Server {
     // A failed request or response also emits `close`, which ends its call.
     request.on("error", ignore);
     response.on("error", ignore);
-    const handle = (): void => handleRequest(registry, machineName, request, response);
+    const handle = (): void => handleRequest(registry, checkAccess, request, response);
     if (response.socket !== null) return handle();
     // Pipelined requests run one after the other, so that a read sees the write before it.
     const { socket } = request;
@@ -68,7 +66,7 @@ export function createJsonServer(registry: CallRegistry): Server {
 
 function handleRequest(
   registry: CallRegistry,
-  machineName: string,
+  checkAccess: AccessCheck,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
@@ -76,7 +74,7 @@ function handleRequest(
   const [path = "", query = ""] = url.split("?", 2);
   if (MONITORING_PATH.test(path))
     return void serveMonitoring(registry, request.method, path, query, response);
-  const denial = checkLocalRequest(toRequestHeaders(headers), machineName);
+  const denial = checkAccess(toRequestHeaders(headers));
   if (denial !== null)
     return sendError(response, new EtcdError(GRPC_STATUS.permissionDenied, denial));
   const method = findMethod(API_PATH.exec(path)?.[1] ?? "");

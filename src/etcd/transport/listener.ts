@@ -1,13 +1,15 @@
 /**
- * Serves etcd's API over gRPC and JSON on one loopback port. The first bytes of a connection select
+ * Serves etcd's API over gRPC and JSON on one port. The first bytes of a connection select
  * the protocol.
  */
 
 import type { Server as HttpServer } from "node:http";
 import type { Http2Server, ServerHttp2Session } from "node:http2";
-import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import type { AddressInfo, Server, Socket } from "node:net";
 import { type Clock, sleep, systemClock } from "../../os/clock.ts";
-import { ListenError } from "../../service/listen.ts";
+import { type AccessCheck, allowOnlyPrograms } from "../../service/access.ts";
+import { type ListenError, listenTcp } from "../../service/listen.ts";
+import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { EtcdApi } from "../api.ts";
 import { RequestMeter } from "../request-meter.ts";
 import { CallRegistry, type Limits, REQUEST_TIMEOUT_MS } from "./call.ts";
@@ -35,6 +37,10 @@ const MAX_PORT_ATTEMPTS = 10;
 export interface ListenOptions {
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
+  /** The IPv4 address to listen on. The default is 127.0.0.1. */
+  readonly host?: string;
+  /** The terminator that each connection must pass first. Without one, the port is plain. */
+  readonly tls?: TlsTerminator | null;
   readonly api: EtcdApi;
   /** Counts the unary calls. */
   readonly meter?: RequestMeter;
@@ -56,18 +62,30 @@ export interface EtcdListener {
 }
 
 /**
- * Listens on 127.0.0.1, and also on ::1 if this machine has that address, because `localhost` can
- * resolve to either.
+ * Opens the port. For 127.0.0.1, also listens on ::1 if this machine has that address, because
+ * `localhost` can resolve to either.
  *
  * @throws {ListenError} If the port is not permitted, or is in use on one of the two addresses.
  */
 export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> {
-  const { api, clock = systemClock, onInternalError = ignore } = options;
+  const {
+    api,
+    host = "127.0.0.1",
+    port,
+    tls,
+    clock = systemClock,
+    onInternalError = ignore,
+  } = options;
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   const meter = options.meter ?? new RequestMeter(clock);
   const registry = new CallRegistry(api, meter, clock, limits, onInternalError);
-  const connections = new Connections(registry, limits.maxConnections);
-  const servers = await listenOnLoopback(options.port, (socket) => connections.accept(socket));
+  const connections = new Connections(registry, limits.maxConnections, allowOnlyPrograms(host));
+  const serve = (socket: Socket): void => connections.accept(socket);
+  const accept = (socket: Socket): void => (tls ? tls.accept(socket, serve) : serve(socket));
+  const servers =
+    host === "127.0.0.1"
+      ? await listenOnLoopback(port, accept)
+      : [await listen(host, port, accept)];
   const expire = (): void => {
     registry.expireCalls();
     cancelExpiry = clock.after(EXPIRY_INTERVAL_MS, expire);
@@ -100,11 +118,11 @@ class Connections {
   /** The connections that have not shown a valid request yet, oldest first, and their timers. */
   readonly #unproven = new Map<Socket, () => void>();
 
-  constructor(registry: CallRegistry, maxConnections: number) {
+  constructor(registry: CallRegistry, maxConnections: number, checkAccess: AccessCheck) {
     this.#clock = registry.clock;
     this.#maxConnections = maxConnections;
-    this.#grpc = createGrpcServer(registry);
-    this.#json = createJsonServer(registry);
+    this.#grpc = createGrpcServer(registry, checkAccess);
+    this.#json = createJsonServer(registry, checkAccess);
     this.#json.on("request", (request) => this.#stopTimer(request.socket));
     this.#grpc.on("session", (session) => {
       this.#sessions.add(session);
@@ -183,20 +201,7 @@ async function listenOnLoopback(port: number, accept: (socket: Socket) => void):
 }
 
 function listen(host: string, port: number, accept: (socket: Socket) => void): Promise<Server> {
-  return new Promise((resolve, reject) => {
-    // Nagle's algorithm would delay a response until the previous one has been acknowledged.
-    const server = createServer({ noDelay: true }, accept);
-    server.on("error", (error: NodeJS.ErrnoException) =>
-      reject(
-        new ListenError(
-          "the etcd server",
-          { host: host === "::1" ? "[::1]" : host, port },
-          error.code ?? error.message,
-        ),
-      ),
-    );
-    server.listen({ host, port, backlog: DEFAULT_LIMITS.maxConnections }, () => resolve(server));
-  });
+  return listenTcp("the etcd server", { host, port }, accept);
 }
 
 function portOf(server: Server): number {

@@ -31,7 +31,8 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
   const client = { stateMachines: async () => rows, close: async () => {} };
   const events: EtcdEvent[] = [];
   const service = await StoreService.start({
-    ...{ port: 0, isStandalone: true, clock: systemClock, onProgress: () => {} },
+    endpoint: { host: "127.0.0.1", port: 0, advertised: [] },
+    ...{ tls: null, isStandalone: true, clock: systemClock, onProgress: () => {} },
     connect: async (isReplacement) =>
       stub<RaftClient>({ ...client, clusterId: isReplacement ? "second" : "first" }),
     identity: { name: "host", version: "1.2.0", loopbackId: "host", incarnation: null },
@@ -83,7 +84,7 @@ describe("StoreService", () => {
   );
 
   it("opens no port and may not create the store if it has no port", async () => {
-    const { service, events, spy } = await start({ port: null, isStandalone: false });
+    const { service, events, spy } = await start({ endpoint: null, isStandalone: false });
     expect(events).toEqual([{ type: "serving" }]);
     expect(service.status()).toMatchObject({ address: null, state: "serving" });
     expect(spy.mock.calls).toMatchObject([[{ mustExist: true }]]);

@@ -24,7 +24,7 @@ describe("openGateway", () => {
       version: "1.0.0",
       clock,
     };
-    const gateway = openGateway({ host: "127.0.0.1", port: 0 }, options);
+    const gateway = await openGateway({ host: "127.0.0.1", port: 0 }, options);
     onTestFinished(() => gateway.close());
     await gateway.outOfMemory;
     expect(rss).toHaveBeenCalledTimes(2);

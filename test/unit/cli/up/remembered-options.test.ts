@@ -30,6 +30,7 @@ import { generateKey } from "../../../../src/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
+import { KEY_A, serverOf, writeCredentials } from "../../../support/service/certificates.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 /** A home directory in which `raft up` does everything except run the node. */
@@ -82,6 +83,59 @@ class Machine {
     return join(this.home, name);
   }
 }
+
+describe("the options of a port on the network", () => {
+  const INSECURE = "--etcd 0.0.0.0:2379 --etcd-advertise http://etcd:2379 --etcd-insecure";
+  const FILES = "--tls-cert cert.pem --tls-key key.pem --tls-ca ca.pem";
+  const urlOf = async (machine: Machine, line: string) =>
+    (await machine.resolve(line)).settings.services[0]!.address;
+
+  it.each(["", "former open\n"])("keep --etcd-insecure only without a key (%j)", async (former) => {
+    const machine = new Machine();
+    await machine.start(`--id 1 ${INSECURE}`);
+    expect(await machine.recall("--id 1")).toBe(INSECURE);
+    await expect(machine.resolve("--id 1 --etcd 10.0.0.1:2379")).rejects.toThrow(/has no key/);
+    writeFileSync(machine.writeKey("raft.key", "raft"), former, { flag: "a" });
+    expect(await urlOf(machine, "--id 1")).toBe("https://etcd:2379");
+    expect(await urlOf(machine, "--id 1 --etcd-insecure")).toBe("http://etcd:2379");
+    const directory = await machine.start("--id 1 --etcd-insecure");
+    expect(readFileSync(optionsPath(directory), "utf8")).not.toContain("insecure");
+  });
+
+  it("lose --etcd-insecure from a systemd unit that is older than the key", async () => {
+    const machine = new Machine();
+    const unit = `--id 1 --cluster raft --data-dir var/lib/raft/raft/1 ${INSECURE}`;
+    await machine.start(unit);
+    machine.writeKey("raft.key", "raft");
+    expect(await urlOf(machine, unit)).toBe("https://etcd:2379");
+    expect(await urlOf(machine, `${unit} --key-file raft.key`)).toBe("http://etcd:2379");
+  });
+
+  it("replace --etcd-insecure by certificate files, which outlast a closed port", async () => {
+    const machine = new Machine();
+    writeCredentials(machine.home, await serverOf(KEY_A));
+    await machine.start(`--id 1 ${INSECURE}`);
+    await machine.start(`--id 1 ${FILES} --http 8443 --http-tls`);
+    await machine.start("--id 1 --etcd off --http off");
+    expect(await machine.recall("--id 1 --http 8443")).toBe(
+      `--http-tls ${FILES.replace(/\w+\.pem/g, "~/$&")}`,
+    );
+    await machine.start("--id 1 --tls-cert off");
+    await expect(machine.resolve("--id 1 --http 8443")).rejects.toThrow(/has no key/);
+  });
+
+  it.each([
+    ["--etcd --etcd-insecure", /has no effect/],
+    [`--etcd ${FILES}`, /no port uses TLS/],
+    [`${INSECURE} ${FILES}`, /no port uses TLS/],
+    ["--etcd 0.0.0.0:2379 --tls-cert c --tls-key k", /must be given together/],
+    ["--etcd 0.0.0.0:2379 --etcd-advertise etcd:2379", /expected a URL/],
+    ["--etcd 0.0.0.0:2379 --etcd-advertise https://0.0.0.0:2379", /clients can connect/],
+    ["--http-tls", /without --http/],
+  ])("are rejected if they would mislead (%s)", async (line, message) => {
+    await expect(new Machine().resolve(`--id 1 ${line}`)).rejects.toThrow(message);
+  });
+});
 
 describe("the remembered options", () => {
   const DEFINING =

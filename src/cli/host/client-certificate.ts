@@ -1,0 +1,135 @@
+/** `raft key cert NAME`: writes the three files with which a client uses mutual TLS. */
+
+import { X509Certificate } from "node:crypto";
+import { type Parsed, parseFailure } from "../../base/parse.ts";
+import { quoted, shellQuote } from "../../base/text.ts";
+import { advice } from "../../diagnostics/format.ts";
+import type { FoundKey } from "../../lookup/key-file.ts";
+import { absolutePath, platformPath } from "../../lookup/paths.ts";
+import { fileIdentity, makeDirectory, removeFile, writeNewFile } from "../../os/file-system.ts";
+import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
+import { type CredentialPaths, parseCertificates } from "../../service/tls/files.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { DEFAULT_ETCD_PORT } from "../args/options.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { readUserFile } from "./user-file.ts";
+
+const MAX_CA_FILE_BYTES = 1 << 20;
+
+/** The arguments of `raft key cert`. */
+export interface CertificateRequest {
+  readonly name: string;
+  readonly directory: string;
+  readonly isJson: boolean;
+}
+
+/** Returns the request if the action of `raft key` is `cert`, and adds any mistakes to `args`. */
+export function readCertificateRequest(args: ArgumentReader): CertificateRequest | null {
+  const [action, argument] = args.positionals;
+  if (action !== "cert") {
+    if (argument !== undefined) args.problems.push(`unexpected argument ${quoted(argument)}`);
+    for (const flag of ["out", "json"] as const)
+      if (args.isSpecified(flag)) args.problems.push(`--${flag} applies only to 'key cert'`);
+    return null;
+  }
+  if (argument === undefined)
+    args.problems.push("'key cert' needs the name of the client, as in 'key cert app'");
+  const name = args.readPositional(argument, parseCertificateName) ?? "";
+  return { name, directory: args.text("out") ?? ".", isJson: args.isEnabled("json") };
+}
+
+/** Validates the name of a client, which becomes its certificate's common name and file name. */
+function parseCertificateName(text: string): Parsed<string> {
+  if (/^(ca|raft)$/i.test(text))
+    return parseFailure("the file names ca.crt and raft.key are reserved, so choose another name");
+  if (/^[a-z\d][\w.@-]{0,63}$/i.test(text)) return { ok: true, value: text };
+  return parseFailure(
+    "a name must have 1 to 64 letters, digits, dots, underscores, hyphens or @ signs, and start with a letter or digit",
+  );
+}
+
+/**
+ * Issues a client certificate, writes its files, and prints how to use them.
+ *
+ * @throws {CommandError} If there is no cluster key, or a file would be overwritten (exit code 8).
+ */
+export async function createClientCertificate(
+  found: FoundKey | null,
+  { name, directory, isJson }: CertificateRequest,
+  { machine, terminal, executable, clock }: CommandContext,
+): Promise<ExitCode> {
+  const [secret] = found === null ? [] : authoritySecrets(found.key);
+  if (found === null || secret === undefined) {
+    const reason =
+      found?.key.node === null
+        ? `${found.path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`
+        : advice(
+            "no cluster key was found\nIf the cluster has a key, add --key-file FILE. To create one (if the cluster is running, use 'key rotate' instead):",
+            `${executable} key new`,
+          );
+    throw new CommandError(`cannot issue a certificate, because ${reason}`, EXIT.rejected);
+  }
+  const { Authority } = await import("../../service/tls/authority.ts");
+  const authority = await Authority.derive(secret);
+  const credentials = await authority.issueClient(name, clock.wallMs());
+  const parent = absolutePath(machine, directory);
+  const pathOf = (file: string): string => platformPath(machine).join(parent, file);
+  const paths = { ca: pathOf("ca.crt"), cert: pathOf(`${name}.crt`), key: pathOf(`${name}.key`) };
+  makeDirectory(parent);
+  writeFiles(paths, credentials);
+  const expires = new X509Certificate(credentials.cert).validToDate.toISOString();
+  const caFingerprint = authority.fingerprint;
+  if (isJson) {
+    await terminal.writeOutput(`${JSON.stringify({ name, ...paths, expires, caFingerprint })}\n`);
+    return EXIT.success;
+  }
+  await terminal.writeOutput(`${Object.values(paths).join("\n")}\n`);
+  const [ca, cert, key] = Object.values(paths).map((path) => shellQuote(path, machine.platform));
+  const flags = `--cacert ${ca} --cert ${cert} --key ${key}`;
+  const url = `https://HOST:${DEFAULT_ETCD_PORT}`;
+  const lines = [
+    `Created a client certificate for "${name}" in cluster "${found.key.cluster}" (CA fingerprint ${caFingerprint}).`,
+    `It is valid for ten years, until ${expires.slice(0, 10)}. Only a key rotation revokes it. Keep ${name}.key secret, because it gives full access to the data.`,
+    advice(
+      "Copy the three files to the client, and use them like this:",
+      `etcdctl --endpoints ${url} ${flags} endpoint health`,
+      `curl ${flags} ${url}/health`,
+    ),
+  ];
+  if (found.key.previous !== null)
+    lines.push("A key rotation is in progress. Only servers with the new key accept these files.");
+  terminal.printMessage(lines.join("\n"));
+  return EXIT.success;
+}
+
+/** Writes all files or none. Several clients can share a directory and its ca.crt. */
+function writeFiles(paths: CredentialPaths, credentials: Credentials): void {
+  const parts: (keyof Credentials)[] = ["key", "cert"];
+  if (!hasAuthority(paths.ca, credentials.ca)) parts.push("ca");
+  const existing = parts.find((part) => fileIdentity(paths[part]) !== null);
+  if (existing !== undefined)
+    throw new CommandError(
+      `${paths[existing]} already exists${existing === "ca" ? " and is not the CA of the current cluster key" : ""}\nNothing was written, because the file may be in use. Choose another directory with --out DIR.`,
+      EXIT.rejected,
+    );
+  for (const [index, part] of parts.entries()) {
+    try {
+      writeNewFile(paths[part], Buffer.from(credentials[part]));
+    } catch (error) {
+      for (const written of parts.slice(0, index)) removeFile(paths[written]);
+      throw error;
+    }
+  }
+}
+
+/** Reports whether a file contains the given CA and no other. */
+function hasAuthority(path: string, pem: string): boolean {
+  const text = new TextDecoder().decode(readUserFile("ca.crt", path, MAX_CA_FILE_BYTES)?.bytes);
+  const { publicKey } = new X509Certificate(pem);
+  try {
+    return parseCertificates(text).every((existing) => existing.publicKey.equals(publicKey));
+  } catch {
+    return false;
+  }
+}

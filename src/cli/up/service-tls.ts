@@ -1,0 +1,117 @@
+/** Starts the TLS of `raft etcd` and `raft http`, and writes its events to the log. */
+
+import { hostname } from "node:os";
+import { formatAddress } from "../../base/hosts.ts";
+import { printable } from "../../base/text.ts";
+import { advice } from "../../diagnostics/format.ts";
+import type { Clock } from "../../os/clock.ts";
+import { localHosts } from "../../os/host.ts";
+import { certificateHosts } from "../../service/endpoint.ts";
+import type { CredentialSource } from "../../service/tls/credentials.ts";
+import { fileCredentials } from "../../service/tls/files.ts";
+import { issuedCredentials } from "../../service/tls/issued.ts";
+import type { TlsEvent, TlsTerminator } from "../../service/tls/terminator.ts";
+import type { ClusterTarget } from "../cluster/target.ts";
+import type { CommandContext } from "../command.ts";
+import type { Logger, LogMessage } from "../output/logger.ts";
+import { checkCredentials, type PortSettings } from "./port-options.ts";
+import { isChildService } from "./service-command.ts";
+
+/** The maximum number of CAs that a log message names. */
+const MAX_LISTED_AUTHORITIES = 4;
+
+/**
+ * Starts the terminator of a port, or resolves with null if the port is always plain.
+ *
+ * @throws {CommandError} If a standalone service has no credentials. A service of `raft up` reports
+ *   the problem and keeps running, because its node may still need it.
+ */
+export async function startTls(
+  port: PortSettings,
+  target: ClusterTarget,
+  log: Logger,
+  context: CommandContext,
+): Promise<TlsTerminator | null> {
+  const isAlwaysInsecure = port.security === "insecure" && target.keyPath !== null;
+  if (port.security === "plain" || isAlwaysInsecure) return null;
+  if (!isChildService(context)) checkCredentials(port, target);
+  // Import lazily, so that a service without TLS does not load node:tls.
+  const { TlsTerminator } = await import("../../service/tls/terminator.ts");
+  const source = chooseSource(port, target, log, context.clock);
+  return TlsTerminator.start(source, context.clock, (event) =>
+    log(formatEvent(event, port, target)),
+  );
+}
+
+/** Returns the warning that a port which was open to everyone now requires certificates. */
+export function insecureEnded({ suggestions }: Pick<ClusterTarget, "suggestions">): LogMessage {
+  const message = advice(
+    "--etcd-insecure no longer applies, because the cluster now has a key\nThe etcd port requires mutual TLS. To create the files for a client:",
+    suggestions.command("key cert NAME"),
+  );
+  return { event: "tls.required", message };
+}
+
+function chooseSource(
+  port: PortSettings,
+  target: ClusterTarget,
+  log: Logger,
+  clock: Clock,
+): CredentialSource {
+  if (port.files !== null) return fileCredentials(port.files);
+  let { key } = target;
+  const currentKey = () => (key = target.reloadKey() ?? key);
+  const currentHosts = () => certificateHosts(port, hostname(), localHosts(false));
+  const issued = issuedCredentials(currentKey, currentHosts, clock);
+  let isInsecure = port.security === "insecure";
+  return async () => {
+    // The service's own client adopts a new key, so the port would become a way around that key.
+    if (isInsecure && currentKey().auth === "key") {
+      isInsecure = false;
+      log(insecureEnded(target));
+    }
+    return isInsecure ? null : await issued();
+  };
+}
+
+function formatEvent(event: TlsEvent, port: PortSettings, target: ClusterTarget): LogMessage {
+  const title = port.name === "etcd" ? "the etcd port" : "the HTTP port";
+  const address = formatAddress(port);
+  const withAdvice = (text: string): string =>
+    port.files === null
+      ? advice(
+          `${text}\nTo create the files for a client:`,
+          target.suggestions.command("key cert NAME"),
+        )
+      : `${text}\nA client needs a certificate from a CA in ${port.files.ca}.`;
+  switch (event.type) {
+    case "loaded": {
+      const { certificate, authorities, closedConnections } = event;
+      const expires = certificate.validToDate.toISOString();
+      const hosts = certificate.subjectAltName?.replace(/DNS:|IP Address:/g, "") ?? "no host name";
+      const names = authorities.map(({ subject }) => `"${subject}"`.replaceAll("\n", ", "));
+      if (names.length > MAX_LISTED_AUTHORITIES)
+        names.splice(MAX_LISTED_AUTHORITIES, Infinity, "others");
+      const lines = [
+        `${title} requires a client certificate from ${names.join(" or ")}`,
+        `Its own certificate is valid until ${expires.slice(0, 10)} for ${hosts}.`,
+      ];
+      if (closedConnections > 0)
+        lines.push(`Connections closed because they are no longer trusted: ${closedConnections}.`);
+      const message = withAdvice(lines.map(printable).join("\n"));
+      return { event: "tls.loaded", message, fields: { address, expires, closedConnections } };
+    }
+    case "load failed": {
+      const effect = event.isServing ? "keeps its previous certificates" : "serves no new clients";
+      const message = `${event.message}\nUntil this is corrected, ${title} ${effect}. No restart is needed.`;
+      return { event: "tls.load_failed", message, fields: { address } };
+    }
+    case "rejected": {
+      const { reason, client, count } = event;
+      const text = `${title} ${event.message}`;
+      const needsCertificate = ["missing", "expired", "foreign", "purpose"].includes(reason);
+      const message = needsCertificate ? withAdvice(text) : text;
+      return { event: "tls.rejected", message, fields: { address, client, reason, count } };
+    }
+  }
+}

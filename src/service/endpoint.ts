@@ -1,0 +1,54 @@
+/** Determines the URLs and host names by which clients reach a service. */
+
+import { type Address, isLoopback } from "../base/hosts.ts";
+
+const ALL_ADDRESSES = "0.0.0.0";
+/** Matches a name that a certificate can contain. A machine's own name may be any text. */
+const HOST_NAME = /^[\w-]+(\.[\w-]+)*$/;
+
+/** The address on which a service listens, and the URLs that the operator has chosen for it. */
+export interface ServiceEndpoint extends Address {
+  /** The URLs to give to clients instead of the address, such as `https://etcd:2379`. */
+  readonly advertised: readonly string[];
+}
+
+/**
+ * Returns the URLs to give to clients. There is at least one.
+ *
+ * @param machineHosts - The addresses of this machine, in the order of `localHosts`.
+ */
+export function endpointUrls(
+  { host, port, advertised }: ServiceEndpoint,
+  hasTls: boolean,
+  machineHosts: readonly string[],
+): readonly string[] {
+  // A URL may have been remembered before the cluster had a key.
+  if (advertised.length > 0)
+    return advertised.map((url) => (hasTls ? url.replace(/^http:/, "https:") : url));
+  const hosts = host === ALL_ADDRESSES ? widestHosts(machineHosts) : [host];
+  return hosts.map((name) => `${hasTls ? "https" : "http"}://${name}:${port}`);
+}
+
+/** Returns the names and addresses for a server's certificate, including those for SSH tunnels. */
+export function certificateHosts(
+  { host, advertised }: ServiceEndpoint,
+  hostname: string,
+  machineHosts: readonly string[],
+): readonly string[] {
+  const fullName = hostname.toLowerCase();
+  const shortName = fullName.split(".")[0]!;
+  const hosts = [
+    ...advertised.map((url) => new URL(url).hostname.replace(/^\[|\]$/g, "")),
+    ...(host === ALL_ADDRESSES ? machineHosts : [host]),
+    ...[fullName, shortName, `${shortName}.local`].filter((name) => HOST_NAME.test(name)),
+  ];
+  return [...new Set([...hosts, "localhost", "127.0.0.1"])];
+}
+
+/** Returns the addresses for other machines, or else those for containers, or else loopback. */
+function widestHosts(machineHosts: readonly string[]): readonly string[] {
+  const firstLoopback = machineHosts.findIndex(isLoopback);
+  if (firstLoopback > 0) return machineHosts.slice(0, firstLoopback);
+  const others = machineHosts.filter((host) => !isLoopback(host));
+  return others.length > 0 ? others : ["127.0.0.1"];
+}

@@ -1,0 +1,85 @@
+/** Reads and validates the certificate files that an operator supplies. */
+
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { messageOf } from "../../base/text.ts";
+import { readSmallFile } from "../../os/file-system.ts";
+import { type Credentials, CredentialsError } from "./credentials.ts";
+
+const MAX_FILE_BYTES = 1 << 20;
+/** Matches one certificate, even a truncated one, which must be an error and not be skipped. */
+const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g;
+
+/** The absolute paths that `--tls-cert`, `--tls-key` and `--tls-ca` name. */
+export type CredentialPaths = Readonly<Record<keyof Credentials, string>>;
+
+/**
+ * Creates a function that reads the files on each call. It compares their contents, and therefore
+ * also notices a renamed file or a changed symbolic link.
+ *
+ * The function throws a {@link CredentialsError} if a file is unreadable or invalid, or if the key
+ * belongs to another certificate.
+ */
+export function fileCredentials(paths: CredentialPaths): () => Credentials {
+  let valid: Credentials | null = null;
+  return () => {
+    const files = { cert: read(paths, "cert"), key: read(paths, "key"), ca: read(paths, "ca") };
+    if (!Bun.deepEquals(files, valid)) validate(files, paths);
+    valid = files;
+    return files;
+  };
+}
+
+/**
+ * Parses all certificates in PEM text.
+ *
+ * @throws {Error} If there is none, or if one is invalid.
+ */
+export function parseCertificates(pem: string): readonly [X509Certificate, ...X509Certificate[]] {
+  const [first, ...rest] = (pem.match(PEM_CERTIFICATE) ?? []).map(
+    (text) => new X509Certificate(text),
+  );
+  if (first === undefined) throw new Error("there is no certificate");
+  return [first, ...rest];
+}
+
+function read(paths: CredentialPaths, part: keyof Credentials): string {
+  let file: ReturnType<typeof readSmallFile>;
+  try {
+    file = readSmallFile(paths[part], MAX_FILE_BYTES);
+  } catch (error) {
+    throw fileError(paths, part, messageOf(error));
+  }
+  if (file === null) throw fileError(paths, part, "the file does not exist");
+  return new TextDecoder().decode(file.bytes);
+}
+
+function validate(files: Credentials, paths: CredentialPaths): void {
+  const parse = <T>(part: keyof Credentials, parser: (pem: string) => T): T => {
+    try {
+      return parser(files[part]);
+    } catch {
+      const isEmpty = files[part].trim() === "";
+      throw fileError(paths, part, isEmpty ? "the file is empty" : "its content is not valid");
+    }
+  };
+  // Given an empty list of CAs, the runtime would trust every CA of its default trust store.
+  parse("ca", parseCertificates);
+  const [certificate] = parse("cert", parseCertificates);
+  if (!certificate.checkPrivateKey(parse("key", createPrivateKey)))
+    throw fileError(paths, "key", `it is not the key of the first certificate in ${paths.cert}`);
+}
+
+function fileError(
+  paths: CredentialPaths,
+  part: keyof Credentials,
+  reason: string,
+): CredentialsError {
+  const content = {
+    cert: "the server's certificate",
+    key: "the server's private key, without a passphrase",
+    ca: "the certificate of the CA that signs the clients' certificates",
+  }[part];
+  return new CredentialsError(
+    `cannot use --tls-${part} ${paths[part]}: ${reason}\nIt must be a PEM file with ${content}.`,
+  );
+}

@@ -1,0 +1,50 @@
+/**
+ * Serves mutual TLS for a server that cannot be given a socket, such as `Bun.serve`. That server
+ * listens on a loopback port, and the relay copies the decrypted bytes to it.
+ */
+
+import { connect, type Socket } from "node:net";
+import type { Address } from "../../base/hosts.ts";
+import { listenTcp } from "../listen.ts";
+import type { TlsTerminator } from "./terminator.ts";
+
+/** An open TLS port, as returned by {@link openRelay}. */
+export interface Relay {
+  /**
+   * Reports whether a connection to the server comes from this relay. The server must reject all
+   * others, because every user of this machine can reach its loopback port.
+   */
+  isRelayed(client: Address): boolean;
+  /** Stops listening. An open connection ends when the server closes it. */
+  close(): void;
+}
+
+/**
+ * Listens on `address`, and connects each authenticated client to `target`.
+ *
+ * @param title - The name of the server in an error message.
+ * @throws {ListenError} If the operating system refuses the address.
+ */
+export async function openRelay(
+  title: string,
+  address: Address,
+  tls: TlsTerminator,
+  target: Address,
+): Promise<Relay> {
+  const byLocalPort = new Map<number, Socket>();
+  const relay = (client: Socket): void => {
+    const upstream = connect({ ...target, noDelay: true }, () => {
+      const port = upstream.localPort!;
+      byLocalPort.set(port, upstream);
+      upstream.on("close", () => byLocalPort.get(port) === upstream && byLocalPort.delete(port));
+      client.pipe(upstream).pipe(client);
+    });
+    upstream.on("error", () => undefined).on("close", () => client.destroySoon());
+    client.on("close", () => upstream.destroy());
+  };
+  const server = await listenTcp(title, address, (socket) => tls.accept(socket, relay));
+  return {
+    isRelayed: ({ host, port }) => byLocalPort.get(port)?.localAddress === host,
+    close: () => void server.close(),
+  };
+}

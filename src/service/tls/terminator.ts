@@ -1,0 +1,168 @@
+/** Puts mutual TLS in front of a server, and keeps its credentials up to date. */
+
+import type { X509Certificate } from "node:crypto";
+import type { Socket } from "node:net";
+import { messageOf } from "../../base/text.ts";
+import type { Clock } from "../../os/clock.ts";
+import { type Credentials, CredentialsError, type CredentialSource } from "./credentials.ts";
+import { parseCertificates } from "./files.ts";
+import { Handshakes } from "./handshakes.ts";
+import { type TlsRejection, RejectionLog } from "./rejections.ts";
+
+/** The interval at which the terminator asks its source for the current credentials. */
+const REFRESH_INTERVAL_MS = 1_000;
+
+/** What a {@link TlsTerminator} reports. */
+export type TlsEvent =
+  /** New connections use new credentials. */
+  | {
+      readonly type: "loaded";
+      readonly certificate: X509Certificate;
+      readonly authorities: readonly X509Certificate[];
+      /** The number of open connections that were closed, because they are no longer trusted. */
+      readonly closedConnections: number;
+    }
+  /** There are no usable new credentials. Reported once for each cause. */
+  | { readonly type: "load failed"; readonly message: string; readonly isServing: boolean }
+  | ({ readonly type: "rejected" } & TlsRejection);
+
+/** The credentials in use. */
+interface Loaded {
+  readonly credentials: Credentials;
+  readonly certificate: X509Certificate;
+  readonly authorities: readonly X509Certificate[];
+  readonly handshakes: Handshakes;
+}
+
+/** Decides which connections of a port on the network reach its server. */
+export class TlsTerminator {
+  readonly #source: CredentialSource;
+  readonly #clock: Clock;
+  readonly #onEvent: (event: TlsEvent) => void;
+  readonly #rejections: RejectionLog;
+  /** The admitted connections with their clients' certificates. A plain one has none. */
+  readonly #connections = new Map<Socket, X509Certificate | undefined>();
+  #loaded: Loaded | null = null;
+  #isPlain = false;
+  /** The message of the last refresh if it failed, or else null. */
+  #failure: string | null = null;
+  #isClosed = false;
+
+  private constructor(source: CredentialSource, clock: Clock, onEvent: (event: TlsEvent) => void) {
+    this.#source = source;
+    this.#clock = clock;
+    this.#onEvent = onEvent;
+    this.#rejections = new RejectionLog(clock, (rejection) =>
+      onEvent({ type: "rejected", ...rejection }),
+    );
+  }
+
+  /** Loads the first credentials. If that fails, the result has a `problem` and keeps trying. */
+  static async start(
+    source: CredentialSource,
+    clock: Clock,
+    onEvent: (event: TlsEvent) => void,
+  ): Promise<TlsTerminator> {
+    const terminator = new TlsTerminator(source, clock, onEvent);
+    await terminator.#refresh();
+    return terminator;
+  }
+
+  /** Whether the source currently allows plain text without authentication. */
+  get isPlain(): boolean {
+    return this.#isPlain;
+  }
+
+  /** The reason why no client can connect, or null if clients can. */
+  get problem(): string | null {
+    return this.#loaded === null ? this.#failure : this.#checkDates(this.#loaded.certificate);
+  }
+
+  /** Calls `serve` with the decrypted connection if its client is allowed, or else closes it. */
+  accept(socket: Socket, serve: (socket: Socket) => void): void {
+    socket.on("error", () => undefined);
+    const admit = (connection: Socket, certificate?: X509Certificate): void => {
+      this.#connections.set(connection, certificate);
+      connection.on("close", () => this.#connections.delete(connection));
+      serve(connection);
+    };
+    if (this.#isPlain) return admit(socket);
+    if (this.#loaded === null) return void socket.destroy();
+    this.#loaded.handshakes.accept(socket, (secure) =>
+      admit(secure, secure.getPeerX509Certificate()),
+    );
+  }
+
+  /** Stops refreshing and ends the handshakes. The server closes the admitted connections. */
+  close(): void {
+    this.#isClosed = true;
+    this.#loaded?.handshakes.close();
+  }
+
+  async #refresh(): Promise<void> {
+    if (this.#isClosed) return;
+    try {
+      const credentials = await this.#source();
+      if (credentials === null) this.#isPlain = true;
+      else this.#load(credentials);
+      this.#failure = null;
+    } catch (error) {
+      this.#handleFailure(error);
+    }
+    this.#rejections.flush();
+    this.#clock.after(REFRESH_INTERVAL_MS, () => void this.#refresh());
+  }
+
+  #load(credentials: Credentials): void {
+    const unchanged = Bun.deepEquals(credentials, this.#loaded?.credentials) ? this.#loaded : null;
+    const certificate = unchanged?.certificate ?? parseCertificates(credentials.cert)[0];
+    const problem = this.#checkDates(certificate);
+    if (problem !== null) throw new CredentialsError(problem);
+    if (unchanged !== null) return;
+    const authorities = parseCertificates(credentials.ca);
+    const handshakes = new Handshakes(credentials, this.#clock, this.#rejections);
+    const closedConnections = this.#replace({ credentials, certificate, authorities, handshakes });
+    this.#onEvent({ type: "loaded", certificate, authorities, closedConnections });
+  }
+
+  #handleFailure(error: unknown): void {
+    const isExplained = error instanceof CredentialsError;
+    if (this.#isPlain || (isExplained && error.revokes)) this.#replace(null);
+    const message = isExplained ? error.message : `cannot set up TLS: ${messageOf(error)}`;
+    if (message === this.#failure) return;
+    this.#failure = message;
+    this.#onEvent({ type: "load failed", message, isServing: this.problem === null });
+  }
+
+  /**
+   * Switches to other credentials. TLS checks a certificate only in the handshake, so the
+   * connections of a removed CA must be closed here. Returns their number.
+   */
+  #replace(next: Loaded | null): number {
+    const previous = this.#loaded;
+    this.#loaded = next;
+    this.#isPlain = false;
+    previous?.handshakes.close();
+    const authorities = next?.authorities ?? [];
+    const isStillTrusted = ({ publicKey }: X509Certificate): boolean =>
+      authorities.some((authority) => authority.publicKey.equals(publicKey));
+    if (previous?.authorities.every(isStillTrusted) === true) return 0;
+    // Clients of an intermediate CA must connect again, so that the runtime verifies their chain.
+    const roots = authorities.filter((authority) => authority.verify(authority.publicKey));
+    const revoked = [...this.#connections].filter(
+      ([, certificate]) => !roots.some(({ publicKey }) => certificate?.verify(publicKey)),
+    );
+    for (const [socket] of revoked) socket.destroy();
+    return revoked.length;
+  }
+
+  #checkDates({ validFromDate, validToDate }: X509Certificate): string | null {
+    const nowMs = this.#clock.wallMs();
+    const remedy = "Replace the file of --tls-cert, or correct this machine's clock.";
+    if (nowMs > validToDate.getTime())
+      return `the server's TLS certificate expired at ${validToDate.toISOString()}\n${remedy}`;
+    if (nowMs < validFromDate.getTime())
+      return `the server's TLS certificate is not valid before ${validFromDate.toISOString()}\n${remedy}`;
+    return null;
+  }
+}

@@ -1,0 +1,315 @@
+/** Tests the certificate authority and the terminator with real handshakes and a manual clock. */
+
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { type AddressInfo, connect as connectTcp, type Socket } from "node:net";
+import { connect, type ConnectionOptions } from "node:tls";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { type Clock, systemClock } from "../../../src/os/clock.ts";
+import { certificateHosts, endpointUrls } from "../../../src/service/endpoint.ts";
+import { listenTcp } from "../../../src/service/listen.ts";
+import { Authority } from "../../../src/service/tls/authority.ts";
+import { authoritySecrets, type CredentialSource } from "../../../src/service/tls/credentials.ts";
+import { fileCredentials } from "../../../src/service/tls/files.ts";
+import { HANDSHAKE_TIMEOUT_MS, MAX_HANDSHAKES } from "../../../src/service/tls/handshakes.ts";
+import { issuedCredentials } from "../../../src/service/tls/issued.ts";
+import { REPORT_INTERVAL_MS } from "../../../src/service/tls/rejections.ts";
+import { type TlsEvent, TlsTerminator } from "../../../src/service/tls/terminator.ts";
+import { toHex } from "../../../src/transport/bytes.ts";
+import { formatKeyFile, parseKeyFile } from "../../../src/transport/key-file.ts";
+import { toClientKey, unauthenticatedKey, withPreviousKey } from "../../../src/transport/key.ts";
+import { until } from "../../support/e2e/wait.ts";
+import {
+  clientOf,
+  forge,
+  KEY_A,
+  KEY_B,
+  serverOf,
+  writeCredentials,
+} from "../../support/service/certificates.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
+
+const DAY_MS = 86_400_000;
+const OPEN_KEY = unauthenticatedKey("lab");
+
+/** An echo server behind a terminator. Its timers run only in `advance`. */
+class Port {
+  key = KEY_A;
+  hosts = ["127.0.0.1"];
+  clockErrorMs = 0;
+  accepted = 0;
+  tls!: TlsTerminator;
+  readonly events: TlsEvent[] = [];
+  readonly #timers = new Set<{ dueMs: number; run: () => void }>();
+  #nowMs = 0;
+  #port = 0;
+  readonly #clock: Clock = {
+    defer: systemClock.defer,
+    monotonicMs: () => this.#nowMs,
+    wallMs: () => Date.now() + this.clockErrorMs,
+    after: (delayMs, run) => {
+      const timer = { dueMs: this.#nowMs + delayMs, run };
+      this.#timers.add(timer);
+      return () => void this.#timers.delete(timer);
+    },
+  };
+
+  async start(source?: CredentialSource): Promise<this> {
+    const issued = issuedCredentials(
+      () => this.key,
+      () => this.hosts,
+      this.#clock,
+    );
+    this.tls = await TlsTerminator.start(source ?? issued, this.#clock, (event) =>
+      this.events.push(event),
+    );
+    const server = await listenTcp("the test", { host: "127.0.0.1", port: 0 }, (socket) => {
+      this.accepted++;
+      this.tls.accept(socket, (admitted) => admitted.pipe(admitted));
+    });
+    this.#port = (server.address() as AddressInfo).port;
+    onTestFinished(() => void server.close());
+    return this;
+  }
+
+  get rejections() {
+    return this.events.filter((event) => event.type === "rejected");
+  }
+
+  /** Runs the timers that become due, and waits until the next refresh has been scheduled. */
+  async advance(ms = 1_000): Promise<void> {
+    this.#nowMs += ms;
+    for (const timer of [...this.#timers])
+      if (timer.dueMs <= this.#nowMs && this.#timers.delete(timer)) timer.run();
+    await until("the refresh has ended", () =>
+      [...this.#timers].some(({ dueMs }) => dueMs === this.#nowMs + 1_000),
+    );
+  }
+
+  connect(options: ConnectionOptions) {
+    return track(connect({ host: "127.0.0.1", port: this.#port, ...options }));
+  }
+
+  connectPlain(localAddress = "127.0.0.1"): Socket {
+    return track(connectTcp({ host: "127.0.0.1", port: this.#port, localAddress }));
+  }
+
+  serves(options: ConnectionOptions): Promise<boolean> {
+    return echoes(this.connect(options));
+  }
+}
+
+function track<T extends Socket>(socket: T): T {
+  onTestFinished(() => void socket.destroy());
+  return socket.on("error", () => {}).resume();
+}
+
+function echoes(socket: Socket): Promise<boolean> {
+  return new Promise((resolve) => {
+    if (socket.destroyed) return resolve(false);
+    socket.once("data", (bytes) => resolve(String(bytes) === "ping"));
+    socket.once("close", () => resolve(false)).write("ping");
+  });
+}
+
+describe("the certificate authority", () => {
+  it("has the same fingerprint in every release, although its certificates differ", async () => {
+    expect((await Authority.derive(new Uint8Array(32))).fingerprint).toBe("2394142133359fae");
+    const [first, second] = [await clientOf(KEY_A), await clientOf(KEY_A)];
+    expect(first.ca).not.toBe(second.ca);
+    expect(new X509Certificate(first.cert).verify(new X509Certificate(second.ca).publicKey)).toBe(
+      true,
+    );
+  });
+
+  it("does not exist for a client key or a cluster without a key", () => {
+    expect([toClientKey(KEY_A), OPEN_KEY].flatMap(authoritySecrets)).toEqual([]);
+  });
+
+  it.each(["open", "OPEN", toHex(OPEN_KEY.node!.secret)])(
+    "is not derived from a previous secret that anyone can compute (former %s)",
+    (former) => {
+      const parsed = parseKeyFile(`${formatKeyFile(KEY_A)}former ${former}\n`);
+      expect(parsed.ok && authoritySecrets(parsed.key).map(toHex)).toEqual([
+        toHex(KEY_A.node!.secret),
+      ]);
+    },
+  );
+
+  it("issues client certificates with which no server can pose", async () => {
+    const client = await clientOf(KEY_A);
+    const port = await new Port().start(() => client);
+    const [error] = await once(
+      port.connect({ ...client, checkServerIdentity: () => undefined }),
+      "error",
+    );
+    expect(error).toMatchObject({ code: "INVALID_PURPOSE" });
+  });
+});
+
+describe("TlsTerminator", () => {
+  const fromClientKey = async () =>
+    (await Authority.derive(KEY_A.client)).issueClient("root", Date.now());
+
+  describe.each(["TLSv1.2", "TLSv1.3"] as const)("with %s", (maxVersion) => {
+    it.each([
+      ["no certificate", "missing", () => Promise.resolve({})],
+      ["an expired certificate", "expired", () => clientOf(KEY_A, Date.now() - 3_654 * DAY_MS)],
+      ["a future certificate", "premature", () => clientOf(KEY_A, Date.now() + 2 * DAY_MS)],
+      ["another cluster's certificate", "foreign", () => clientOf(KEY_B)],
+      ["a certificate from the public secret", "foreign", () => clientOf(OPEN_KEY)],
+      ["a certificate from the client key", "foreign", fromClientKey],
+      ["a forged certificate", "forged", async () => forge(await clientOf(KEY_A))],
+      ["a server's certificate", "purpose", () => serverOf(KEY_A)],
+    ])("rejects a client with %s, and reports why", async (_, reason, issue) => {
+      const port = new Port();
+      port.key = withPreviousKey(KEY_A, OPEN_KEY);
+      await port.start();
+      const valid = await clientOf(KEY_A);
+      expect(await port.serves({ ...(await issue()), ca: valid.ca, maxVersion })).toBe(false);
+      expect(await port.serves({ ...valid, maxVersion })).toBe(true);
+      expect(port.rejections).toMatchObject([{ reason, client: "127.0.0.1" }]);
+    });
+
+    it("serves old and new clients in a rotation, and then shuts out only the old", async () => {
+      const port = await new Port().start();
+      const oldClient = { ...(await clientOf(KEY_A)), maxVersion };
+      const newClient = { ...(await clientOf(KEY_B)), maxVersion };
+      const first = port.connect(oldClient);
+      expect(await echoes(first)).toBe(true);
+
+      port.key = withPreviousKey(KEY_B, KEY_A);
+      await port.advance();
+      let session: Buffer | undefined;
+      const second = port.connect(oldClient).on("session", (ticket) => (session = ticket));
+      const sockets = [first, second, port.connect(newClient)];
+      expect(await Promise.all(sockets.map(echoes))).toEqual([true, true, true]);
+      const held = port.connectPlain();
+      await until("the held connection is accepted", () => port.accepted === 4);
+
+      port.key = KEY_B;
+      await port.advance();
+      expect(await Promise.all(sockets.map(echoes))).toEqual([false, false, true]);
+      await until("the unfinished handshake is closed", () => held.destroyed);
+      expect(await port.serves({ ...oldClient, rejectUnauthorized: false, session })).toBe(false);
+      expect(await port.serves(newClient)).toBe(true);
+    });
+  });
+
+  it("explains plain text to the client, sums up repeats, and ignores TCP probes", async () => {
+    const port = await new Port().start();
+    await once(port.connectPlain().end(), "close");
+    for (let count = 0; count < 20; count++) {
+      const socket = port.connectPlain();
+      socket.write("GET /health HTTP/1.1\r\n\r\n");
+      expect(String(await once(socket, "data"))).toMatch(/400 [^]*requires TLS/);
+    }
+    await port.advance(REPORT_INTERVAL_MS);
+    expect(port.rejections).toMatchObject([1, 19].map((count) => ({ reason: "plaintext", count })));
+  });
+
+  it("closes a handshake that stalls", async () => {
+    const port = await new Port().start();
+    const socket = port.connectPlain();
+    socket.write(Buffer.from([22, 3, 1, 2, 0]));
+    expect(await port.serves(await clientOf(KEY_A))).toBe(true);
+    await port.advance(HANDSHAKE_TIMEOUT_MS);
+    await until("the connection is closed", () => socket.destroyed);
+    expect(port.rejections).toMatchObject([{ reason: "timeout" }]);
+  });
+
+  it.runIf(process.platform === "linux")("lets a flood displace only itself", async () => {
+    const port = await new Port().start();
+    const slow = port.connectPlain();
+    await until("the slow client is accepted", () => port.accepted === 1);
+    const flood = Array.from({ length: MAX_HANDSHAKES + 9 }, () => port.connectPlain("127.0.0.2"));
+    await until("ten are closed", () => flood.filter(({ destroyed }) => destroyed).length === 10);
+    expect(await port.serves({ ...(await clientOf(KEY_A)), socket: slow })).toBe(true);
+    expect(port.rejections).toMatchObject([{ reason: "flood", client: "127.0.0.2" }]);
+  });
+
+  it("renews its certificate after 30 days and for a new name, and keeps its clients", async () => {
+    const port = await new Port().start();
+    const client = await clientOf(KEY_A);
+    const socket = port.connect(client);
+    expect(await echoes(socket)).toBe(true);
+    port.hosts = ["127.0.0.1", "etcd"];
+    await port.advance();
+    expect(await port.serves({ ...client, servername: "etcd" })).toBe(true);
+    for (const [days, certificates] of [
+      [29, 2],
+      [31, 3],
+    ] as const) {
+      port.clockErrorMs = days * DAY_MS;
+      await port.advance();
+      expect(port.events).toHaveLength(certificates);
+    }
+    expect(await echoes(socket)).toBe(true);
+  });
+
+  it.each([-20_000, 400])("recovers when a clock error of %i days is corrected", async (days) => {
+    const port = new Port();
+    port.clockErrorMs = days * DAY_MS;
+    await port.start();
+    expect(await port.serves(await clientOf(KEY_A))).toBe(false);
+    port.clockErrorMs = 0;
+    await port.advance();
+    expect(await port.serves(await clientOf(KEY_A))).toBe(true);
+  });
+
+  it("serves no client after its key was replaced by a client key", async () => {
+    const port = await new Port().start();
+    port.key = toClientKey(KEY_B);
+    await port.advance();
+    expect(await port.serves(await clientOf(KEY_A))).toBe(false);
+    expect(port.tls.problem).toMatch(/client key is not enough/);
+  });
+
+  it("keeps the previous files while the new ones are unusable, and reports each cause once", async () => {
+    const directory = temporaryDirectory("tls");
+    const [first, second] = [await serverOf(KEY_A), await serverOf(KEY_B)];
+    const port = await new Port().start(fileCredentials(writeCredentials(directory, first)));
+    const mistakes = [
+      [{ ca: "" }, /--tls-ca .* is empty/],
+      [{ ca: first.ca + second.ca.slice(0, 200) }, /--tls-ca .* not valid/],
+      [{ cert: "# none" }, /--tls-cert .* not valid/],
+      [{ key: second.key }, /is not the key of/],
+      // The runtime cannot parse every revocation list, which must not end the process.
+      [{ ca: "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n" }, /--tls-ca .* not valid/],
+      [await serverOf(KEY_A, Date.now() - 91 * DAY_MS), /expired at/],
+    ] as const;
+    for (const [files, message] of mistakes) {
+      writeCredentials(directory, { ...first, ...files });
+      await port.advance();
+      await port.advance();
+      expect(port.events.splice(1)).toMatchObject([
+        { message: expect.stringMatching(message), isServing: true },
+      ]);
+      expect(await port.serves(await clientOf(KEY_A))).toBe(true);
+    }
+    writeCredentials(directory, second);
+    await port.advance();
+    expect(await port.serves(await clientOf(KEY_B))).toBe(true);
+    port.clockErrorMs = 91 * DAY_MS;
+    expect(port.tls.problem).toMatch(/expired at/);
+  });
+});
+
+describe("the names of a port", () => {
+  const endpoint = { host: "0.0.0.0", port: 2379, advertised: [] };
+
+  it.each([
+    ["10.0.0.1 127.0.0.1 172.17.0.1", "https://10.0.0.1:2379"],
+    ["127.0.0.1 172.17.0.1", "https://172.17.0.1:2379"],
+    ["127.0.0.1", "https://127.0.0.1:2379"],
+  ])("replace the wildcard by the addresses that most clients can reach (%s)", (hosts, url) => {
+    expect(endpointUrls(endpoint, true, hosts.split(" "))).toEqual([url]);
+  });
+
+  it("include the advertised hosts, but no invalid host name", () => {
+    const advertised = ["https://etcd:1", "https://[fd00::1]:1"];
+    expect(certificateHosts({ ...endpoint, advertised }, "Ana's PC", ["10.0.0.1"]).join(" ")).toBe(
+      "etcd fd00::1 10.0.0.1 localhost 127.0.0.1",
+    );
+  });
+});
