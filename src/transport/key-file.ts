@@ -80,7 +80,7 @@ export function parseKeyFile(
       'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
     );
   const previousKey =
-    previousSecret === "open"
+    previousSecret.toLowerCase() === "open"
       ? unauthenticatedKey(cluster)
       : keyFromSecret(cluster, "key", fromHex(previousSecret));
   return { ok: true, key: withPreviousKey(key, previousKey) };
