@@ -6,9 +6,13 @@
 import type { Steps } from "../base/steps.ts";
 import type {
   AlarmRequest,
+  CampaignRequest,
+  CampaignResponse,
   CompactionRequest,
   DeleteRangeRequest,
   DeleteRangeResponse,
+  ElectionLeaderRequest,
+  ElectionLeaderResponse,
   EmptyResponse,
   LeaseGrantRequest,
   LeaseIdRequest,
@@ -16,14 +20,19 @@ import type {
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
   LeaseTtlResponse,
+  LockRequest,
+  LockResponse,
   MemberListResponse,
+  ProclaimRequest,
   PutRequest,
   PutResponse,
   RangeRequest,
   RangeResponse,
+  ResignRequest,
   StatusResponse,
   TxnRequest,
   TxnResponse,
+  UnlockRequest,
   WatchRequest,
   WatchResponse,
 } from "../protocol/kv/messages.ts";
@@ -75,6 +84,7 @@ export interface StreamHandler<Request> {
  * error is a bug. The byte arrays of a request must stay unchanged until the method has ended.
  */
 export interface EtcdApi {
+  readonly concurrency: ConcurrencyApi;
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse>;
   put(request: PutRequest, call: EtcdCall): Promise<PutResponse>;
   deleteRange(request: DeleteRangeRequest, call: EtcdCall): Promise<DeleteRangeResponse>;
@@ -99,4 +109,18 @@ export interface EtcdApi {
   defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;
   /** Resolves with null if the server can serve a read, and otherwise with the reason. */
   health(options: { readonly serializable: boolean }): Promise<string | null>;
+}
+
+/** The Lock and Election services. Their methods fail as those of {@link EtcdApi} do. */
+export interface ConcurrencyApi {
+  /** Waits for a lock. If the call is canceled or reaches its timeout, it leaves the queue. */
+  lock(request: LockRequest, call: EtcdCall): Promise<LockResponse>;
+  unlock(request: UnlockRequest, call: EtcdCall): Promise<EmptyResponse>;
+  /** Waits until the candidate leads, in the same way as `lock`. */
+  campaign(request: CampaignRequest, call: EtcdCall): Promise<CampaignResponse>;
+  proclaim(request: ProclaimRequest, call: EtcdCall): Promise<EmptyResponse>;
+  resign(request: ResignRequest, call: EtcdCall): Promise<EmptyResponse>;
+  leader(request: ElectionLeaderRequest, call: EtcdCall): Promise<ElectionLeaderResponse>;
+  /** Yields the current leader, if any, and then each new leader or value until the call ends. */
+  observe(request: ElectionLeaderRequest, call: EtcdCall): AsyncIterable<ElectionLeaderResponse>;
 }

@@ -47,6 +47,19 @@ export class ApiGate {
       watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),
       leaseKeepAlive: (stream, call) =>
         this.#forwardStream(stream, call, (to) => to.leaseKeepAlive(stream, call)),
+      concurrency: {
+        lock: (request, call) => forward(call, (to) => to.concurrency.lock(request, call)),
+        unlock: (request, call) => forward(call, (to) => to.concurrency.unlock(request, call)),
+        campaign: (request, call) => forward(call, (to) => to.concurrency.campaign(request, call)),
+        proclaim: (request, call) => forward(call, (to) => to.concurrency.proclaim(request, call)),
+        resign: (request, call) => forward(call, (to) => to.concurrency.resign(request, call)),
+        leader: (request, call) => forward(call, (to) => to.concurrency.leader(request, call)),
+        async *observe(request, call) {
+          yield* await forward(call, (to) =>
+            Promise.resolve(to.concurrency.observe(request, call)),
+          );
+        },
+      },
       health: (options) => this.#server?.health(options) ?? Promise.resolve(this.#refusal.message),
     };
   }

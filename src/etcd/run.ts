@@ -12,7 +12,7 @@ import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../i
 import { type Clock, sleep } from "../os/clock.ts";
 import { memoryLimitBytes } from "../os/memory.ts";
 import { localHosts } from "../os/host.ts";
-import { EtcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
 import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import { type ServiceEndpoint, endpointUrls } from "../service/endpoint.ts";
 import { ListenError } from "../service/listen.ts";
@@ -157,6 +157,8 @@ export class StoreService implements Service {
     this.#closing.abort();
     this.#options.tls?.close();
     await Promise.allSettled([this.#listening, this.#serving]);
+    // A waiting lock would otherwise take the end of its connection for a cancellation.
+    this.#server?.concurrency.interrupt(etcdError("stopped"));
     // The listener waits for the pending calls, so the server must run until it has closed.
     await this.#listener?.close();
     await this.#server?.close();

@@ -117,6 +117,26 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(await output(2, "lock abandoned echo acquired")).toBe("acquired\n");
   });
 
+  it("shares a lock with the Lock service, whose waiting call survives a restart", async () => {
+    const holder = start(1, "lock --ttl 600 shared");
+    await holder.waitForLine(/^shared\//);
+    const request = { name: btoa("shared"), lease: String(BigInt(`0x${await grant(600)}`)) };
+    const interrupted = etcd.server(3).post("lock/lock", request).catch(String);
+    await waitForKeys("shared/", 2);
+    const last = start(2, "lock --ttl 600 shared echo acquired");
+    await waitForKeys("shared/", 3);
+    await output(1, `compaction ${await revisionAfter("put other 1")}`);
+    await fixture.node(3).stop("SIGTERM");
+    expect(await interrupted).toContain("server stopped");
+    await fixture.restart(3);
+    await etcd.server(3).ready();
+    await holder.stop("SIGINT");
+    const { key } = await etcd.server(3).post<{ key: string }>("lock/lock", request);
+    expect(last.stdoutLines).toEqual([]);
+    await etcd.server(3).post("lock/unlock", { key });
+    await last.waitForLine(/^acquired$/);
+  });
+
   it("elects the next candidate when the leader resigns, and tells an observer", async () => {
     const first = start(1, "elect president ada");
     await first.waitForLine(/^ada$/);

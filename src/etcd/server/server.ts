@@ -71,6 +71,7 @@ import {
   validateRange,
   validateTxn,
 } from "../../protocol/kv/validation.ts";
+import { ConcurrencyServices } from "./concurrency.ts";
 import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { estimateTxnKeys, rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
@@ -132,6 +133,7 @@ interface OpenStream {
 export class EtcdServer implements EtcdApi {
   /** Resolves after `close`, and rejects with a `RaftError` if the replica stops by itself. */
   readonly stopped: Promise<void>;
+  readonly concurrency: ConcurrencyServices;
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #clusterId: bigint;
@@ -162,6 +164,7 @@ export class EtcdServer implements EtcdApi {
     this.#membership = new Membership(identity, client, replica, store, clock);
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
     this.#leaseTimers = new LeaseTimers(clock, replica, store);
+    this.concurrency = new ConcurrencyServices(this, store, clock);
     this.#polls = new WatchPolls(store, clock);
     this.#meter = options.meter ?? new RequestMeter(clock);
     this.#native = new NativeQueries({
@@ -176,6 +179,7 @@ export class EtcdServer implements EtcdApi {
     this.#leaderMonitor = new LeaderMonitor(replica, clock, () => {
       for (const stream of this.#streams)
         if (stream.requiresLeader) stream.end(etcdError("noLeader"));
+      this.concurrency.interrupt(etcdError("noLeader"), (call) => call.requiresLeader);
     });
     this.stopped = replica.closed.finally(() => this.#stop());
     this.stopped.catch(() => {});
@@ -525,11 +529,13 @@ export class EtcdServer implements EtcdApi {
     if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
     this.#watches.publish(events);
     this.#polls.publish(events);
+    this.concurrency.publish(events);
   }
 
   #stop(): void {
     this.#isStopped = true;
     for (const stream of this.#streams) stream.end(etcdError("stopped"));
+    this.concurrency.interrupt(etcdError("stopped"));
     this.#watches.close();
     this.#leaseTimers.close();
     this.#leaderMonitor.close();

@@ -4,8 +4,10 @@ import type { DescMessage, DescMethod } from "@bufbuild/protobuf";
 import { once } from "node:events";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
 import { EtcdError, etcdError, GRPC_STATUS, unsupportedError } from "../../protocol/kv/errors.ts";
+import { Election } from "../../protocol/kv/proto/election_pb.ts";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../protocol/kv/proto/etcd_pb.ts";
 import { Health, HealthResponse_Status } from "../../protocol/kv/proto/health_pb.ts";
+import { Lock } from "../../protocol/kv/proto/lock_pb.ts";
 import type { PlainOf } from "./codecs.ts";
 import { ServerStream } from "./server-stream.ts";
 
@@ -83,6 +85,27 @@ export const METHODS = {
     ["maintenance/defragment"],
     (api, request, call) => api.defragment(request, call),
   ),
+  lock: unary(Lock.method.lock, ["lock/lock"], (api, request, call) =>
+    api.concurrency.lock(request, call),
+  ),
+  unlock: unary(Lock.method.unlock, ["lock/unlock"], (api, request, call) =>
+    api.concurrency.unlock(request, call),
+  ),
+  campaign: unary(Election.method.campaign, ["election/campaign"], (api, request, call) =>
+    api.concurrency.campaign(request, call),
+  ),
+  proclaim: unary(Election.method.proclaim, ["election/proclaim"], (api, request, call) =>
+    api.concurrency.proclaim(request, call),
+  ),
+  resign: unary(Election.method.resign, ["election/resign"], (api, request, call) =>
+    api.concurrency.resign(request, call),
+  ),
+  leader: unary(Election.method.leader, ["election/leader"], (api, request, call) =>
+    api.concurrency.leader(request, call),
+  ),
+  observe: serverStreaming(Election.method.observe, ["election/observe"], (api, request, call) =>
+    api.concurrency.observe(request, call),
+  ),
   authStatus: unary(Auth.method.authStatus, ["auth/status"], async (api, request, call) => ({
     header: (await api.status(request, call)).header,
     authRevision: 1,
@@ -136,13 +159,6 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   [
     /^\/etcdserverpb\.Maintenance\/Downgrade$|^maintenance\/downgrade$/,
     unsupportedError("Downgrade", "To change the version, see 'raft help operations'."),
-  ],
-  [
-    /^\/v3lockpb\.Lock\/|^\/v3electionpb\.Election\/|^(lock|election)\//,
-    unsupportedError(
-      "the Lock and Election services",
-      "Use 'raft lock', or a client that builds locks from leases and transactions, as 'etcdctl lock' does.",
-    ),
   ],
 ];
 

@@ -66,6 +66,15 @@ export class FakeEtcdApi implements EtcdApi {
   readonly status = this.#unary("status");
   readonly alarm = this.#unary("alarm");
   readonly defragment = this.#unary("defragment");
+  readonly concurrency = {
+    lock: this.#unary("lock"),
+    unlock: this.#unary("unlock"),
+    campaign: this.#unary("campaign"),
+    proclaim: this.#unary("proclaim"),
+    resign: this.#unary("resign"),
+    leader: this.#unary("leader"),
+    observe: this.#serverStreaming("observe"),
+  };
 
   watch(stream: ResponseStream<never>, call: EtcdCall): FakeStreamHandler {
     const handler = new FakeStreamHandler(stream, call);
@@ -80,6 +89,13 @@ export class FakeEtcdApi implements EtcdApi {
 
   health({ serializable }: { serializable: boolean }): Promise<string | null> {
     return Promise.resolve(serializable ? null : this.healthProblem);
+  }
+
+  #serverStreaming(method: string): (request: unknown, call: EtcdCall) => AsyncIterable<never> {
+    const respond = this.#unary(method);
+    return async function* (request, call) {
+      yield await respond(request, call);
+    };
   }
 
   #unary(method: string): (request: unknown, call: EtcdCall) => Promise<never> {

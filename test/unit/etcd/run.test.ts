@@ -24,6 +24,7 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
       close: async () => {},
       usage: () => stub({}),
       hasLeader: true,
+      concurrency: stub({ interrupt: () => {} }),
       handleNative: async (body) => body,
     });
   });

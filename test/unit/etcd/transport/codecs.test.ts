@@ -51,7 +51,7 @@ describe("the message definitions", () => {
 
   it.each(
     Object.values<Method>(METHODS)
-      .filter(({ grpcPath }) => !/Health|AuthStatus/.test(grpcPath))
+      .filter(({ grpcPath }) => !/Health|AuthStatus|Lock|Election/.test(grpcPath))
       .map((method) => [method.grpcPath.replace("/etcdserverpb.", ""), method] as const),
   )("match those of the npm client for %s", (name, method) => {
     const definition = definitionOf(name as MethodName);

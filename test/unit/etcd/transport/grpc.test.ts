@@ -124,8 +124,6 @@ describe("a unary gRPC call", () => {
     ["Maintenance/MoveLeader", 12, "raft transfer-leader"],
     ["Maintenance/HashKV", 12, "raft verify"],
     ["Maintenance/Downgrade", 12, "raft help operations"],
-    ["/v3lockpb.Lock/Lock", 12, "raft lock"],
-    ["/v3electionpb.Election/Campaign", 12, "raft lock"],
     ["KV/Other", 12, "unknown method"],
   ])("rejects %s with the status %i", async (method, status, text) => {
     const fixture = await TransportFixture.start();

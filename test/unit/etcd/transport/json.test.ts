@@ -75,7 +75,6 @@ describe("a unary JSON call", () => {
     ["/v2/keys/a", "", 404, "does not support the v2 API"],
     ["/v3/auth/authenticate", "{}", 400, "etcdserver: authentication is not enabled"],
     ["/v3/cluster/member/add", "{}", 501, "raft members"],
-    ["/v3/lock/lock", "{}", 501, "raft lock"],
   ])("rejects %s with the body '%s'", async (path, body, status, text) => {
     const fixture = await TransportFixture.start();
     expect(await fixture.post(path, body)).toEqual({ status, text: expect.stringContaining(text) });

@@ -1,0 +1,328 @@
+/**
+ * Implements etcd's Lock and Election services. Both use the keys of etcd's Go package
+ * `concurrency`, so they exclude clients that lock by themselves, such as `etcdctl lock`:
+ *
+ *     NAME/LEASE    one key for each contender, attached to its lease, whose ID is in hexadecimal
+ *
+ * The key with the lowest create revision holds the lock or leads. Every other contender waits for
+ * the deletion of the key before its own. The queue is therefore in the store, and a client that
+ * repeats its call with the same lease, on any server, keeps its position.
+ */
+
+import type { Clock } from "../../os/clock.ts";
+import { EMPTY_COMPARE, EMPTY_RANGE } from "../../protocol/kv/commands.ts";
+import { deadlineError, EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
+import { compareBytes, type KeyInterval, NO_BYTES, toInterval } from "../../protocol/kv/keys.ts";
+import {
+  type CampaignRequest,
+  type CampaignResponse,
+  COMPARE_TARGET,
+  type ElectionLeaderRequest,
+  type ElectionLeaderResponse,
+  type EmptyResponse,
+  type KeyRange,
+  type KeyValue,
+  type LeaderKey,
+  type LeaseId,
+  type LockRequest,
+  type LockResponse,
+  type ProclaimRequest,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResignRequest,
+  type ResponseHeader,
+  SORT_ORDER,
+  SORT_TARGET,
+  type TxnResponse,
+  type UnlockRequest,
+} from "../../protocol/kv/messages.ts";
+import type { ConcurrencyApi, EtcdApi, EtcdCall } from "../api.ts";
+import type { Store } from "../store/store.ts";
+import type { RevisionEvents } from "../store/writes.ts";
+import { DEFAULT_CALL } from "./failures.ts";
+import { IntervalIndex } from "./interval-index.ts";
+
+/** The TTL of the lease that a contender gets if its request names none, as in etcd. */
+const DEFAULT_TTL_SECONDS = 60;
+/** The number of changes that an observer may leave unread. Beyond that, it misses the oldest. */
+export const MAX_UNREAD_CHANGES = 64;
+
+// Clients recognize these errors by etcd's texts.
+const KEY_LOST = new EtcdError(GRPC_STATUS.unknown, "mutex: session is expired");
+const NOT_LEADER = new EtcdError(GRPC_STATUS.unknown, "election: not leader");
+const NO_LEADER = new EtcdError(GRPC_STATUS.unknown, "election: no leader");
+const MISSING_LEADER = new EtcdError(GRPC_STATUS.unknown, '"leader" field must be provided');
+
+/** The methods on which the two services are built. */
+type KeyApi = Pick<EtcdApi, "range" | "txn" | "leaseGrant">;
+
+/** A function to call after each command that changes a key in an interval. */
+interface Subscription extends KeyInterval {
+  readonly onChange: () => void;
+}
+
+/** A call that may wait without a limit. */
+interface Waiter {
+  readonly call: EtcdCall;
+  /** The error with which the call must end, or null. */
+  failure: EtcdError | null;
+  /** True if the client has given up, as opposed to the server. */
+  isAbandoned: boolean;
+  /** Ends the current wait. */
+  wake: () => void;
+  readonly close: () => void;
+}
+
+/** The Lock and Election services of one server. */
+export class ConcurrencyServices implements ConcurrencyApi {
+  readonly #api: KeyApi;
+  readonly #store: Pick<Store, "range" | "revision">;
+  readonly #clock: Clock;
+  readonly #subscriptions = new IntervalIndex<Subscription>();
+  readonly #waiters = new Set<Waiter>();
+
+  constructor(api: KeyApi, store: Pick<Store, "range" | "revision">, clock: Clock) {
+    this.#api = api;
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  async lock(request: LockRequest, call: EtcdCall): Promise<LockResponse> {
+    const { header, leader } = await this.#acquire(request, null, call);
+    return { header, key: leader.key };
+  }
+
+  async unlock({ key }: UnlockRequest, call: EtcdCall): Promise<EmptyResponse> {
+    const request = { compare: [], success: [deleteOp(key)], failure: [] };
+    const { header } = await this.#api.txn(request, call).catch(rethrowLikeEtcd);
+    return { header };
+  }
+
+  campaign(request: CampaignRequest, call: EtcdCall): Promise<CampaignResponse> {
+    return this.#acquire(request, request.value, call);
+  }
+
+  async proclaim({ leader, value }: ProclaimRequest, call: EtcdCall): Promise<EmptyResponse> {
+    if (leader === null) throw MISSING_LEADER;
+    const put = putOp(leader.key, value, await this.#ensureLease(leader.lease, call));
+    const { header, succeeded } = await this.#ifCreatedAt(leader, [put], call);
+    if (!succeeded) throw NOT_LEADER;
+    return { header };
+  }
+
+  async resign({ leader }: ResignRequest, call: EtcdCall): Promise<EmptyResponse> {
+    if (leader === null) throw MISSING_LEADER;
+    const { header } = await this.#ifCreatedAt(leader, [deleteOp(leader.key)], call);
+    return { header };
+  }
+
+  async leader({ name }: ElectionLeaderRequest, call: EtcdCall): Promise<ElectionLeaderResponse> {
+    const { header, kvs } = await this.#api.range(firstContender(name), call);
+    if (kvs.length === 0) throw NO_LEADER;
+    return { header, kv: kvs[0]! };
+  }
+
+  async *observe(
+    { name }: ElectionLeaderRequest,
+    call: EtcdCall,
+  ): AsyncGenerator<ElectionLeaderResponse> {
+    const first = firstContender(name);
+    const waiter = this.#openWaiter(call);
+    const unread: ElectionLeaderResponse[] = [];
+    let latest: KeyValue | undefined;
+    let unsubscribe = (): void => {};
+    try {
+      // This linearizable read keeps a lagging server from reporting a former leader.
+      const { header } = await this.#api.range(first, call);
+      const onChange = (): void => {
+        const kv = this.#find(first);
+        if (kv === undefined || (latest !== undefined && isSameVersion(kv, latest))) return;
+        latest = kv;
+        unread.push({ header: { ...header, revision: this.#store.revision }, kv });
+        if (unread.length > MAX_UNREAD_CHANGES) unread.shift();
+        waiter.wake();
+      };
+      unsubscribe = this.#subscribe([first], onChange);
+      onChange();
+      while (waiter.failure === null) {
+        if (unread.length > 0) yield unread.shift()!;
+        else await untilWoken(waiter);
+      }
+      throw waiter.failure;
+    } finally {
+      unsubscribe();
+      waiter.close();
+    }
+  }
+
+  /** Wakes the calls that the events of one command concern. */
+  publish(events: RevisionEvents): void {
+    if (this.#waiters.size === 0) return;
+    for (const { onChange } of this.#subscriptions.concernedBy(events)) onChange();
+  }
+
+  /** Fails the selected calls that are waiting. Their keys stay, so that their clients can
+   *  retry. */
+  interrupt(error: EtcdError, isSelected: (call: EtcdCall) => boolean = () => true): void {
+    for (const waiter of this.#waiters) if (isSelected(waiter.call)) fail(waiter, error, false);
+  }
+
+  /**
+   * Joins a queue, and resolves when the key is the first.
+   *
+   * @param value - The value of a candidate in an election, or null for a lock.
+   */
+  async #acquire(
+    { name, lease: requestedLease }: LockRequest,
+    value: Uint8Array | null,
+    call: EtcdCall,
+  ): Promise<{ header: ResponseHeader; leader: LeaderKey }> {
+    const waiter = this.#openWaiter(call);
+    // The writes outlast the client's deadline, because the server must know what to undo.
+    const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader };
+    try {
+      const lease = await this.#ensureLease(requestedLease, innerCall);
+      const key = withSuffix(name, `/${lease.toString(16)}`);
+      const put = putOp(key, value ?? NO_BYTES, lease);
+      const joined = await this.#ifCreatedAt({ key, rev: 0 }, [put], innerCall);
+      const existing = joined.responses[0]!.responseRange?.kvs[0];
+      const leader = { name, key, lease, rev: existing?.createRevision ?? joined.header.revision };
+      if (existing !== undefined && value !== null && compareBytes(existing.value, value) !== 0)
+        await this.proclaim({ leader, value }, innerCall);
+
+      const hasWaited = await this.#waitForTurn(leader, waiter);
+      // The lease may have expired, also in a command that this server has not applied yet.
+      const needsCheck = waiter.failure === null && (hasWaited || !this.#exists(leader));
+      const check = needsCheck ? await this.#ifCreatedAt(leader, [], innerCall) : null;
+      // A repeated call that is abandoned must not release what an earlier call has acquired.
+      if (waiter.isAbandoned && (hasWaited || joined.succeeded))
+        await this.resign({ leader }, DEFAULT_CALL);
+      if (waiter.failure !== null) throw waiter.failure;
+      if (check?.succeeded === false) throw value === null ? KEY_LOST : NOT_LEADER;
+      // As in etcd, a lock reports the revision of its acquisition, and a campaign that of its
+      // entry.
+      return { header: (value === null ? (check ?? joined) : joined).header, leader };
+    } finally {
+      waiter.close();
+    }
+  }
+
+  /**
+   * Waits until a key is the first or is deleted, or until its call must end.
+   *
+   * @returns False if the key had no predecessor.
+   */
+  async #waitForTurn(own: LeaderKey, waiter: Waiter): Promise<boolean> {
+    const order = { sortOrder: SORT_ORDER.descend, maxCreateRevision: own.rev - 1 };
+    const lastEarlier = { ...firstContender(own.name), ...order };
+    for (let hasWaited = false; ; hasWaited = true) {
+      const predecessor = this.#find(lastEarlier);
+      if (predecessor === undefined) return hasWaited;
+      if (waiter.failure !== null || !this.#exists(own)) return true;
+      const keys = [oneKey(predecessor.key), oneKey(own.key)];
+      const unsubscribe = this.#subscribe(keys, () => waiter.wake());
+      await untilWoken(waiter);
+      unsubscribe();
+    }
+  }
+
+  #openWaiter(call: EtcdCall): Waiter {
+    const { signal, timeoutMs } = call;
+    const cancel = (): void => fail(waiter, signal!.reason as EtcdError, true);
+    const expire = (): void => fail(waiter, deadlineError(), true);
+    const cancelTimer = timeoutMs === null ? null : this.#clock.after(timeoutMs, expire);
+    const close = (): void => {
+      cancelTimer?.();
+      signal?.removeEventListener("abort", cancel);
+      this.#waiters.delete(waiter);
+    };
+    const waiter: Waiter = { call, failure: null, isAbandoned: false, wake: () => {}, close };
+    this.#waiters.add(waiter);
+    signal?.addEventListener("abort", cancel);
+    if (signal?.aborted) cancel();
+    return waiter;
+  }
+
+  /** Returns a function that ends the subscription. */
+  #subscribe(ranges: readonly KeyRange[], onChange: () => void): () => void {
+    const subscriptions = ranges.map((range) => ({ ...toInterval(range), onChange }));
+    for (const each of subscriptions) this.#subscriptions.add(each);
+    return () => subscriptions.forEach((each) => this.#subscriptions.delete(each));
+  }
+
+  /** Returns the first result of a range in this server's store, without asking the leader. */
+  #find(request: RangeRequest): KeyValue | undefined {
+    // A range at the current revision cannot fail.
+    return (this.#store.range(request) as RangeResponse).kvs[0];
+  }
+
+  #exists({ key, rev }: LeaderKey): boolean {
+    return this.#find(oneKey(key))?.createRevision === rev;
+  }
+
+  /** Runs operations if a key was created at `rev`, where 0 means never. Otherwise reads the
+   *  key. */
+  #ifCreatedAt(
+    { key, rev }: Pick<LeaderKey, "key" | "rev">,
+    success: RequestOp[],
+    call: EtcdCall,
+  ): Promise<TxnResponse> {
+    const compare = [{ ...EMPTY_COMPARE, key, target: COMPARE_TARGET.create, createRevision: rev }];
+    const failure = [{ requestRange: oneKey(key) }];
+    return this.#api.txn({ compare, success, failure }, call).catch(rethrowLikeEtcd);
+  }
+
+  async #ensureLease(id: LeaseId, call: EtcdCall): Promise<LeaseId> {
+    return id === 0n ? (await this.#api.leaseGrant({ id, ttl: DEFAULT_TTL_SECONDS }, call)).id : id;
+  }
+}
+
+function fail(waiter: Waiter, error: EtcdError, isAbandoned: boolean): void {
+  if (waiter.failure !== null) return;
+  waiter.failure = error;
+  waiter.isAbandoned = isAbandoned;
+  waiter.wake();
+}
+
+function untilWoken(waiter: Waiter): Promise<void> {
+  return new Promise((resolve) => (waiter.wake = resolve));
+}
+
+/** Throws the error of an invalid request with the status "unknown", as these services do in
+ *  etcd. */
+function rethrowLikeEtcd(error: unknown): never {
+  const isInvalid =
+    error instanceof EtcdError &&
+    (error.status === GRPC_STATUS.notFound || error.status === GRPC_STATUS.invalidArgument);
+  throw isInvalid ? new EtcdError(GRPC_STATUS.unknown, error.message) : error;
+}
+
+function firstContender(name: Uint8Array): RangeRequest {
+  // The character "0" follows "/".
+  const range = { key: withSuffix(name, "/"), rangeEnd: withSuffix(name, "0") };
+  const order = { sortTarget: SORT_TARGET.create, sortOrder: SORT_ORDER.ascend };
+  return { ...EMPTY_RANGE, ...range, ...order, limit: 1 };
+}
+
+function withSuffix(name: Uint8Array, suffix: string): Uint8Array {
+  return Buffer.concat([name, Buffer.from(suffix)]);
+}
+
+function isSameVersion(a: KeyValue, b: KeyValue): boolean {
+  return a.modRevision === b.modRevision && compareBytes(a.key, b.key) === 0;
+}
+
+function oneKey(key: Uint8Array): RangeRequest {
+  return { ...EMPTY_RANGE, key };
+}
+
+function putOp(key: Uint8Array, value: Uint8Array, lease: LeaseId): RequestOp {
+  return {
+    requestPut: { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false },
+  };
+}
+
+function deleteOp(key: Uint8Array): RequestOp {
+  return { requestDeleteRange: { key, rangeEnd: NO_BYTES, prevKv: false } };
+}

@@ -1,0 +1,106 @@
+/** Tests the Lock and Election services under faults. The comparison with etcd tests the rest. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { MAX_UNREAD_CHANGES } from "../../src/etcd/server/concurrency.ts";
+import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/etcd/server/failures.ts";
+import { deadlineError } from "../../src/protocol/kv/errors.ts";
+import {
+  LEADER_CALL,
+  outcomeOf,
+  SimulatedEtcdFixture,
+  type SimulatedServer,
+} from "../support/etcd/simulated-etcd-fixture.ts";
+import { bytes, formatKvs } from "../support/etcd/store-fixture.ts";
+
+const name = bytes("m");
+
+let etcd: SimulatedEtcdFixture;
+let server: SimulatedServer;
+let other: SimulatedServer;
+
+const wait = <T>(promise: Promise<T>): Promise<T> => etcd.sim.wait(promise);
+
+// Lease 1 holds the lock, and leases 2 and 3 are unused.
+beforeEach(async () => {
+  etcd = await SimulatedEtcdFixture.start();
+  [server, other] = [await etcd.startServer(), await etcd.startServer()];
+  for (const id of [1n, 2n, 3n]) await wait(server.api.leaseGrant({ id, ttl: 600 }, DEFAULT_CALL));
+  expect((await lock(server, 1n)).outcome).toBe("ok");
+});
+
+async function lock({ api }: SimulatedServer, lease: bigint, call = DEFAULT_CALL) {
+  const attempt = { outcome: "waiting" };
+  void outcomeOf(api.concurrency.lock({ name, lease }, call)).then(
+    (text) => (attempt.outcome = text),
+  );
+  await etcd.sim.runFor(500);
+  return attempt;
+}
+
+async function revoke(id: bigint): Promise<void> {
+  await wait(server.api.leaseRevoke({ id }, DEFAULT_CALL));
+  await etcd.sim.runFor(500);
+}
+
+describe("a waiting Lock call", () => {
+  it("outlasts the limit of other calls, and an election", async () => {
+    const waiter = await lock(other, 2n);
+    etcd.sim.scenario.leader()!.kill();
+    await etcd.sim.runFor(2 * MAX_CLUSTER_WAIT_MS);
+    expect(waiter.outcome).toBe("waiting");
+    await revoke(1n);
+    expect(waiter.outcome).toBe("ok");
+  });
+
+  it("fails when its lease ends, which does not give its successor the lock", async () => {
+    const [second, third] = [await lock(other, 2n), await lock(other, 3n)];
+    await revoke(2n);
+    expect([second.outcome, third.outcome]).toEqual(["2 mutex: session is expired", "waiting"]);
+  });
+
+  it("is not granted by a lagging server if its lease has ended after the holder's", async () => {
+    const waiter = await lock(other, 2n);
+    etcd.sim.isolate(other);
+    await revoke(1n);
+    await revoke(2n);
+    etcd.sim.isolate(other, "heal");
+    await etcd.sim.runFor(5_000);
+    expect(waiter.outcome).toBe("2 mutex: session is expired");
+  });
+
+  it.each([1, 200])("leaves the queue at a deadline of %d ms", async (timeoutMs) => {
+    const waiter = await lock(other, 2n, { ...DEFAULT_CALL, timeoutMs });
+    expect(waiter.outcome).toBe("4 context deadline exceeded");
+    expect(await etcd.list(server)).toEqual(["m/1="]);
+  });
+
+  it("does not release the lock if the holder repeats its call and cancels that", async () => {
+    await lock(other, 1n, { ...DEFAULT_CALL, signal: AbortSignal.abort(deadlineError()) });
+    expect(await etcd.list(server)).toEqual(["m/1="]);
+  });
+
+  it("keeps its position if it fails because its server has no leader", async () => {
+    const [second, third] = [await lock(other, 2n, LEADER_CALL), await lock(other, 3n)];
+    etcd.sim.isolate(other);
+    await etcd.sim.runFor(5_000);
+    expect(second.outcome).toBe("14 etcdserver: no leader");
+    etcd.sim.isolate(other, "heal");
+    const repeated = await lock(server, 2n);
+    await etcd.sim.runFor(5_000);
+    await revoke(1n);
+    expect([repeated.outcome, third.outcome]).toEqual(["ok", "waiting"]);
+  });
+});
+
+describe("an observer", () => {
+  it("misses only the oldest values if it does not read, and ends with its server", async () => {
+    const changes = server.api.concurrency.observe({ name }, DEFAULT_CALL);
+    const next = async () => formatKvs([(await wait(changes.next())).value.kv])[0];
+    expect(await next()).toBe("m/1=");
+    for (let i = 0; i <= MAX_UNREAD_CHANGES; i++) await etcd.put(server, "m/1", String(i));
+    for (let i = 1; i <= MAX_UNREAD_CHANGES; i++) expect(await next()).toBe(`m/1=${i}`);
+    const pending = outcomeOf(changes.next());
+    await wait(server.api.close());
+    expect(await pending).toBe("14 etcdserver: server stopped");
+  });
+});
