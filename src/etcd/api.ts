@@ -14,6 +14,8 @@ import type {
   ElectionLeaderRequest,
   ElectionLeaderResponse,
   EmptyResponse,
+  HashKvRequest,
+  HashKvResponse,
   LeaseGrantRequest,
   LeaseIdRequest,
   LeaseLeasesResponse,
@@ -104,6 +106,7 @@ export interface EtcdApi {
   leaseLeases(request: object, call: EtcdCall): Promise<LeaseLeasesResponse>;
   memberList(request: object, call: EtcdCall): Promise<MemberListResponse>;
   status(request: object, call: EtcdCall): Promise<StatusResponse>;
+  hashKv(request: HashKvRequest, call: EtcdCall): Promise<HashKvResponse>;
   alarm(request: AlarmRequest, call: EtcdCall): Promise<EmptyResponse>;
   /** Writes a snapshot, which lets the cluster trim its log. */
   defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;

@@ -42,6 +42,7 @@ export class ApiGate {
       leaseLeases: (request, call) => forward(call, (server) => server.leaseLeases(request, call)),
       memberList: (request, call) => forward(call, (server) => server.memberList(request, call)),
       status: (request, call) => forward(call, (server) => server.status(request, call)),
+      hashKv: (request, call) => forward(call, (server) => server.hashKv(request, call)),
       alarm: (request, call) => forward(call, (server) => server.alarm(request, call)),
       defragment: (request, call) => forward(call, (server) => server.defragment(request, call)),
       watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),

@@ -182,6 +182,19 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(await output(1, "alarm disarm")).toBe("");
   });
 
+  it("reports the same hash on all servers, and another one after a write", async () => {
+    const hashesAfter = async (line: string) => {
+      const text = await output(1, `endpoint hashkv --cluster --rev ${await revisionAfter(line)}`);
+      return text
+        .trim()
+        .split("\n")
+        .map((row) => row.split(", ")[1]);
+    };
+    const [hash, ...others] = await hashesAfter("put hashed 1");
+    expect(others).toEqual([hash, hash]);
+    expect(await hashesAfter("put hashed 2")).not.toContain(hash);
+  });
+
   it("defragments", async () => {
     expect(await output(1, "defrag")).toContain("Finished defragmenting");
   });
@@ -200,7 +213,6 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
     ["member remove 1", "raft members"],
     ["snapshot save snapshot.db", "raft backup"],
-    ["endpoint hashkv", "raft verify"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {
     const { code, stderr } = await run(1, line);
     expect(stderr).toContain(`'${advice}'`);

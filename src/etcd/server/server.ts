@@ -23,6 +23,8 @@ import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
   EmptyResponse,
+  HashKvRequest,
+  HashKvResponse,
   LeaseGrantRequest,
   LeaseIdRequest,
   LeaseLeasesResponse,
@@ -73,6 +75,7 @@ import {
 } from "../../protocol/kv/validation.ts";
 import { ConcurrencyServices } from "./concurrency.ts";
 import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
+import { hashHistory } from "./hash.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { estimateTxnKeys, rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
@@ -373,6 +376,14 @@ export class EtcdServer implements EtcdApi {
       };
     };
     return this.#read(select, call, true);
+  }
+
+  async hashKv({ revision }: HashKvRequest, call: EtcdCall): Promise<HashKvResponse> {
+    // Catch up if that is possible, so that a server that merely lags does not look diverged.
+    await this.#read(() => ({ header: this.#header() }), call, !this.hasLeader);
+    const steps = hashHistory(this.#store, revision);
+    const bytes = this.#store.usage().keys * READ_BYTES_PER_KEY;
+    return this.#respond(await (call.runLarge?.(bytes, steps) ?? runToCompletion(steps)));
   }
 
   async alarm({ action }: AlarmRequest, call: EtcdCall): Promise<EmptyResponse> {

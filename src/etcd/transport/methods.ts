@@ -77,6 +77,12 @@ export const METHODS = {
   status: unary(Maintenance.method.status, ["maintenance/status"], (api, request, call) =>
     api.status(request, call),
   ),
+  hashKv: unary(Maintenance.method.hashKV, ["maintenance/hashkv"], (api, request, call) =>
+    api.hashKv(request, call),
+  ),
+  hash: unary(Maintenance.method.hash, ["maintenance/hash"], (api, _request, call) =>
+    api.hashKv({ revision: 0 }, call),
+  ),
   alarm: unary(Maintenance.method.alarm, ["maintenance/alarm"], (api, request, call) =>
     api.alarm(request, call),
   ),
@@ -148,13 +154,6 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   [
     /^\/etcdserverpb\.Maintenance\/MoveLeader$|^maintenance\/transfer-leadership$/,
     unsupportedError("MoveLeader", "Use 'raft transfer-leader' instead."),
-  ],
-  [
-    /^\/etcdserverpb\.Maintenance\/Hash(KV)?$|^maintenance\/hash(kv)?$/,
-    unsupportedError(
-      "Hash and HashKV",
-      "To check a node's data for corruption, use 'raft verify'.",
-    ),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Downgrade$|^maintenance\/downgrade$/,

@@ -64,6 +64,7 @@ export class FakeEtcdApi implements EtcdApi {
   readonly leaseLeases = this.#unary("leaseLeases");
   readonly memberList = this.#unary("memberList");
   readonly status = this.#unary("status");
+  readonly hashKv = this.#unary("hashKv");
   readonly alarm = this.#unary("alarm");
   readonly defragment = this.#unary("defragment");
   readonly concurrency = {

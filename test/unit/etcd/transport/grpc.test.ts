@@ -122,7 +122,6 @@ describe("a unary gRPC call", () => {
     ["Cluster/MemberAdd", 12, "raft members"],
     ["Maintenance/Snapshot", 12, "raft backup"],
     ["Maintenance/MoveLeader", 12, "raft transfer-leader"],
-    ["Maintenance/HashKV", 12, "raft verify"],
     ["Maintenance/Downgrade", 12, "raft help operations"],
     ["KV/Other", 12, "unknown method"],
   ])("rejects %s with the status %i", async (method, status, text) => {
