@@ -31,6 +31,7 @@ import type {
   RangeRequest,
   RangeResponse,
   ResignRequest,
+  Revision,
   StatusResponse,
   TxnRequest,
   TxnResponse,
@@ -38,6 +39,7 @@ import type {
   WatchRequest,
   WatchResponse,
 } from "../protocol/kv/messages.ts";
+import type { StoreUsage } from "../protocol/status-report.ts";
 
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
 export const ETCD_VERSION = "3.5.30";
@@ -110,8 +112,25 @@ export interface EtcdApi {
   alarm(request: AlarmRequest, call: EtcdCall): Promise<EmptyResponse>;
   /** Writes a snapshot, which lets the cluster trim its log. */
   defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;
+  /** Resolves with the values for `/metrics`, or with null while the store is not loaded. */
+  metrics(): Promise<ServerMetrics | null>;
   /** Resolves with null if the server can serve a read, and otherwise with the reason. */
   health(options: { readonly serializable: boolean }): Promise<string | null>;
+}
+
+/** The state of one server, as far as its replica has applied the log. */
+export interface ServerMetrics extends Pick<
+  StoreUsage,
+  "dataBytes" | "quotaBytes" | "keys" | "watches"
+> {
+  readonly memberId: bigint;
+  /** The member ID of the leader, or 0 if there is none. */
+  readonly leaderId: bigint;
+  readonly leaderChanges: number;
+  readonly appliedIndex: number;
+  readonly revision: Revision;
+  /** The oldest revision that can be read, or -1 before the first compaction. */
+  readonly compactRevision: Revision;
 }
 
 /** The Lock and Election services. Their methods fail as those of {@link EtcdApi} do. */

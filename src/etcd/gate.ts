@@ -61,6 +61,7 @@ export class ApiGate {
           );
         },
       },
+      metrics: () => this.#server?.metrics() ?? Promise.resolve(null),
       health: (options) => this.#server?.health(options) ?? Promise.resolve(this.#refusal.message),
     };
   }

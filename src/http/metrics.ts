@@ -3,13 +3,14 @@
  * docs/metrics.md lists the same metrics.
  */
 
-import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
+import { Counter, Gauge, Registry } from "prom-client";
 import type { Histogram } from "../base/histogram.ts";
 import { lagOf } from "../client/status-rows.ts";
 import { storeUsageOf } from "../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../node/types.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
+import { type HistogramSeries, RecordedHistogram } from "../service/recorded-histogram.ts";
 import type { ParentStatus } from "./parent-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */
@@ -344,9 +345,6 @@ type Sample = readonly [labelValue: string, value: number];
  */
 type Samples = number | Readonly<Record<string, readonly Sample[]>>;
 
-/** The labels and the values of one series of a histogram. */
-type HistogramSeries = readonly [labels: Readonly<Record<string, string>>, milliseconds: Histogram];
-
 /** Builds the registry for one scrape. It adds the prefix `raft_` to every name. */
 class MetricsBuilder {
   readonly registry = new Registry();
@@ -371,41 +369,5 @@ class MetricsBuilder {
     if (typeof samples === "number") metric.inc(samples);
     for (const [label, values] of Object.entries(labeled))
       for (const [labelValue, value] of values) metric.inc({ [label]: labelValue }, value);
-  }
-}
-
-/**
- * A Prometheus histogram that exports buckets that the node has already counted. prom-client has no
- * API for setting bucket counts.
- */
-class RecordedHistogram extends PrometheusHistogram {
-  readonly #description: { readonly name: string; readonly help: string };
-  readonly #series: readonly HistogramSeries[];
-
-  constructor(name: string, help: string, series: readonly HistogramSeries[]) {
-    super({ name, help, registers: [] });
-    this.#description = { name, help };
-    this.#series = series;
-  }
-
-  /** Returns the cumulative buckets, the sum and the count. The registry calls this method. */
-  getForPromString(): Record<string, unknown> {
-    const values = this.#series.flatMap((series) => this.#valuesOf(series));
-    return { ...this.#description, type: "histogram", values };
-  }
-
-  #valuesOf([seriesLabels, { bounds, counts, sum }]: HistogramSeries): Record<string, unknown>[] {
-    const valueOf = (suffix: string, value: number, labels = {}): Record<string, unknown> => ({
-      metricName: `${this.#description.name}_${suffix}`,
-      labels: { ...seriesLabels, ...labels },
-      value,
-    });
-    let count = 0;
-    const buckets = counts.map((inBucket, bucket) => {
-      const bound = bounds[bucket];
-      count += inBucket;
-      return valueOf("bucket", count, { le: bound === undefined ? "+Inf" : bound / 1_000 });
-    });
-    return [...buckets, valueOf("sum", sum / 1_000), valueOf("count", count)];
   }
 }

@@ -1,9 +1,11 @@
 /** Runs etcd's own command-line client, and thereby its Go library, against three real nodes. */
+import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/index.ts";
 import { ProcessFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { type EtcdCluster, startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
+import { hasPromtool, promtool } from "../support/http/promtool.ts";
 import { checkInstalled } from "../support/programs.ts";
 
 const skipReason = checkInstalled(ETCDCTL, "etcd-client");
@@ -193,6 +195,19 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     const [hash, ...others] = await hashesAfter("put hashed 1");
     expect(others).toEqual([hash, hash]);
     expect(await hashesAfter("put hashed 2")).not.toContain(hash);
+  });
+
+  it("is counted in /metrics, which passes promtool and is described in the guide", async () => {
+    await run(1, "lease revoke 1");
+    const text = await (await fetch(`${etcd.server(1).url}/metrics`)).text();
+    expect(text).toContain(
+      'grpc_server_handled_total{grpc_code="NotFound",grpc_method="LeaseRevoke",' +
+        'grpc_service="etcdserverpb.Lease",grpc_type="unary"} 1\n',
+    );
+    if (hasPromtool) promtool(["check", "metrics"], text);
+    const guide = readFileSync(new URL("../../src/docs/etcd.md", import.meta.url), "utf8");
+    for (const [, prefix, name] of text.matchAll(/^# TYPE (\w+?_(?:server|mvcc)_)(\w+)/gm))
+      expect(guide).toMatch(new RegExp(`\`${prefix}\`.*\`${name}\``));
   });
 
   it("defragments", async () => {

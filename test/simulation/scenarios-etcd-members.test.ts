@@ -143,4 +143,19 @@ describe("the leader that the servers name", () => {
       for (const server of servers) expect((await statusOf(server)).leader).toBe(expected);
     }
   });
+
+  it("is counted in the metrics when it changes, and is 0 on a server that is cut off", async () => {
+    const server = await startOnNode(1);
+    const { leaderChanges } = await wait(server.api.metrics());
+    for (let i = 0; i < 2; i++) {
+      await wait(etcd.sim.admin.transferLeadership(etcd.sim.scenario.follower().id));
+      await etcd.sim.runFor(2_000);
+    }
+    etcd.sim.isolate(server);
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(await wait(server.api.metrics())).toMatchObject({
+      leaderId: 0n,
+      leaderChanges: leaderChanges + 2,
+    });
+  });
 });

@@ -104,7 +104,7 @@ export class Services implements NodeServices {
   async #describe(node: RunningNode, withMetrics: boolean): Promise<ParentStatus> {
     if (!withMetrics) return { report: node.report(), measures: node.stats() };
     // Import lazily, so that a node whose metrics are never requested does not load prom-client.
-    const { formatProcessMetrics } = await import("./process-metrics.ts");
+    const { formatProcessMetrics } = await import("../../service/process-metrics.ts");
     const processMetrics = await formatProcessMetrics();
     const metrics = await node.metrics();
     const storeRequests = this.#hosts.get("store")?.requests() ?? [];

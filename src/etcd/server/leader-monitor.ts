@@ -16,13 +16,15 @@ const MIN_PAUSE_MS = 100;
  * process may have been frozen, so the monitor reports a loss only after a read has failed.
  */
 export class LeaderMonitor {
-  readonly #replica: Pick<StoreReplica, "read" | "msSinceContact">;
+  readonly #replica: Pick<StoreReplica, "read" | "msSinceContact" | "appliedTerm">;
   readonly #closed = new AbortController();
   #hasProbeFailed = false;
+  #seenTerm = 0;
+  #leaderChanges = 0;
 
   /** @param onLost - Called after each failed probe while the silence lasts. */
   constructor(
-    replica: Pick<StoreReplica, "read" | "msSinceContact">,
+    replica: Pick<StoreReplica, "read" | "msSinceContact" | "appliedTerm">,
     clock: Clock,
     onLost: () => void,
   ) {
@@ -33,6 +35,16 @@ export class LeaderMonitor {
   /** False from a failed probe until the cluster responds again. */
   get hasLeader(): boolean {
     return !(this.#hasProbeFailed && this.#isSilent());
+  }
+
+  /**
+   * Returns the number of leaders that the monitor has noticed, including the first. It checks at
+   * each call and about once a second, so several changes within a second may count as one.
+   */
+  countLeaderChanges(): number {
+    if (this.#replica.appliedTerm > this.#seenTerm) this.#leaderChanges++;
+    this.#seenTerm = this.#replica.appliedTerm;
+    return this.#leaderChanges;
   }
 
   /** Stops the monitor. */
@@ -47,6 +59,7 @@ export class LeaderMonitor {
   async #run(clock: Clock, onLost: () => void): Promise<void> {
     const { signal } = this.#closed;
     for (;;) {
+      this.countLeaderChanges();
       const delayMs = Math.max(MIN_PAUSE_MS, SUSPICION_MS - this.#replica.msSinceContact);
       await sleep(clock, delayMs, signal);
       if (signal.aborted) return;

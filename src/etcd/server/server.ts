@@ -8,6 +8,7 @@ import {
   type EtcdApi,
   type EtcdCall,
   type ResponseStream,
+  type ServerMetrics,
   type StreamHandler,
 } from "../api.ts";
 import {
@@ -400,6 +401,18 @@ export class EtcdServer implements EtcdApi {
       throw toEtcdError(error, call);
     }
     return { header: this.#header() };
+  }
+
+  async metrics(): Promise<ServerMetrics> {
+    return {
+      leaderId: this.hasLeader ? await this.#membership.leaderId() : 0n,
+      memberId: this.#membership.id,
+      leaderChanges: this.#leaderMonitor.countLeaderChanges(),
+      appliedIndex: this.#replica.appliedIndex,
+      revision: this.#store.revision,
+      compactRevision: this.#store.compactRevision,
+      ...this.usage(),
+    };
   }
 
   async health({ serializable }: { readonly serializable: boolean }): Promise<string | null> {

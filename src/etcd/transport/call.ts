@@ -85,7 +85,7 @@ export class CallRegistry {
   readonly scheduler: StepScheduler;
   /** The total size of the unfinished requests and unread responses. */
   bufferedBytes = 0;
-  readonly #meter: RequestMeter;
+  readonly meter: RequestMeter;
   readonly #limits: Limits;
   readonly #onInternalError: (error: unknown) => void;
   /** True if a message has been refused for lack of memory since the last `expireCalls`. */
@@ -100,7 +100,7 @@ export class CallRegistry {
     onInternalError: (error: unknown) => void,
   ) {
     this.api = api;
-    this.#meter = meter;
+    this.meter = meter;
     this.clock = clock;
     this.#limits = limits;
     this.admission = new AdmissionQueue(limits.maxAdmittedBytes);
@@ -111,7 +111,7 @@ export class CallRegistry {
   /** Starts a call, or rejects it if too many are open. */
   start(method: Method, channel: Channel, options: EtcdCall): void {
     const name = method.grpcPath.slice(method.grpcPath.lastIndexOf("/") + 1);
-    const record = method.kind === "unary" ? this.#meter.start("etcd", name) : null;
+    const record = method.kind === "unary" ? this.meter.start("etcd", name) : null;
     if (!this.#isStopping && this.calls.size < this.#limits.maxCalls)
       return new Call(this, method, channel, options, record).start();
     const refusal = etcdError(this.#isStopping ? "stopped" : "tooManyRequests");

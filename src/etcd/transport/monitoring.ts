@@ -1,6 +1,6 @@
 /**
- * Serves `/version`, `/health`, `/livez` and `/readyz` in etcd's formats
- * (https://etcd.io/docs/v3.5/op-guide/monitoring/). They reveal no data, so any `Host` is
+ * Serves `/version`, `/health`, `/livez`, `/readyz` and `/metrics` in etcd's formats
+ * (https://etcd.io/docs/v3.5/op-guide/monitoring/). They reveal no keys, so any `Host` is
  * accepted.
  */
 
@@ -9,7 +9,7 @@ import { ETCD_VERSION, type EtcdApi } from "../api.ts";
 import type { CallRegistry } from "./call.ts";
 
 /** Matches the paths that {@link serveMonitoring} serves. */
-export const MONITORING_PATH = /^\/(version|health|(livez|readyz)(\/\w+)?)$/;
+export const MONITORING_PATH = /^\/(version|health|metrics|(livez|readyz)(\/\w+)?)$/;
 
 /** A check resolves with null if it passes, and otherwise with the reason. */
 type Check = (api: EtcdApi) => Promise<string | null>;
@@ -43,7 +43,7 @@ export async function serveMonitoring(
 ): Promise<void> {
   const { status, body } =
     method === "GET" || method === "HEAD"
-      ? await createReply(registry.api, path, new URLSearchParams(query)).catch((error) => ({
+      ? await createReply(registry, path, new URLSearchParams(query)).catch((error) => ({
           status: 503,
           body: `${registry.toEtcdError(error).message}\n`,
         }))
@@ -55,11 +55,20 @@ export async function serveMonitoring(
   response.end(isText ? body : JSON.stringify(body));
 }
 
-async function createReply(api: EtcdApi, path: string, query: URLSearchParams): Promise<Reply> {
+async function createReply(
+  { api, meter }: CallRegistry,
+  path: string,
+  query: URLSearchParams,
+): Promise<Reply> {
   const [, group = "", selected] = path.split("/");
   if (group === "version") {
     const etcdcluster = ETCD_VERSION.replace(/\d+$/, "0");
     return { status: 200, body: { etcdserver: ETCD_VERSION, etcdcluster } };
+  }
+  if (group === "metrics") {
+    // Import lazily, so that a server whose metrics are never requested does not load prom-client.
+    const { formatEtcdMetrics } = await import("./metrics.ts");
+    return { status: 200, body: await formatEtcdMetrics(await api.metrics(), meter.stats()) };
   }
   if (group === "health") {
     const reason = await api.health({ serializable: query.get("serializable") === "true" });

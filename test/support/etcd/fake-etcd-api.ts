@@ -88,6 +88,10 @@ export class FakeEtcdApi implements EtcdApi {
     return this.watch(stream, call);
   }
 
+  metrics(): Promise<null> {
+    return Promise.resolve(null);
+  }
+
   health({ serializable }: { serializable: boolean }): Promise<string | null> {
     return Promise.resolve(serializable ? null : this.healthProblem);
   }

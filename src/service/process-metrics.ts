@@ -1,6 +1,6 @@
 /**
- * Collects prom-client's process metrics for this process. The node imports this module on the
- * first scrape and sends the text to its gateway, which is another process.
+ * Collects prom-client's process metrics for this process. Import this module on the first scrape.
+ * A node sends the text to its gateway, which is another process.
  *
  * `collectDefaultMetrics` is not used, because it starts a timer that fires every 10 ms, and
  * because on Bun its other collectors report nothing (handles, requests, garbage collections) or
