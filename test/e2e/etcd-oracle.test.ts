@@ -11,11 +11,19 @@ import { GATE_SEED } from "../runner/seeds.ts";
 import { ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { endAll } from "../support/e2e/crashes.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { hasConcurrencyDefinitions } from "../support/etcd/grpc-client.ts";
 import { Comparison } from "../support/etcd/oracle/comparison.ts";
+import { ContentionRun } from "../support/etcd/oracle/concurrency.ts";
 import { REQUIRED_CASES } from "../support/etcd/oracle/coverage.ts";
-import { DIFFERENCES } from "../support/etcd/oracle/differences.ts";
-import type { Message } from "../support/etcd/oracle/endpoint.ts";
-import { bytes, call, randomHistory, type Step } from "../support/etcd/oracle/steps.ts";
+import { DIFFERENCES, PermittedDifferences } from "../support/etcd/oracle/differences.ts";
+import type { Endpoint, Message } from "../support/etcd/oracle/endpoint.ts";
+import {
+  bytes,
+  call,
+  randomHistory,
+  type Step,
+  type StoreView,
+} from "../support/etcd/oracle/steps.ts";
 import { noEtcdReason, realEtcdVersion, startRealEtcd } from "../support/etcd/real-etcd.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -31,6 +39,8 @@ const ALL_KEYS = { key: bytes("\0"), range_end: bytes("\0") };
 
 const skipReason = noEtcdReason();
 if (skipReason !== null) console.warn(`skipped: the comparison with etcd (${skipReason})`);
+if (!hasConcurrencyDefinitions)
+  console.warn("skipped: the comparison of locks and elections (install golang-etcd-server-dev)");
 
 describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd", () => {
   const cleanups: (() => unknown)[] = [];
@@ -42,7 +52,7 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
     const fixture = new ProcessFixture();
     fixtures.push(fixture);
     const directory = temporaryDirectory("etcd", (remove) => cleanups.push(remove));
-    const etcd = await startRealEtcd({ directory, members: 1 });
+    const etcd = await startRealEtcd({ directory, members: 1, args: ["--metrics", "extensive"] });
     cleanups.push(etcd.stop);
     const { servers } = await startEtcdCluster(fixture);
     const ports = servers.map(({ port }) => port);
@@ -120,6 +130,60 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
     const request = { key: bytes("a"), value: Buffer.alloc(1_700_000) };
     await check(call("KV/Put", request), call("KV/Put", request, "json"));
     expect(comparison.coverage.has("Put: etcdserver: request is too large")).toBe(true);
+  });
+
+  it.skipIf(!hasConcurrencyDefinitions)(
+    "responds alike to random calls of the Lock and Election services",
+    { timeout: SEEDS * HISTORY_TIMEOUT_MS },
+    async () => {
+      await check();
+      const run = (side: Endpoint) =>
+        new ContentionRun(side).run(FIRST_SEED, 4 * Math.max(SEEDS, MIN_SEEDS));
+      const [etcd, ours] = await Promise.all([run(comparison.etcd), run(comparison.ours)]);
+      const differences = new PermittedDifferences(realEtcdVersion());
+      for (const [position, expected] of etcd.entries())
+        if (!differences.areEquivalent(expected, ours[position]))
+          expect(ours[position]).toEqual(expected);
+      const kinds = etcd.flatMap((item) => Object.keys(item));
+      for (const kind of ["acquired", "inherited", "canceled", "observed"])
+        expect(kinds).toContain(kind);
+    },
+  );
+
+  it("grants a lease of the same TTL to a lock that names none", async () => {
+    for (const side of [comparison.etcd, comparison.ours]) {
+      const body = (await (await side.post("/v3/lock/lock", '{"name":"YQ=="}')).json()) as Message;
+      const ID = String(BigInt(atob(body["key"]).replace("a/", "0x")));
+      expect((await side.grpc.call("Lease/LeaseTimeToLive", { ID })).grantedTTL).toBe("60");
+    }
+  });
+
+  it("hashes the same revisions", async () => {
+    const put = () => call("KV/Put", { key: bytes("a") });
+    const hashAt = (offset: number) => (store: StoreView) =>
+      call("Maintenance/HashKV", { revision: store.revision + offset });
+    // etcd 3.4.23 also rejects the revision of the compaction itself.
+    const offsets = realEtcdVersion().startsWith("3.4.") ? [-3, -1, 0, 1] : [-3, -2, -1, 0, 1];
+    await check();
+    await comparison.check("The history", [
+      put,
+      put,
+      ...offsets.map(hashAt),
+      () => call("Maintenance/HashKV", {}),
+      () => call("Maintenance/Hash", {}),
+    ]);
+  });
+
+  it("has only metrics that etcd has, and the same revisions in them", async () => {
+    await check(call("KV/Put", { key: bytes("a") }));
+    const scrape = async ({ grpc }: Endpoint) =>
+      (await fetch(`http://127.0.0.1:${grpc.port}/metrics`)).text();
+    const [etcd, ours] = [await scrape(comparison.etcd), await scrape(comparison.ours)];
+    const names = ours.match(/^# TYPE (etcd|grpc)_\w+ |^grpc_server_handled_total.*KV".* /gm)!;
+    expect(names.filter((name) => !etcd.includes(name))).toEqual([]);
+    expect(ours.match(/^etcd_\w+_revision .*/gm)!.sort()).toEqual(
+      etcd.match(/^etcd_\w+mvcc_\w+_revision .*/gm),
+    );
   });
 
   it.each(["Cluster/MemberList", "Maintenance/Status", "Maintenance/Alarm"] as const)(

@@ -5,6 +5,7 @@
  * Fields have the names in etcd's `rpc.proto`. In a response every field is present, 64-bit
  * integers are decimal strings, bytes are Buffers, and the values of enumerations are names.
  */
+import { existsSync, readFileSync } from "node:fs";
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -31,12 +32,21 @@ export interface UnaryMethods {
   "Lease/LeaseLeases": [object, rpc.ILeaseLeasesResponse];
   "Cluster/MemberList": [object, rpc.IMemberListResponse];
   "Maintenance/Status": [object, rpc.IStatusResponse];
+  "Lock/Lock": [object, object];
+  "Lock/Unlock": [object, object];
+  "Election/Campaign": [object, object];
+  "Election/Proclaim": [object, object];
+  "Election/Leader": [object, object];
+  "Election/Resign": [object, object];
+  "Maintenance/Hash": [object, rpc.IHashResponse];
+  "Maintenance/HashKV": [rpc.IHashKVRequest, rpc.IHashKVResponse];
   "Maintenance/Alarm": [rpc.IAlarmRequest, rpc.IAlarmResponse];
   "Maintenance/Defragment": [object, rpc.IDefragmentResponse];
 }
 
-/** The requests and responses of each method that streams both. */
+/** The requests and responses of each method that streams its responses. */
 export interface StreamingMethods {
+  "Election/Observe": [object, object];
   "Watch/Watch": [rpc.IWatchRequest, rpc.IWatchResponse];
   "Lease/LeaseKeepAlive": [rpc.ILeaseKeepAliveRequest, rpc.ILeaseKeepAliveResponse];
 }
@@ -56,6 +66,23 @@ const DEFINITIONS = new protobuf.Root()
   .loadSync(createRequire(import.meta.url).resolve("etcd3/proto/rpc.proto"), { keepCase: true })
   .resolveAll() as protobuf.Root;
 
+/** The definitions that `etcd3` lacks, as Debian's package `golang-etcd-server-dev` installs
+ *  them. */
+const CONCURRENCY_FILES = ["v3lock", "v3election"].map(
+  (name) => `/usr/share/gocode/src/go.etcd.io/etcd/etcdserver/api/${name}/${name}pb/${name}.proto`,
+);
+
+/** True if this client can call the Lock and Election services. */
+export const hasConcurrencyDefinitions = CONCURRENCY_FILES.every((path) => existsSync(path));
+for (const path of hasConcurrencyDefinitions ? CONCURRENCY_FILES : [])
+  protobuf.parse(readFileSync(path, "utf8"), DEFINITIONS, { keepCase: true }).root.resolveAll();
+
+/** Returns the name of a method with its package, such as `etcdserverpb.KV/Put`. */
+function fullNameOf(method: MethodName): string {
+  if (method.startsWith("Lock/")) return `v3lockpb.${method}`;
+  return `${method.startsWith("Election/") ? "v3electionpb" : "etcdserverpb"}.${method}`;
+}
+
 /** The failure of a call. */
 export class GrpcError extends Error {
   override readonly name = "GrpcError";
@@ -70,7 +97,7 @@ export class GrpcError extends Error {
 
 /** Returns the definition of a method, which has the types of its request and response. */
 export function definitionOf(method: MethodName): protobuf.Method {
-  return DEFINITIONS.lookup(`etcdserverpb.${method.replace("/", ".")}`) as protobuf.Method;
+  return DEFINITIONS.lookup(fullNameOf(method).replace("/", ".")) as protobuf.Method;
 }
 
 /** A client of one server on the loopback interface. It connects again after a disconnection. */
@@ -96,8 +123,10 @@ export class GrpcClient {
     method: Method,
     request: UnaryMethods[Method][0],
     timeoutMs = DEFAULT_TIMEOUT_MS,
+    signal?: AbortSignal,
   ): Promise<UnaryMethods[Method][1]> {
     const stream = this.#open<object, UnaryMethods[Method][1]>(method, {});
+    signal?.addEventListener("abort", () => stream.cancel());
     stream.end(request);
     const response = await stream.next(timeoutMs);
     // The status follows the response, and may still be an error.
@@ -133,7 +162,7 @@ export class GrpcClient {
     }
     const stream = this.#session.request({
       ":method": "POST",
-      ":path": `/etcdserverpb.${method}`,
+      ":path": `/${fullNameOf(method)}`,
       "content-type": "application/grpc",
       te: "trailers",
       ...metadata,

@@ -27,6 +27,13 @@ export const DIFFERENCES = {
         if (name in message && message[name] !== "0") message[name] = "not zero";
     },
   },
+  hash: {
+    description:
+      "The hashes have other values, because the two systems encode their keys differently.",
+    normalize: (message) => {
+      if (message["hash"] > 0) message["hash"] = "not zero";
+    },
+  },
   chosenLeaseId: {
     description: "A lease that is granted without an ID gets another positive ID.",
   },

@@ -29,6 +29,14 @@ const PATHS: Readonly<Record<CallMethod, string>> = {
   "Lease/LeaseLeases": "lease/leases",
   "Cluster/MemberList": "cluster/member/list",
   "Maintenance/Status": "maintenance/status",
+  "Lock/Lock": "lock/lock",
+  "Lock/Unlock": "lock/unlock",
+  "Election/Campaign": "election/campaign",
+  "Election/Proclaim": "election/proclaim",
+  "Election/Leader": "election/leader",
+  "Election/Resign": "election/resign",
+  "Maintenance/Hash": "maintenance/hash",
+  "Maintenance/HashKV": "maintenance/hashkv",
   "Maintenance/Alarm": "maintenance/alarm",
   "Maintenance/Defragment": "maintenance/defragment",
 };
@@ -42,17 +50,21 @@ export class Endpoint {
   }
 
   /** Performs a call. A rejection by the server is an outcome too. */
-  async call({ method, request, encoding }: CallStep): Promise<Outcome> {
+  async call({ method, request, encoding }: CallStep, signal?: AbortSignal): Promise<Outcome> {
     if (encoding !== "grpc") {
       const type = definitionOf(method).resolvedRequestType!;
-      const response = await this.post(`/v3/${PATHS[method]}`, toJson(type, request, encoding));
+      const response = await this.post(
+        `/v3/${PATHS[method]}`,
+        toJson(type, request, encoding),
+        signal,
+      );
       return { status: response.status, body: (await response.json()) as Message };
     }
     try {
       const response =
         method === "Lease/LeaseKeepAlive"
           ? await this.#renew(request)
-          : await this.grpc.call(method, request);
+          : await this.grpc.call(method, request, DEFAULT_TIMEOUT_MS, signal);
       return { status: 0, body: toMessage(response) as Message };
     } catch (error) {
       if (!(error instanceof GrpcError)) throw error;
