@@ -24,7 +24,7 @@ export const MAX_WATCHES = 100_000;
 export const CATCH_UP_STEP_EVENTS = 10_000;
 
 /** The part of the store that watches read. */
-export type WatchHistory = Pick<Store, "revision" | "compactRevision" | "eventsFrom">;
+export type WatchHistory = Pick<Store, "revision" | "compactRevision" | "eventsFrom" | "eventsAt">;
 
 /** One watch. It holds no events. */
 export interface Watch extends KeyInterval {
@@ -57,6 +57,8 @@ export class WatchHub {
   readonly #wantingProgress = new Set<Watch>();
   /** The streams that wait for a turn to catch up, in the order of their turns. */
   readonly #waiting = new Set<WatchOwner>();
+  /** The large revision that a lagging watch has read last. The progress timer frees it. */
+  #shared: { readonly revision: Revision; readonly events: RevisionEvents } | null = null;
   #watchCount = 0;
   #isStepScheduled = false;
   #cancelProgressTimer: (() => void) | null = null;
@@ -110,6 +112,14 @@ export class WatchHub {
     }
   }
 
+  /** Returns the events of a large past revision, without creating them again for each watch. */
+  sharedEventsAt(revision: Revision): RevisionEvents {
+    if (this.#shared?.revision !== revision)
+      this.#shared = { revision, events: this.history.eventsAt(revision) };
+    if (this.#cancelProgressTimer === null) this.#scheduleProgress();
+    return this.#shared.events;
+  }
+
   /** Calls `owner.catchUp` once, after pending I/O and after the streams that asked earlier. */
   requestTurn(owner: WatchOwner): void {
     this.#waiting.add(owner);
@@ -138,8 +148,10 @@ export class WatchHub {
 
   #scheduleProgress(): void {
     this.#cancelProgressTimer = this.#clock.after(PROGRESS_INTERVAL_MS, () => {
+      if (this.#waiting.size === 0) this.#shared = null;
       for (const watch of this.#wantingProgress) watch.owner.handleProgressDue(watch);
-      if (this.#wantingProgress.size === 0) this.#cancelProgressTimer = null;
+      if (this.#wantingProgress.size === 0 && this.#shared === null)
+        this.#cancelProgressTimer = null;
       else this.#scheduleProgress();
     });
   }

@@ -13,7 +13,6 @@ import { assert } from "../../base/assert.ts";
 import type { ResponseStream, StreamHandler } from "../api.ts";
 import { etcdError } from "../../protocol/kv/errors.ts";
 import {
-  EVENT_TYPE,
   type Revision,
   WATCH_FILTER,
   type WatchCreateRequest,
@@ -21,15 +20,17 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from "../../protocol/kv/messages.ts";
-import { sizeOf } from "../store/key-space.ts";
+import { MIN_SHARED_EVENTS } from "../store/writes.ts";
 import { rangeContains, toInterval } from "../../protocol/kv/keys.ts";
+import {
+  type Fragments,
+  passesFilters,
+  RESPONSE_BYTES,
+  sizeOfEvent,
+  toFragments,
+} from "./watch-events.ts";
 import type { Watch, WatchHub, WatchOwner } from "./watch-hub.ts";
 
-/**
- * The size of the events at which a fragment ends, or a batch of past events ends with its current
- * revision. gRPC clients accept messages of 4 MB by default.
- */
-export const RESPONSE_BYTES = 1_000_000;
 /** The number of responses that a client may leave unread before its requests are paused. */
 export const MAX_UNREAD_RESPONSES = 1_000;
 /** The cost of finding a position in the history and responding, as a number of examined events. */
@@ -80,7 +81,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   handleEvents(watch: Watch, events: readonly WatchEvent[]): void {
     const revision = events[0]!.kv.modRevision;
     if (!this.#isUpToDate(watch)) return;
-    const wanted = events.filter((event) => passesFilters(watch.request, event));
+    const wanted = toFragments(watch.request, events);
     if (wanted.length === 0) return;
     if (this.#isBlocked) this.#lagging.set(watch, revision);
     else this.#sendEvents(watch, wanted, revision);
@@ -189,6 +190,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       return 0;
     }
     const events: WatchEvent[] = [];
+    let revisionStart = 0;
     let examined = 0;
     let bytes = 0;
     let revision = 0;
@@ -198,41 +200,46 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
         this.#lagging.set(watch, modRevision);
         break;
       }
+      if (modRevision > revision) revisionStart = examined;
       revision = modRevision;
+      if (examined - revisionStart >= MIN_SHARED_EVENTS) {
+        const earlier = events.filter(({ kv }) => kv.modRevision < revision);
+        this.#sendEvents(watch, toFragments(request, earlier), revision - 1);
+        this.#sendLargeRevision(watch, revision);
+        return examined;
+      }
       examined++;
       if (!rangeContains(request, key) || !passesFilters(request, event)) continue;
       events.push(event);
       bytes += sizeOfEvent(request, event);
     }
     // Some clients resume after the revision in the header, so it must not cover unsent events.
-    if (events.length > 0)
-      this.#sendEvents(watch, events, this.#lagging.has(watch) ? revision : history.revision);
+    this.#sendEvents(
+      watch,
+      toFragments(request, events),
+      this.#lagging.has(watch) ? revision : history.revision,
+    );
     return examined;
   }
 
+  /** Sends one past revision, from events that all lagging watches share. */
+  #sendLargeRevision(watch: Watch, revision: Revision): void {
+    if (revision < this.#hub.history.revision) this.#lagging.set(watch, revision + 1);
+    const events = this.#hub.sharedEventsAt(revision).within(watch);
+    this.#sendEvents(watch, toFragments(watch.request, events), revision);
+  }
+
   /** Sends events in one response, or in consecutive fragments if the client has allowed them. */
-  #sendEvents(watch: Watch, stored: readonly WatchEvent[], revision: Revision): void {
-    const { request, id } = watch;
+  #sendEvents(watch: Watch, fragments: Fragments, revision: Revision): void {
+    if (fragments.length === 0) return;
     assert(
-      stored[0]!.kv.modRevision > watch.sentRevision,
+      fragments[0]![0]!.kv.modRevision > watch.sentRevision,
       "a watch would send an event twice or out of order",
     );
     watch.sentRevision = revision;
     watch.isIdle = false;
-    const events = request.prevKv ? stored : stored.map(withoutPrevKv);
-    let start = 0;
-    if (request.fragment) {
-      let bytes = 0;
-      for (const [position, event] of events.entries()) {
-        if (bytes >= RESPONSE_BYTES) {
-          this.#send(id, { events: events.slice(start, position), fragment: true }, revision);
-          start = position;
-          bytes = 0;
-        }
-        bytes += sizeOfEvent(request, event);
-      }
-    }
-    this.#send(id, { events: start === 0 ? events : events.slice(start) }, revision);
+    for (const events of fragments)
+      this.#send(watch.id, { events, fragment: events !== fragments.at(-1) }, revision);
   }
 
   #send(
@@ -262,16 +269,4 @@ function copyRequest(request: WatchCreateRequest): WatchCreateRequest {
   const key = request.key.length === 0 ? Uint8Array.of(0) : new Uint8Array(request.key);
   const filters = Object.values(WATCH_FILTER).filter((each) => request.filters.includes(each));
   return { ...request, key, rangeEnd: new Uint8Array(request.rangeEnd), filters };
-}
-
-function passesFilters({ filters }: WatchCreateRequest, { type }: WatchEvent): boolean {
-  return !filters.includes(type === EVENT_TYPE.put ? WATCH_FILTER.noPut : WATCH_FILTER.noDelete);
-}
-
-function sizeOfEvent(request: WatchCreateRequest, { kv, prevKv }: WatchEvent): number {
-  return sizeOf(kv) + (request.prevKv && prevKv !== null ? sizeOf(prevKv) : 0);
-}
-
-function withoutPrevKv(event: WatchEvent): WatchEvent {
-  return event.prevKv === null ? event : { type: event.type, kv: event.kv, prevKv: null };
 }

@@ -167,6 +167,13 @@ export class KeySpace {
     }
   }
 
+  /** Returns the events of one retained revision. */
+  eventsAt(revision: Revision): RevisionEvents {
+    return new RevisionEvents(
+      this.#writes.slice(this.#positionOf(revision), this.#positionOf(revision + 1)),
+    );
+  }
+
   /** Returns the events of the current revision if that is later than `revision`, or else none. */
   latestEventsAfter(revision: Revision): RevisionEvents {
     if (this.#revision <= revision) return new RevisionEvents([]);

@@ -215,6 +215,11 @@ export class Store {
     return this.#keys.eventsFrom(revision, skip);
   }
 
+  /** Returns the events of one revision, which must be at least `compactRevision`. */
+  eventsAt(revision: Revision): RevisionEvents {
+    return this.#keys.eventsAt(revision);
+  }
+
   /** Returns a lease, or null if it does not exist. */
   lease(id: LeaseId): StoreLease | null {
     return this.#leases.get(id);

@@ -9,6 +9,9 @@ import {
 } from "../../protocol/kv/messages.ts";
 import { countLeading, type KeyHistory, tombstoneOf } from "./key-history.ts";
 
+/** The number of events in a revision from which watches of the same keys share one list. */
+export const MIN_SHARED_EVENTS = 10_000;
+
 /** A put, or the deletion of any number of keys. A revision consists of one or more writes. */
 export type Write = {
   readonly revision: Revision;
@@ -35,7 +38,7 @@ export function eventOf({ revision, kv }: Write, history: KeyHistory): WatchEven
 
 /**
  * The events of one revision, in order. They are created only when they are read, because a
- * deletion can have millions that no watch wants. Read them before the store's next command.
+ * deletion can have millions that no watch wants. Read them before the revision is compacted.
  */
 export class RevisionEvents implements Iterable<WatchEvent> {
   /** The number of events. */
@@ -43,6 +46,8 @@ export class RevisionEvents implements Iterable<WatchEvent> {
   readonly #writes: readonly Write[];
   /** The events that `within` has created, by position. All watches share them. */
   #created: (WatchEvent | undefined)[] | null = null;
+  /** The results of `within` for a large revision, by interval. */
+  #lists: Map<string, readonly WatchEvent[]> | null = null;
 
   constructor(writes: readonly Write[]) {
     this.#writes = writes;
@@ -72,7 +77,17 @@ export class RevisionEvents implements Iterable<WatchEvent> {
   }
 
   /** Returns the events whose keys are in an interval. */
-  within(interval: KeyInterval): WatchEvent[] {
+  within(interval: KeyInterval): readonly WatchEvent[] {
+    if (this.length < MIN_SHARED_EVENTS) return this.#select(interval);
+    const name = JSON.stringify([interval.start, interval.end]);
+    const events =
+      (this.#lists ??= new Map<string, readonly WatchEvent[]>()).get(name) ??
+      this.#select(interval);
+    this.#lists.set(name, events);
+    return events;
+  }
+
+  #select(interval: KeyInterval): WatchEvent[] {
     const created = (this.#created ??= Array<WatchEvent | undefined>(this.length));
     const events: WatchEvent[] = [];
     let offset = 0;

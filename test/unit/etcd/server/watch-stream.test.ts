@@ -9,11 +9,9 @@ import {
   PROGRESS_INTERVAL_MS,
   WatchHub,
 } from "../../../../src/etcd/server/watch-hub.ts";
-import {
-  MAX_UNREAD_RESPONSES,
-  RESPONSE_BYTES,
-  WatchStream,
-} from "../../../../src/etcd/server/watch-stream.ts";
+import { MAX_UNREAD_RESPONSES, WatchStream } from "../../../../src/etcd/server/watch-stream.ts";
+import { RESPONSE_BYTES } from "../../../../src/etcd/server/watch-events.ts";
+import { MIN_SHARED_EVENTS } from "../../../../src/etcd/store/writes.ts";
 import { FakeTime } from "../../../support/client/fake-time.ts";
 import {
   createWatch,
@@ -347,5 +345,32 @@ describe("progress notifications", () => {
     time.nowMs += 1;
     stream.handleDrain();
     expect(received()).toEqual(["#0 @1: created", "#0 @2: put a="]);
+  });
+});
+
+describe("a large deletion", () => {
+  it.each(["up to date", "lagging"])("is one list for all equal watches that are %s", (state) => {
+    const count = MIN_SHARED_EVENTS + 5;
+    for (let at = 0; at < count; at++) fixture.put(`k${at}`);
+    const startRevision = fixture.store.revision + 1;
+    const createWatches = (): void => {
+      for (const prevKv of [false, false, true]) watch("k", "l", { startRevision, prevKv });
+      watch("k1", "", { startRevision });
+    };
+    if (state === "up to date") createWatches();
+    put("k1");
+    write(op.delete("k", "l"));
+    put("k1");
+    if (state === "lagging") createWatches();
+    runDeferred();
+    const responses = client.take().filter(({ created }) => !created);
+    const deletions = [count, count, count, 1].map((expected, id) => {
+      const own = responses.filter(({ watchId }) => watchId === BigInt(id));
+      expect(own.map(({ events }) => events.length)).toEqual([1, expected, 1]);
+      expect(own.map(({ header }) => header.revision - startRevision)).toEqual([0, 1, 2]);
+      return own[1]!.events;
+    });
+    expect(deletions[0] === deletions[1]).toBe(true);
+    expect(deletions.map(([event]) => event!.prevKv !== null)).toEqual([false, false, true, false]);
   });
 });
