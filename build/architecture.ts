@@ -49,7 +49,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 /** The other subfolders of src/etcd that each of its subfolders may import. */
 const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   store: [],
-  server: ["store"],
+  "snapshot-file": ["store"],
+  server: ["store", "snapshot-file"],
   transport: [],
 };
 
@@ -148,8 +149,8 @@ const RESTRICTIONS: readonly Restriction[] = [
     paths: ["server.ts", "../test/", "../build/"],
   },
   {
-    message: "Only the etcd transport may load Protocol Buffers, so that the library stays small.",
-    except: ["etcd/transport/", "protocol/kv/proto/"],
+    message: "Only etcd's formats may load Protocol Buffers, so that the library stays small.",
+    except: ["etcd/transport/", "protocol/kv/proto/", "etcd/snapshot-file/entries.ts"],
     modules: { regex: "^@bufbuild/|_pb\\.ts$" },
     allowTypeImports: true,
   },

@@ -16,6 +16,7 @@ import type {
   EmptyResponse,
   HashKvRequest,
   HashKvResponse,
+  EtcdSnapshotResponse,
   LeaseGrantRequest,
   LeaseIdRequest,
   LeaseLeasesResponse,
@@ -114,6 +115,8 @@ export interface EtcdApi {
   defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;
   /** Resolves with the values for `/metrics`, or with null while the store is not loaded. */
   metrics(): Promise<ServerMetrics | null>;
+  /** Returns the parts of a snapshot file that etcd can restore. */
+  snapshot(request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>>;
   /** Resolves with null if the server can serve a read, and otherwise with the reason. */
   health(options: { readonly serializable: boolean }): Promise<string | null>;
 }

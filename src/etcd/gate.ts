@@ -44,6 +44,7 @@ export class ApiGate {
       status: (request, call) => forward(call, (server) => server.status(request, call)),
       hashKv: (request, call) => forward(call, (server) => server.hashKv(request, call)),
       alarm: (request, call) => forward(call, (server) => server.alarm(request, call)),
+      snapshot: (request, call) => forward(call, (server) => server.snapshot(request, call)),
       defragment: (request, call) => forward(call, (server) => server.defragment(request, call)),
       watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),
       leaseKeepAlive: (stream, call) =>

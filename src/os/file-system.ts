@@ -100,6 +100,11 @@ export function isDirectory(path: string): boolean {
   );
 }
 
+/** Reports whether `path` leads to a regular file, and not to a pipe, for example. */
+export function isRegularFile(path: string): boolean {
+  return orNull(() => fs.statSync(path).isFile()) ?? false;
+}
+
 /**
  * Checks that this user may read a path and, if `write` is true, also write to it. Ignores other
  * problems, such as a missing file, because they are reported when the path is used.

@@ -227,7 +227,6 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     ["user list", "raft key new"],
     ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
     ["member remove 1", "raft members"],
-    ["snapshot save snapshot.db", "raft backup"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {
     const { code, stderr } = await run(1, line);
     expect(stderr).toContain(`'${advice}'`);

@@ -50,6 +50,7 @@ export const COMMAND_GUESSES: Guesses = {
     "keep, keep --from, retention --from, retention --before, compact, compaction, truncate, prune, purge, delete, del, delete-records",
   "backup DIR": "snapshot, snapshot save, save, export",
   "restore DIR --id N": "snapshot, snapshot restore, import, load",
+  "kv import FILE": "snapshot restore, import, load, migrate",
   "verify DIR": "snapshot status, snapshot inspect",
   verify: "check, fsck, scrub, validate, repair",
   recover: "force-new-cluster, up --force-new-cluster",

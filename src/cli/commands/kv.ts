@@ -7,6 +7,7 @@ import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { explainKvError } from "../kv/failures.ts";
+import { importSnapshot } from "../kv/import.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
 import { showOrSetQuota } from "../kv/quota.ts";
 import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
@@ -14,6 +15,9 @@ import { watchKeys } from "../kv/watch.ts";
 
 const DASH_ADVICE =
   'To use a key or a value that starts with a dash, put "--" after all options and before the key.';
+
+/** The default timeout of each step of an import, which may have to wait for a server's restart. */
+const IMPORT_TIMEOUT_MS = 15_000;
 
 const ACTIONS = {
   put: putKey,
@@ -37,11 +41,12 @@ export const kvCommand: RaftCommand = {
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "`kv watch KEY` prints one line per change until you press Ctrl-C or --count is reached: the revision, put or delete, the key and the new value, escaped and separated by tabs. If a node fails, the watch resumes through another one, without losing or repeating a change. While no node can serve it, it says so on standard error and waits. If it would miss a change, it exits with code 8.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values. SIZE is from 8MB to 2GiB, and must not be less than the store holds; the default is 512MB. A change needs the cluster key. Every node holds the whole store in memory, so the command warns about nodes that have too little.",
+    "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys, with its revisions, leases and history. It needs the cluster key. It checks the whole file first, and clients see either all of the keys or none. See `raft help etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. The cluster also does this automatically.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
-    usage: "put|get|list|delete|watch|quota|defrag [KEY [VALUE]]",
+    usage: "put|get|list|delete|watch|quota|import|defrag [KEY [VALUE]]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
@@ -73,7 +78,7 @@ export const kvCommand: RaftCommand = {
     timeout: customFlag(
       "timeout",
       "Time to wait for the cluster to respond to each request",
-      `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, or ${formatDurationArgument(DEFRAGMENT_TIMEOUT_MS)} for defrag`,
+      `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, ${formatDurationArgument(IMPORT_TIMEOUT_MS)} for import, or ${formatDurationArgument(DEFRAGMENT_TIMEOUT_MS)} for defrag`,
     ),
   },
   json: {
@@ -92,6 +97,7 @@ export const kvCommand: RaftCommand = {
       ["put", "Prints {key, revision, lease}"],
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
       ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
+      ["import", "Prints {keys, leases, dataBytes, revision, oldestRevision}"],
       ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
       ["code", "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv`"],
       ["current", "In the error of a failed condition: the key as get prints it, or null"],
@@ -110,13 +116,20 @@ export const kvCommand: RaftCommand = {
     ["kv watch color --count 1", "Wait for the next change to the key"],
     ["kv delete color", "Delete the key"],
     ["kv quota 1GB", "Let the store hold up to 1 GB"],
+    ["kv import etcd.db", "Load a snapshot of etcd into the empty store"],
   ],
-  exitCodes: [3, 4, 5, 8, 9, 10, 130],
+  exitCodes: [3, 4, 5, 7, 8, 9, 10, 130],
   hasSideEffects: true,
   readOnlySubcommands: ["get", "list", "watch"],
   async run(args, context) {
     const request = readKvRequest(args, context);
     const { action } = request;
+    if (action === "import") {
+      return withClient(args, context, (client) => importSnapshot(request, client, context), {
+        defaultTimeoutMs: IMPORT_TIMEOUT_MS,
+        reportsLongWait: false,
+      });
+    }
     return withClient(
       args,
       context,

@@ -17,6 +17,7 @@ import { installedClusters } from "../../lookup/key-file.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
+import { isRegularFile } from "../../os/file-system.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
@@ -100,7 +101,13 @@ export const restoreCommand: RaftCommand = {
     const run = (commandClient: CommandClient): Promise<ExitCode> =>
       restoreCluster({ id, to }, args, commandClient, context);
     const { machine } = context;
-    const original = readOriginalName(absolutePath(machine, args.positionals[0] ?? ""));
+    const [source = ""] = args.positionals;
+    if (isRegularFile(absolutePath(machine, source)))
+      throw new CommandError(
+        `cannot restore ${source}: it is a file, but a backup of raft is a directory\n${advice("If it is a snapshot of etcd, start a cluster, and import it:", `${context.executable} kv import ${shellQuote(source)}`)}`,
+        EXIT.usage,
+      );
+    const original = readOriginalName(absolutePath(machine, source));
     // The name of an installed service takes precedence, because that service will run the node.
     const candidateClusters =
       original === null || installedClusters(machine).length === 1 ? [] : [original];

@@ -22,6 +22,7 @@ export const KV_ARGUMENTS = {
   delete: ["KEY"],
   watch: ["KEY"],
   quota: ["[SIZE]"],
+  import: ["FILE"],
   defrag: [],
 } as const;
 
@@ -66,7 +67,7 @@ const REPLACEMENT_CHARACTER = "\ufffd";
 /** The validated command line of `raft kv`. */
 export interface KvRequest {
   readonly action: Action;
-  /** The key or the prefix. Empty for `defrag`, and for the prefix of all keys. */
+  /** The key, the prefix or the file. Empty for `defrag`, and for the prefix of all keys. */
   readonly key: string;
   /** The value for `put`. Null if it comes from standard input. */
   readonly value: string | null;
@@ -160,6 +161,8 @@ function checkPositionals(
     const isLateOption = /^--?[a-z]/.test(extra) && literals.includes(extra);
     const hint = isLateOption ? '\nOptions must come before "--".' : quoteHint;
     args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
+  } else if (action === "import") {
+    if (!key) args.problems.push(`missing file\n${usage}`);
   } else if (key === undefined && names.length > 0) {
     const command = action === "get" ? "list" : `${action} --prefix ""`;
     const all = advice("To select all keys:", `${executable} kv ${command}`);

@@ -8,6 +8,7 @@ import {
   MIN_QUOTA_BYTES,
   SIZE_LIMITS,
 } from "../../protocol/kv/limits.ts";
+import type { ImportRequest } from "../../protocol/kv/import.ts";
 import type { KeyRange } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
@@ -293,6 +294,14 @@ export class StoreClient implements KvClient {
     } catch (error) {
       throw isRaftError(error, "STORE_FULL") ? quotaTooSmallError(quotaBytes) : error;
     }
+  }
+
+  async importStep(
+    request: ImportRequest,
+    options: KvCallOptions = {},
+  ): Promise<StoreReply<"result">> {
+    const command = toCommand({ type: "import", request });
+    return (await this.#writer.write(command, "result", this.#begin(options), CREATING))!;
   }
 
   /** Checks the options of a call, and starts its timeout. */

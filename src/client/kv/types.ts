@@ -1,5 +1,7 @@
 /** Defines the public API of the key-value store, which programs reach as `client.kv`. */
 
+import type { ImportRequest } from "../../protocol/kv/import.ts";
+
 import type { RaftError } from "../errors.ts";
 
 /** A key or a value. A string is encoded as UTF-8. A key must not be empty. */
@@ -347,6 +349,17 @@ export interface KvClient {
    * await client.kv.setQuota(1_000_000_000);
    */
   setQuota(quotaBytes: number, options?: KvCallOptions): Promise<void>;
+
+  /**
+   * Applies one step of `raft kv import`, and creates the store if necessary.
+   *
+   * @throws {RaftError} `PERMISSION_DENIED` without the cluster key.
+   * @internal
+   */
+  importStep(
+    request: ImportRequest,
+    options?: KvCallOptions,
+  ): Promise<Pick<KvTransactionResult, "succeeded" | "revision">>;
 }
 
 /** The quota and the size of the store. Each version and each lease counts 100 bytes extra. */

@@ -35,6 +35,11 @@ export class IntervalIndex<Item extends KeyInterval> {
     if (groups.size === 0) this.#byPrefix.delete(prefix.length);
   }
 
+  /** Returns all items. */
+  all(): Item[] {
+    return [...this.#items];
+  }
+
   /** Returns the items whose intervals contain the key of any event. */
   concernedBy(events: RevisionEvents): Iterable<Item> {
     // After a large deletion, a search for each item takes fewer steps than one for each event.

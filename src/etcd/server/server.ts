@@ -26,6 +26,7 @@ import type {
   EmptyResponse,
   HashKvRequest,
   HashKvResponse,
+  EtcdSnapshotResponse,
   LeaseGrantRequest,
   LeaseIdRequest,
   LeaseLeasesResponse,
@@ -86,6 +87,7 @@ import { NativeQueries } from "./native-queries.ts";
 import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
 import { upgradeEventually, upgradeNewStore } from "./upgrade.ts";
+import { SnapshotDownloads } from "./snapshot-downloads.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { WatchPolls } from "./watch-polls.ts";
 import { WatchStream } from "./watch-stream.ts";
@@ -144,6 +146,7 @@ export class EtcdServer implements EtcdApi {
   readonly #membership: Membership;
   readonly #watches: WatchHub;
   readonly #polls: WatchPolls;
+  readonly #downloads: SnapshotDownloads;
   readonly #meter: RequestMeter;
   readonly #native: NativeQueries;
   readonly #leaseTimers: LeaseTimers;
@@ -169,6 +172,7 @@ export class EtcdServer implements EtcdApi {
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
     this.#leaseTimers = new LeaseTimers(clock, replica, store);
     this.concurrency = new ConcurrencyServices(this, store, clock);
+    this.#downloads = new SnapshotDownloads(store, clock, () => this.#header());
     this.#polls = new WatchPolls(store, clock);
     this.#meter = options.meter ?? new RequestMeter(clock);
     this.#native = new NativeQueries({
@@ -415,6 +419,12 @@ export class EtcdServer implements EtcdApi {
     };
   }
 
+  async snapshot(_request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>> {
+    // As in etcd, a server without a leader sends its own copy, which may be the last one left.
+    await this.#read(() => ({ header: this.#header() }), call, !this.hasLeader);
+    return this.#downloads.download(call.signal);
+  }
+
   async health({ serializable }: { readonly serializable: boolean }): Promise<string | null> {
     const call = { ...DEFAULT_CALL, requiresLeader: !serializable };
     try {
@@ -547,13 +557,17 @@ export class EtcdServer implements EtcdApi {
     };
   }
 
-  #handleChange({ events, renewedLease, removedLeaseId }: StoreChange): void {
+  #handleChange({ events, renewedLease, removedLeaseId, revisionBeforeImport }: StoreChange): void {
     if (this.#isStopped) return;
     if (renewedLease !== null) this.#leaseTimers.restart(renewedLease);
     if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
     this.#watches.publish(events);
     this.#polls.publish(events);
     this.concurrency.publish(events);
+    if (revisionBeforeImport === null) return;
+    for (const lease of this.#store.leases()) this.#leaseTimers.restart(lease);
+    this.#watches.handleImport(revisionBeforeImport);
+    this.#polls.handleImport(revisionBeforeImport);
   }
 
   #stop(): void {

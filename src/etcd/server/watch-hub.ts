@@ -24,7 +24,10 @@ export const MAX_WATCHES = 100_000;
 export const CATCH_UP_STEP_EVENTS = 10_000;
 
 /** The part of the store that watches read. */
-export type WatchHistory = Pick<Store, "revision" | "compactRevision" | "eventsFrom" | "eventsAt">;
+export type WatchHistory = Pick<
+  Store,
+  "revision" | "compactRevision" | "eventsFrom" | "eventsAt" | "hasImported"
+>;
 
 /** One watch. It holds no events. */
 export interface Watch extends KeyInterval {
@@ -41,6 +44,8 @@ export interface Watch extends KeyInterval {
 export interface WatchOwner {
   /** Receives the events of the newest revision that are in the range of a watch. */
   handleEvents(watch: Watch, events: readonly WatchEvent[]): void;
+  /** Called when an import has added all revisions after `previous` at once. */
+  handleImport(watch: Watch, previous: Revision): void;
   /** Called every {@link PROGRESS_INTERVAL_MS} for each watch that wants progress notifications. */
   handleProgressDue(watch: Watch): void;
   /** Sends past events. Examines about `budget` events at most, and returns their number. */
@@ -118,6 +123,11 @@ export class WatchHub {
       this.#shared = { revision, events: this.history.eventsAt(revision) };
     if (this.#cancelProgressTimer === null) this.#scheduleProgress();
     return this.#shared.events;
+  }
+
+  /** Makes every watch read the revisions that an import has added after `previous`. */
+  handleImport(previous: Revision): void {
+    for (const watch of this.#index.all()) watch.owner.handleImport(watch, previous);
   }
 
   /** Calls `owner.catchUp` once, after pending I/O and after the streams that asked earlier. */

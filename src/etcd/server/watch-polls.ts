@@ -72,13 +72,19 @@ export class WatchPolls {
       if (poll.from <= revision) poll.finish(revision);
   }
 
+  /** Makes every poll read the revisions that an import has added after `previous`. */
+  handleImport(previous: Revision): void {
+    for (const poll of this.#index.all()) poll.finish(previous + 1);
+  }
+
   /**
    * Returns the first revision to read. A store that is created in a restored cluster begins with a
    * compaction at a revision without events. A watch that is older than the store has missed
-   * nothing.
+   * nothing, unless the compaction comes from an import.
    */
   #startOf({ storeId, from }: StoreQuery<"watch">): Revision {
-    if (storeId !== ANY_STORE || from > EMPTY_REVISION + 1) return from;
+    if (storeId !== ANY_STORE || from > EMPTY_REVISION + 1 || this.#history.hasImported)
+      return from;
     const { compactRevision } = this.#history;
     const [oldest] = this.#history.eventsFrom(compactRevision);
     return oldest?.kv.modRevision === compactRevision ? from : Math.max(from, compactRevision);

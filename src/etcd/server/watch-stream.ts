@@ -87,6 +87,12 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     else this.#sendEvents(watch, wanted, revision);
   }
 
+  handleImport(watch: Watch, previous: Revision): void {
+    if (!this.#isUpToDate(watch)) return;
+    this.#lagging.set(watch, Math.max(previous + 1, watch.request.startRevision));
+    this.#hub.requestTurn(this);
+  }
+
   handleProgressDue(watch: Watch): void {
     if (watch.isIdle && this.#isUpToDate(watch) && !this.#isBlocked) this.#send(watch.id, {});
     watch.isIdle = true;

@@ -9,6 +9,7 @@ import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
 import type { LeaseAge, StoreLease } from "./lease-registry.ts";
 import type { SnapshotLoader } from "../../index.ts";
 import type { SizeLimits } from "../../protocol/kv/limits.ts";
+import { ImportTracker } from "./import-tracker.ts";
 import { KeySpace } from "./key-space.ts";
 import { Store, type StoreContents, type UpgradedContents } from "./store.ts";
 
@@ -47,6 +48,8 @@ export function* encodeSnapshot(contents: StoreContents): Generator {
     if (writer.length >= BLOCK_BYTES) yield writer.take();
   }
   if (writer.length > 0) yield writer.take();
+  // The array distinguishes these blocks from the store's own.
+  for (const block of contents.importBlocks) yield [block];
 }
 
 /** Builds a store from the values of `encodeSnapshot`. It shares no memory with the blocks. */
@@ -54,6 +57,7 @@ export class StoreLoader implements SnapshotLoader<Store> {
   readonly #limits: SizeLimits;
   readonly #leases: StoreLease[] = [];
   #keys = new KeySpace();
+  #imports = new ImportTracker();
   #header: DecodedHeader | null = null;
 
   constructor(limits: SizeLimits) {
@@ -65,8 +69,10 @@ export class StoreLoader implements SnapshotLoader<Store> {
     if (this.#header === null) {
       this.#header = decodeHeader(value);
       this.#keys = new KeySpace({ ...this.#header, versions: [] });
+      this.#imports = new ImportTracker(this.#header.upgraded?.imports);
       return;
     }
+    if (Array.isArray(value)) return this.#imports.restoreBlock(value[0] as Uint8Array);
     const leases = this.#leases;
     const reader = new BinaryReader(value as Uint8Array);
     while (!reader.isAtEnd && leases.length < this.#header.leaseCount)
@@ -76,12 +82,14 @@ export class StoreLoader implements SnapshotLoader<Store> {
 
   finish(): Store {
     if (this.#header === null) throw new Error("The snapshot of the key-value store is empty.");
-    const contents = { ...this.#header, leases: this.#leases, versions: [] };
-    return new Store(this.#limits, contents, this.#keys);
+    const contents = { ...this.#header, leases: this.#leases, versions: [], importBlocks: [] };
+    return new Store(this.#limits, contents, this.#keys, this.#imports);
   }
 }
 
-type DecodedHeader = Omit<StoreContents, "leases" | "versions"> & { readonly leaseCount: number };
+type DecodedHeader = Omit<StoreContents, "leases" | "versions" | "importBlocks"> & {
+  readonly leaseCount: number;
+};
 
 function decodeHeader(header: unknown): DecodedHeader {
   if (!Array.isArray(header) || (header[0] !== FIRST_FORMAT && header[0] !== UPGRADED_FORMAT))

@@ -28,6 +28,8 @@ import {
 } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
 import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
+import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
+import type { ImportRequest } from "../../protocol/kv/import.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
 import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
@@ -55,6 +57,8 @@ export interface StoreContents extends KeySpaceContents {
   readonly checkpointIndex: LogIndex;
   /** The state that release 1.1.0 does not know, or null before the store's upgrade. */
   readonly upgraded: UpgradedContents | null;
+  /** The records of an import in progress. They can be iterated once. */
+  readonly importBlocks: Iterable<Uint8Array>;
 }
 
 /**
@@ -65,6 +69,7 @@ export interface UpgradedContents {
   readonly members: readonly StoreMember[];
   readonly quotaBytes: number;
   readonly history: HistoryRetentionState;
+  readonly imports: ImportTrackerState;
   readonly parts: readonly PendingPart[];
 }
 
@@ -78,6 +83,9 @@ export interface StoreChange {
   readonly renewedLease: StoreLease | null;
   /** The ID of the lease that was revoked or has expired, or null. */
   readonly removedLeaseId: LeaseId | null;
+  /** After the commit of an import, which has no `events`, the previous revision. Otherwise
+   *  null. */
+  readonly revisionBeforeImport: Revision | null;
 }
 
 /**
@@ -89,7 +97,9 @@ export interface StoreChange {
  */
 export class Store {
   readonly #limits: SizeLimits;
-  readonly #keys: KeySpace;
+  readonly #imports: ImportTracker;
+  /** The commit of an import replaces this object. */
+  #keys: KeySpace;
   readonly #leases = new LeaseRegistry();
   readonly #history: HistoryRetention;
   readonly #parts: PendingParts;
@@ -108,11 +118,19 @@ export class Store {
   /**
    * @param contents - The result of `contents`. By default, the store is empty.
    * @param keys - The keys of `contents`, if the caller has loaded them in steps.
+   * @param imports - The imports of `contents`, if the caller has loaded their blocks in steps.
    */
-  constructor(limits: SizeLimits, contents?: StoreContents, keys = new KeySpace(contents)) {
+  constructor(
+    limits: SizeLimits,
+    contents?: StoreContents,
+    keys = new KeySpace(contents),
+    imports = new ImportTracker(contents?.upgraded?.imports),
+  ) {
     this.#limits = limits;
     this.#members = contents?.upgraded?.members ?? [];
     this.#keys = keys;
+    this.#imports = imports;
+    for (const block of contents?.importBlocks ?? []) imports.restoreBlock(block);
     this.#clusterId = contents?.clusterId ?? null;
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
     this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
@@ -153,6 +171,11 @@ export class Store {
    */
   get isUpgraded(): boolean {
     return this.#quotaBytes !== null;
+  }
+
+  /** True if an import has been committed. */
+  get hasImported(): boolean {
+    return this.#imports.state.committedId !== null;
   }
 
   /** The limit on `dataBytes`. */
@@ -251,6 +274,7 @@ export class Store {
       leases,
       leaseAges,
       checkpointIndex,
+      importBlocks: this.#imports.blocks(),
       upgraded: this.isUpgraded ? this.#upgradedContents() : null,
     };
   }
@@ -260,6 +284,7 @@ export class Store {
       members: this.#members,
       quotaBytes: this.quotaBytes,
       history: this.#history.state,
+      imports: this.#imports.state,
       parts: this.#parts.list,
     };
   }
@@ -269,7 +294,9 @@ export class Store {
     command: StoreCommand,
     context: ApplyContext,
   ): { readonly result: StoreResult; readonly change: StoreChange } {
-    const { revision, historyBytes, processedKeys } = this.#keys;
+    // An import leaves this object unchanged, so it counts as a command without events.
+    const keys = this.#keys;
+    const { revision, historyBytes, processedKeys } = keys;
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
@@ -283,13 +310,15 @@ export class Store {
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
     );
-    const events = this.#keys.latestEventsAfter(revision);
+    if (keys.revision !== revision) this.#imports.cancel();
+    const events = keys.latestEventsAfter(revision);
     if (events.length > 0) this.#compactAfterWrite(revision, historyBytes, context);
     const change = {
       events,
-      processedKeys: this.#keys.processedKeys - processedKeys,
+      processedKeys: keys.processedKeys - processedKeys,
       renewedLease: this.#renewedLease,
       removedLeaseId: this.#removedLeaseId,
+      revisionBeforeImport: this.#keys === keys ? null : revision,
     };
     return { result, change };
   }
@@ -322,6 +351,8 @@ export class Store {
         return this.#deleteRange(command.request);
       case "txn":
         return this.#txn(command.request);
+      case "import":
+        return this.#import(command.request, context);
       case "compact":
         return this.#compact(command.revision);
       case "grant":
@@ -360,8 +391,11 @@ export class Store {
         if (this.#clusterId !== command.clusterId) this.#leases.resetAges();
         // The old cluster may have used revisions that this log lacks. Each took a command, and the
         // indexes of a restored or recovered log continue after a gap, so the index exceeds them.
+        // The offset accounts for imported revisions, which took no commands.
         if (this.#clusterId !== null && this.#clusterId !== command.clusterId)
-          this.#keys.compact(Math.max(context.index, this.#writeRevision));
+          this.#keys.compact(
+            Math.max(context.index + this.#imports.state.revisionOffset, this.#writeRevision),
+          );
         this.#clusterId = command.clusterId;
         return { header: this.#header() };
       case "upgrade":
@@ -437,6 +471,16 @@ export class Store {
     });
     // etcd leaves the header of a nested transaction empty.
     return { header: this.#header(0), succeeded, responses };
+  }
+
+  #import(request: ImportRequest, context: ApplyContext): StoreResult<"import"> {
+    const outcome = this.#imports.apply(request, this.#keys, this.#freeBytes, context.index);
+    if (typeof outcome === "boolean") return { header: this.#header(), succeeded: outcome };
+    this.#keys = outcome.keys;
+    this.#history.protect(this.historyBytes);
+    for (const { id, ttl } of outcome.leases)
+      this.#setLease(id, Math.max(ttl, MIN_LEASE_TTL_SECONDS), context);
+    return { header: this.#header(), succeeded: true };
   }
 
   #compact(revision: Revision): StoreResult<"compact"> {

@@ -86,6 +86,13 @@ export const METHODS = {
   alarm: unary(Maintenance.method.alarm, ["maintenance/alarm"], (api, request, call) =>
     api.alarm(request, call),
   ),
+  snapshot: serverStreaming(
+    Maintenance.method.snapshot,
+    ["maintenance/snapshot"],
+    async function* (api, request, call) {
+      yield* await api.snapshot(request, call);
+    },
+  ),
   defragment: unary(
     Maintenance.method.defragment,
     ["maintenance/defragment"],
@@ -146,10 +153,6 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   [
     /^\/etcdserverpb\.Cluster\/Member|^cluster\/member\//,
     unsupportedError("membership changes", "Use 'raft members' instead."),
-  ],
-  [
-    /^\/etcdserverpb\.Maintenance\/Snapshot$|^maintenance\/snapshot$/,
-    unsupportedError("snapshot files", "Use 'raft backup' instead."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/MoveLeader$|^maintenance\/transfer-leadership$/,

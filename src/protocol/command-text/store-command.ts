@@ -2,6 +2,7 @@
 
 import { BinaryReader } from "../kv/binary.ts";
 import { readCommand, type StoreCommand } from "../kv/commands.ts";
+import { IMPORT_STEP, type ImportRequest } from "../kv/import.ts";
 import { isUnbounded } from "../kv/keys.ts";
 import {
   type Compare,
@@ -49,6 +50,8 @@ function formatDecoded(command: StoreCommand): string {
       return `delete ${formatRange(command.request)}`;
     case "txn":
       return formatTxn(command.request);
+    case "import":
+      return formatImport(command.request);
     case "compact":
       return `compact the history before revision ${command.revision}`;
     case "grant":
@@ -75,6 +78,12 @@ function formatDecoded(command: StoreCommand): string {
     case "setQuota":
       return `set the store's quota to ${command.quotaBytes} bytes`;
   }
+}
+
+function formatImport({ step, sequence, revision }: ImportRequest): string {
+  if (step === IMPORT_STEP.begin) return `begin an import up to revision ${revision}`;
+  if (step === IMPORT_STEP.chunk) return `chunk ${sequence + 1} of an import`;
+  return `${step === IMPORT_STEP.commit ? "commit" : "cancel"} an import`;
 }
 
 function formatPut({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): string {

@@ -23,6 +23,7 @@ import type {
   TxnResponse,
 } from "./messages.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
+import { EMPTY_IMPORT, type ImportRequest } from "./import.ts";
 import { NO_BYTES } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";
 import { type MemberRegistration, readRegistration, writeRegistration } from "./members.ts";
@@ -33,6 +34,8 @@ export type StoreCommand =
   | { readonly type: "deleteRange"; readonly request: DeleteRangeRequest }
   | { readonly type: "txn"; readonly request: TxnRequest }
   | { readonly type: "compact"; readonly revision: Revision }
+  /** Applies one step of an import. If the store refuses it, `succeeded` is false. */
+  | { readonly type: "import"; readonly request: ImportRequest }
   /** Creates a lease with a TTL in seconds. If `id` is 0, the store chooses the ID. */
   | { readonly type: "grant"; readonly id: LeaseId; readonly ttl: number }
   /** Renews a lease. If the lease does not exist, the response has a TTL of 0. */
@@ -63,6 +66,7 @@ export interface StoreResponses {
   readonly deleteRange: DeleteRangeResponse;
   readonly txn: TxnResponse;
   readonly compact: EmptyResponse;
+  readonly import: EmptyResponse & { readonly succeeded: boolean };
   readonly grant: LeaseTtlResponse;
   readonly renew: LeaseTtlResponse;
   readonly revoke: EmptyResponse;
@@ -103,10 +107,11 @@ const CODE = {
   lastPart: 14,
   register: 16,
   unregister: 17,
+  import: 20,
 } as const;
 
 /** The codes of the commands that a node accepts only from a client with the cluster key. */
-const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota]);
+const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota, CODE.import]);
 
 /**
  * The limit on the integers that `isStoreCommand` decodes. It allows 16 for each item in the three
@@ -206,6 +211,8 @@ export const EMPTY_COMPARE: Compare = {
 };
 const COMPARE = new MessageCodec(EMPTY_COMPARE);
 
+const IMPORT = new MessageCodec(EMPTY_IMPORT);
+
 /** Encodes a command for `propose`. The result shares no memory with the command. */
 export function encodeCommand(command: StoreCommand): Uint8Array {
   const writer = new BinaryWriter();
@@ -219,6 +226,9 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       break;
     case "txn":
       writeTxn(writer, command.request);
+      break;
+    case "import":
+      IMPORT.write(writer, command.request);
       break;
     case "compact":
       writer.integer(command.revision);
@@ -325,6 +335,8 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "deleteRange", request: DELETE_RANGE.read(reader) };
     case CODE.txn:
       return { type: "txn", request: readTxn(reader) };
+    case CODE.import:
+      return { type: "import", request: IMPORT.read(reader) };
     case CODE.compact:
       return { type: "compact", revision: reader.integer() };
     case CODE.grant:

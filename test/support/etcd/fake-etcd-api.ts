@@ -66,6 +66,7 @@ export class FakeEtcdApi implements EtcdApi {
   readonly status = this.#unary("status");
   readonly hashKv = this.#unary("hashKv");
   readonly alarm = this.#unary("alarm");
+  readonly snapshot = this.#unary("snapshot");
   readonly defragment = this.#unary("defragment");
   readonly concurrency = {
     lock: this.#unary("lock"),

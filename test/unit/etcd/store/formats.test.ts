@@ -64,6 +64,21 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ],
   ["03 00 01 04 8102 0161 00", inTxn([op.range("a", "", { keysOnly: true })])],
   ["03 00 01 04 8104 0161 00", inTxn([op.range("a", "", { countOnly: true })])],
+  [
+    "14 bf01 02 07 03 09 41 0176",
+    {
+      type: "import",
+      request: {
+        step: 2,
+        id: 7,
+        sequence: 3,
+        revision: 9,
+        compactRevision: -1,
+        data: bytes("v"),
+        isPartial: true,
+      },
+    },
+  ],
   ["05 a80f", { type: "compact", revision: 1_000 }],
   ["06 0102 41", { type: "grant", id: 2n ** 32n + 2n, ttl: -1 }],
   ["07 41 bfffffff1f", { type: "renew", id: -1n }],

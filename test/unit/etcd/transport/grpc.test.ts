@@ -120,7 +120,6 @@ describe("a unary gRPC call", () => {
     ["Auth/Authenticate", 9, "etcdserver: authentication is not enabled"],
     ["Auth/UserAdd", 12, "raft key new"],
     ["Cluster/MemberAdd", 12, "raft members"],
-    ["Maintenance/Snapshot", 12, "raft backup"],
     ["Maintenance/MoveLeader", 12, "raft transfer-leader"],
     ["Maintenance/Downgrade", 12, "raft help operations"],
     ["KV/Other", 12, "unknown method"],

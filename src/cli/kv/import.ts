@@ -1,0 +1,244 @@
+/** Implements `raft kv import`. */
+
+import { basename, dirname } from "node:path";
+import { printableJson, shellQuote } from "../../base/text.ts";
+import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
+import { randomSenderId } from "../../client/state-machine/sender-id.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
+import type { ImportErrorCode } from "../../etcd/snapshot-file/errors.ts";
+import type { ImportPhase } from "../../etcd/snapshot-file/importer.ts";
+import type { SnapshotSummary } from "../../etcd/snapshot-file/reader.ts";
+import { absolutePath } from "../../lookup/paths.ts";
+import type { DiskFile } from "../../os/disk.ts";
+import { systemEntropy } from "../../os/entropy.ts";
+import { isDirectory, isRegularFile, realPath, checkAccess } from "../../os/file-system.ts";
+import { openOfflineDisk } from "../../os/real-disk.ts";
+import { requiredQuotaBytes, type RevisionRange } from "../../protocol/kv/import.ts";
+import { MAX_QUOTA_BYTES } from "../../protocol/kv/limits.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { tryInspect } from "../host/local-nodes.ts";
+import type { KvRequest } from "./request.ts";
+
+/** The interval between lines of progress if standard error is not a terminal. */
+const PROGRESS_LINE_INTERVAL_MS = 2_000;
+/** The factor by which a suggested quota exceeds the need, so that the store can still grow. */
+const QUOTA_MARGIN = 1.25;
+const SAVE_COMMAND = "etcdctl snapshot save FILE";
+
+const PHASE_LABELS: Readonly<Record<ImportPhase, string>> = {
+  checksum: "Verifying the checksum",
+  check: "Checking the keys",
+  send: "Importing",
+  commit: "Committing",
+};
+
+/** Imports the snapshot file that `request.key` names into the empty store. */
+export async function importSnapshot(
+  request: KvRequest,
+  commandClient: CommandClient,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { client, suggestions } = commandClient;
+  // Load this code only now, so that the other subcommands start quickly.
+  const { ImportError } = await import("../../etcd/snapshot-file/errors.ts");
+  const { Importer } = await import("../../etcd/snapshot-file/importer.ts");
+  const { SnapshotFile } = await import("../../etcd/snapshot-file/reader.ts");
+  const { clock, signal, terminal } = context;
+  const path = request.key;
+  const file = openFile(path, context);
+  const progress = new Progress(context);
+  let summary: SnapshotSummary | null = null;
+  let revisions: RevisionRange;
+  try {
+    const id = randomSenderId(systemEntropy);
+    const onProgress = progress.show.bind(progress);
+    const importer = new Importer(new SnapshotFile(file), {
+      kv: client.kv,
+      clock,
+      id,
+      signal,
+      onProgress,
+    });
+    summary = await importer.check();
+    revisions = await importer.run(summary);
+  } catch (error) {
+    if (!(error instanceof ImportError))
+      throw explainInterruption(error, progress.phase, commandClient, signal);
+    const { code } = error;
+    const remedy =
+      (code === "NOT_A_SNAPSHOT" ? formatRestoreAdvice(dirname(path), context) : null) ??
+      formatRemedy(code, summary, suggestions);
+    const exitCode =
+      code === "SNAPSHOT_CORRUPT"
+        ? EXIT.corrupt
+        : code === "IMPORT_CANCELED"
+          ? EXIT.notApplied
+          : EXIT.rejected;
+    throw new CommandError(
+      `cannot import ${path}: ${error.message}\nNothing was imported. ${remedy}`,
+      exitCode,
+      { code },
+    );
+  } finally {
+    terminal.showProgress("");
+    file.close();
+  }
+  await printResult(request, summary, revisions, context);
+  return EXIT.success;
+}
+
+/** Shows the progress in one line on a terminal, and elsewhere in a new line every few seconds. */
+class Progress {
+  phase: ImportPhase = "checksum";
+  readonly #context: CommandContext;
+  #lastLineMs: number;
+
+  constructor(context: CommandContext) {
+    this.#context = context;
+    this.#lastLineMs = context.clock.monotonicMs();
+  }
+
+  show(phase: ImportPhase, fraction: number): void {
+    const { terminal, clock } = this.#context;
+    const text = `${PHASE_LABELS[phase]}${phase === "commit" ? "" : `: ${Math.floor(fraction * 100)}%`}`;
+    this.phase = phase;
+    terminal.showProgress(text);
+    if (
+      terminal.stderrIsTerminal ||
+      clock.monotonicMs() < this.#lastLineMs + PROGRESS_LINE_INTERVAL_MS
+    )
+      return;
+    this.#lastLineMs = clock.monotonicMs();
+    terminal.printMessage(text);
+  }
+}
+
+function openFile(path: string, context: CommandContext): DiskFile {
+  const absolute = absolutePath(context.machine, path);
+  checkAccess(absolute, false);
+  if (isRegularFile(absolute))
+    return openOfflineDisk(dirname(absolute)).open(basename(absolute), false);
+  const isMissing = path !== "-" && !path.startsWith("/dev/") && realPath(absolute) === null;
+  const reason = isDirectory(absolute)
+    ? "it is a directory, and not a snapshot file"
+    : isMissing
+      ? "the file does not exist"
+      : "the snapshot must be a regular file, because it is read more than once";
+  const remedy =
+    formatRestoreAdvice(path, context) ?? advice("To save a snapshot of etcd:", SAVE_COMMAND);
+  throw new CommandError(`cannot import ${path}: ${reason}\n${remedy}`, EXIT.usage, {
+    code: "NOT_A_SNAPSHOT",
+  });
+}
+
+/** Returns advice if `directory` is a backup of raft, and otherwise null. */
+function formatRestoreAdvice(
+  directory: string,
+  { machine, executable }: CommandContext,
+): string | null {
+  if (tryInspect(absolutePath(machine, directory))?.isBackup !== true) return null;
+  return advice(
+    "This is a backup of raft. To create a cluster from it:",
+    `${executable} restore ${shellQuote(directory)} --id 1`,
+  );
+}
+
+function formatRemedy(
+  code: ImportErrorCode,
+  summary: SnapshotSummary | null,
+  suggestions: CommandSuggestions,
+): string {
+  switch (code) {
+    case "NOT_A_SNAPSHOT":
+      return advice(
+        "If the file is compressed, unpack it. To save a snapshot of etcd:",
+        SAVE_COMMAND,
+      );
+    case "SNAPSHOT_CORRUPT":
+      return advice("Copy the file again, or save a new snapshot:", SAVE_COMMAND);
+    case "CHECKSUM_MISSING":
+      return advice("Start etcd on its data directory, and save a snapshot:", SAVE_COMMAND);
+    case "AUTH_ENABLED":
+      return advice(
+        "If that is acceptable, disable authentication in etcd, and save a new snapshot:",
+        "etcdctl --user root auth disable",
+        SAVE_COMMAND,
+      );
+    case "TOO_LARGE":
+      return "In etcd, delete or shorten the value, compact the history, and save a new snapshot.";
+    case "REVISION_TOO_HIGH":
+      return "To copy the keys without their revisions, use 'etcdctl make-mirror'.";
+    case "STORE_FULL":
+      return formatQuotaAdvice(summary!, suggestions);
+    case "STORE_NOT_EMPTY":
+      return advice(
+        "To list the keys, and to delete all of them:",
+        suggestions.command("kv list --keys-only"),
+        `${suggestions.command("kv delete")} --prefix ""`,
+      );
+    case "IMPORT_CANCELED":
+      return "Stop the store's other clients, and then retry.";
+  }
+}
+
+function formatQuotaAdvice(summary: SnapshotSummary, suggestions: CommandSuggestions): string {
+  const requiredBytes = requiredQuotaBytes(summary);
+  const sizes = `The file has ${formatSize(summary.dataBytes)} of keys and ${formatSize(summary.historyBytes)} of history.`;
+  if (requiredBytes > MAX_QUOTA_BYTES)
+    return `${sizes} That exceeds the largest quota, 2 GiB. In etcd, delete keys or compact the history, and save a new snapshot.`;
+  const megabytes = Math.ceil((requiredBytes * QUOTA_MARGIN) / 1e6);
+  const quota = megabytes * 1e6 > MAX_QUOTA_BYTES ? "2GiB" : `${megabytes}MB`;
+  return advice(`${sizes} To raise the quota:`, suggestions.command(`kv quota ${quota}`));
+}
+
+/** Explains Ctrl-C or a failure of the cluster. Returns other errors unchanged. */
+function explainInterruption(
+  error: unknown,
+  phase: ImportPhase,
+  { explain, suggestions }: CommandClient,
+  signal: AbortSignal,
+): unknown {
+  if (phase === "commit" && isRaftError(error))
+    return new CommandError(
+      `outcome unknown: the cluster has not confirmed the commit of the import\n${advice("The store gets either all of the keys or none. To check:", suggestions.command("kv list --keys-only"))}`,
+      EXIT.outcomeUnknown,
+      { code: "OUTCOME_UNKNOWN" },
+    );
+  if (signal.aborted)
+    return new CommandError("the import was interrupted\nNothing was imported.", EXIT.interrupted, {
+      code: "ABORTED",
+    });
+  if (!isRaftError(error)) return error;
+  // Without a commit, it does not matter whether the cluster has applied a chunk.
+  if (error.code === "OUTCOME_UNKNOWN")
+    return new CommandError(
+      `the store stopped responding during the import\n${SAFE_TO_RETRY}`,
+      EXIT.notApplied,
+      { code: "NO_RESPONSE" },
+    );
+  const { message, exitCode, details } = explain(error) as CommandError;
+  return new CommandError(message, exitCode, { ...details, code: error.code });
+}
+
+async function printResult(
+  { format }: KvRequest,
+  summary: SnapshotSummary,
+  { revision, compactRevision }: RevisionRange,
+  { terminal }: CommandContext,
+): Promise<void> {
+  const { keys, leases, dataBytes } = summary;
+  const oldestRevision = Math.max(1, compactRevision);
+  if (compactRevision > summary.compactRevision)
+    terminal.printMessage(
+      labeled(
+        "warning",
+        `the history before revision ${oldestRevision} was left out, because this store had already used those revisions\nEvery key still has the revision at which etcd wrote it.`,
+      ),
+    );
+  const text = `Imported ${formatCount(keys, "key")} and ${formatCount(leases, "lease")} (${formatSize(dataBytes)}).\nThe store is at revision ${revision}, and has the history from revision ${oldestRevision}.`;
+  const json = { keys, leases, dataBytes, revision, oldestRevision };
+  await terminal.writeOutput(`${format === "json" ? printableJson(json) : text}\n`);
+}

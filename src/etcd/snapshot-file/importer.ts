@@ -1,0 +1,173 @@
+/** Sends the contents of a snapshot file to the store. README.md describes the steps. */
+
+import { isRaftError, type KvClient, type RaftErrorCode } from "../../index.ts";
+import type { Clock } from "../../os/clock.ts";
+import {
+  EMPTY_IMPORT,
+  encodeRecords,
+  IMPORT_STEP,
+  type ImportRecord,
+  type ImportRequest,
+  type RevisionRange,
+  requiredQuotaBytes,
+  revisionsAfterImport,
+} from "../../protocol/kv/import.ts";
+import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
+import { sizeOf } from "../store/key-space.ts";
+import { ImportError } from "./errors.ts";
+import type { SnapshotFile, SnapshotSummary } from "./reader.ts";
+
+/** The maximum size of the data of one command. It fits into a log entry. */
+const CHUNK_BYTES = 512 << 10;
+/** The number of chunks in flight. The next ones wait until a server has applied these. */
+const BATCH_CHUNKS = 16;
+/** The number of timeouts of one step after which the import fails. */
+const MAX_ATTEMPTS = 3;
+/** The time for which a failed import tries to free the servers' memory. */
+const CANCEL_TIMEOUT_MS = 700;
+/** The errors of an election or a restart, after which a step is sent again. */
+const TEMPORARY_ERRORS: ReadonlySet<RaftErrorCode> = new Set([
+  "OUTCOME_UNKNOWN",
+  "OUT_OF_ORDER",
+  "NO_LEADER",
+  "NO_RESPONSE",
+  "BUSY",
+  "UNREACHABLE",
+  "STORE_UNAVAILABLE",
+]);
+
+/** The phases of an import, in order. Only in the last can a failure leave the outcome unknown. */
+export type ImportPhase = "checksum" | "check" | "send" | "commit";
+
+/** The dependencies of an `Importer`. */
+export interface ImporterOptions {
+  readonly kv: Pick<KvClient, "list" | "quota" | "importStep">;
+  readonly clock: Pick<Clock, "defer">;
+  /** A random safe integer. */
+  readonly id: number;
+  readonly signal: AbortSignal;
+  /** Receives the progress within a phase, from 0 to 1. */
+  readonly onProgress: (phase: ImportPhase, fraction: number) => void;
+}
+
+/** One import. Its methods throw an `ImportError`, a `RaftError` or the reason of the signal. */
+export class Importer {
+  readonly #file: SnapshotFile;
+  readonly #options: ImporterOptions;
+
+  constructor(file: SnapshotFile, options: ImporterOptions) {
+    this.#file = file;
+    this.#options = options;
+  }
+
+  /** Checks the whole file, without contacting the cluster. */
+  async check(): Promise<SnapshotSummary> {
+    await this.#runSteps(this.#file.verifyChecksum(), "checksum");
+    return this.#runSteps(this.#file.checkRecords(), "check");
+  }
+
+  /** Imports the file that `check` has summarized, and returns the revisions of the store. */
+  async run(summary: SnapshotSummary): Promise<RevisionRange> {
+    const { kv, id, onProgress } = this.#options;
+    await this.#checkStore(summary);
+    const { revision, compactRevision } = summary;
+    try {
+      const storeRevision = await this.#apply([
+        { step: IMPORT_STEP.begin, revision, compactRevision },
+      ]);
+      const sequence = await this.#sendChunks(summary);
+      // Another program may have written to the file since the check.
+      await this.#runSteps(this.#file.verifyChecksum(), null);
+      onProgress("commit", 0);
+      await this.#apply([{ step: IMPORT_STEP.commit, sequence }]);
+      return revisionsAfterImport(summary, storeRevision);
+    } catch (error) {
+      // If this fails too, the next write or import discards the chunks.
+      const cancel = { ...EMPTY_IMPORT, id, step: IMPORT_STEP.cancel };
+      await kv.importStep(cancel, { timeoutMs: CANCEL_TIMEOUT_MS }).catch(() => {});
+      throw error;
+    }
+  }
+
+  async #checkStore(summary: SnapshotSummary): Promise<void> {
+    const { kv, signal } = this.#options;
+    const { count } = await kv.list("", { limit: 0, signal });
+    if (count > 0)
+      throw new ImportError(
+        "STORE_NOT_EMPTY",
+        `the store must be empty, but it has ${count} ${count === 1 ? "key" : "keys"}`,
+      );
+    const { quotaBytes, dataBytes } = await kv.quota({ signal });
+    if (dataBytes + requiredQuotaBytes(summary) > quotaBytes)
+      throw new ImportError("STORE_FULL", "it is too large for the store's quota");
+  }
+
+  /** Returns the number of chunks. */
+  async #sendChunks({ dataBytes, historyBytes }: SnapshotSummary): Promise<number> {
+    let readBytes = 0;
+    function* counted(records: Iterable<ImportRecord>): Generator<ImportRecord> {
+      for (const record of records) {
+        readBytes += "key" in record ? sizeOf(record) : OVERHEAD_BYTES;
+        yield record;
+      }
+    }
+    const batch: Partial<ImportRequest>[] = [];
+    let sequence = 0;
+    this.#options.onProgress("send", 0);
+    for (const block of encodeRecords(counted(this.#file.records()))) {
+      for (let start = 0; start < block.length; start += CHUNK_BYTES) {
+        const end = start + CHUNK_BYTES;
+        batch.push({
+          step: IMPORT_STEP.chunk,
+          sequence: sequence++,
+          data: block.subarray(start, end),
+          isPartial: end < block.length,
+        });
+      }
+      if (batch.length < BATCH_CHUNKS) continue;
+      await this.#apply(batch.splice(0));
+      this.#options.onProgress("send", readBytes / (dataBytes + historyBytes));
+    }
+    if (batch.length > 0) await this.#apply(batch);
+    return sequence;
+  }
+
+  /**
+   * Applies steps in order, and returns the store's revision. It repeats them after an outage,
+   * because a server that has restarted from a snapshot no longer knows their results.
+   */
+  async #apply(steps: readonly Partial<ImportRequest>[]): Promise<Revision> {
+    const { kv, id, signal } = this.#options;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const results = await Promise.all(
+          steps.map((step) => kv.importStep({ ...EMPTY_IMPORT, ...step, id }, { signal })),
+        );
+        if (results.every(({ succeeded }) => succeeded)) return results[0]!.revision;
+        throw new ImportError(
+          "IMPORT_CANCELED",
+          "another client has meanwhile written a key, begun an import or lowered the quota",
+        );
+      } catch (error) {
+        const isTemporary = isRaftError(error) && TEMPORARY_ERRORS.has(error.code);
+        if (!isTemporary || signal.aborted || attempt === MAX_ATTEMPTS) throw error;
+      }
+    }
+  }
+
+  /** Runs a check of the file, and lets the process handle signals between its steps. */
+  async #runSteps<Result>(
+    steps: Generator<number, Result>,
+    phase: ImportPhase | null,
+  ): Promise<Result> {
+    const { clock, signal, onProgress } = this.#options;
+    for (;;) {
+      signal.throwIfAborted();
+      const { done, value } = steps.next();
+      if (done === true) return value;
+      if (phase !== null) onProgress(phase, value);
+      await new Promise<void>((resolve) => clock.defer(resolve));
+    }
+  }
+}

@@ -1,0 +1,101 @@
+/** Applies the steps of an import. README.md states the rules. */
+
+import { assert } from "../../base/assert.ts";
+import type { LogIndex } from "../../base/types.ts";
+import {
+  IMPORT_STEP,
+  type ImportRequest,
+  MAX_IMPORTED_REVISION,
+  revisionsAfterImport,
+} from "../../protocol/kv/import.ts";
+import { NO_BYTES } from "../../protocol/kv/keys.ts";
+import type { KeySpace } from "./key-space.ts";
+import { StagedImport, type StagedImportState } from "./staged-import.ts";
+
+/** The state of an `ImportTracker`. Snapshots store the fields by name. */
+export interface ImportTrackerState {
+  /** The import in progress, or null. */
+  readonly staged: StagedImportState | null;
+  /** The ID of the last import that was committed, or null. */
+  readonly committedId: number | null;
+  /** The most by which the store's revision can exceed the log index. */
+  readonly revisionOffset: number;
+}
+
+/** The import that is in progress in a store, and what the store remembers of earlier ones. */
+export class ImportTracker {
+  #staged: StagedImport | null;
+  #committedId: number | null;
+  #revisionOffset: number;
+
+  /** @param state - The state from a snapshot. The caller must then restore its blocks. */
+  constructor(state?: ImportTrackerState) {
+    this.#staged = state?.staged ? new StagedImport(state.staged) : null;
+    this.#committedId = state?.committedId ?? null;
+    this.#revisionOffset = state?.revisionOffset ?? 0;
+  }
+
+  /** The current state. Later commands do not change this object. */
+  get state(): ImportTrackerState {
+    return {
+      staged: this.#staged?.state ?? null,
+      committedId: this.#committedId,
+      revisionOffset: this.#revisionOffset,
+    };
+  }
+
+  /** Returns the records of the import in progress, for a snapshot. */
+  blocks(): Iterable<Uint8Array> {
+    return this.#staged?.blocks() ?? [];
+  }
+
+  /** Adds the next of the `blocks` of a snapshot. */
+  restoreBlock(block: Uint8Array): void {
+    assert(this.#staged?.addBlock(block) === true, "a snapshot has an invalid block of an import");
+  }
+
+  /** Discards the import in progress, if there is one. */
+  cancel(): void {
+    this.#staged = null;
+  }
+
+  /**
+   * Applies the step at `index` to a store that has `keys`, and room for `freeBytes` of data.
+   *
+   * @returns After a commit, the import that the store must adopt. Otherwise true if the step has
+   *   taken effect, now or earlier.
+   */
+  apply(
+    request: ImportRequest,
+    keys: Pick<KeySpace, "size" | "revision">,
+    freeBytes: number,
+    index: LogIndex,
+  ): StagedImport | boolean {
+    const { step, id, sequence } = request;
+    const staged = this.#staged;
+    if (id === this.#committedId) return true;
+    if (staged?.state.id !== id) return step === IMPORT_STEP.begin && this.#begin(request, keys);
+    const { chunkCount, partialBlock, revision } = staged.state;
+    if (step === IMPORT_STEP.begin) return true;
+    if (step === IMPORT_STEP.chunk) {
+      if (sequence !== chunkCount) return sequence < chunkCount;
+      if (staged.addChunk(request)) return true;
+    }
+    this.#staged = null;
+    if (step !== IMPORT_STEP.commit) return step === IMPORT_STEP.cancel;
+    if (sequence !== chunkCount || partialBlock.length > 0 || staged.dataBytes > freeBytes)
+      return false;
+    this.#committedId = id;
+    this.#revisionOffset = Math.max(this.#revisionOffset, revision - index);
+    return staged;
+  }
+
+  /** Replaces any other import, because its importer may have been killed. */
+  #begin(request: ImportRequest, keys: Pick<KeySpace, "size" | "revision">): boolean {
+    const { id, revision, compactRevision } = request;
+    if (keys.size > 0 || Math.max(revision, compactRevision) > MAX_IMPORTED_REVISION) return false;
+    const revisions = revisionsAfterImport(request, keys.revision);
+    this.#staged = new StagedImport({ ...revisions, id, chunkCount: 0, partialBlock: NO_BYTES });
+    return true;
+  }
+}

@@ -1,0 +1,160 @@
+/** Tests the effect of an import on the store. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import {
+  EMPTY_IMPORT,
+  encodeRecords,
+  IMPORT_STEP,
+  type ImportRecord,
+  type ImportRequest,
+} from "../../../../src/protocol/kv/import.ts";
+import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
+import {
+  clientOf,
+  fileOf,
+  importFile,
+  manyVersions,
+  observe,
+  versionOf,
+} from "../../../support/etcd/snapshot-files.ts";
+import { randomCommand } from "../../../support/etcd/store-commands.ts";
+import { StoreFixture, succeeded } from "../../../support/etcd/store-fixture.ts";
+
+const A = versionOf("a", "1", 2);
+const BEGIN = { step: IMPORT_STEP.begin, revision: 3, compactRevision: -1 };
+const COMMIT = { step: IMPORT_STEP.commit, sequence: 1 };
+
+function chunk(...records: ImportRecord[]): Partial<ImportRequest> {
+  return { step: IMPORT_STEP.chunk, data: [...encodeRecords(records)][0]! };
+}
+
+/** Applies steps of the import `id`, and returns whether each has succeeded. */
+function run(fixture: StoreFixture, id: number, ...steps: Partial<ImportRequest>[]): boolean[] {
+  return steps.map(
+    (step) =>
+      succeeded(fixture.apply({ type: "import", request: { ...EMPTY_IMPORT, ...step, id } }))
+        .succeeded,
+  );
+}
+
+/** Returns a client whose every step is applied twice, with a restart from a snapshot between. */
+function unreliableClientOf(fixture: StoreFixture) {
+  return clientOf(fixture, (request) => {
+    fixture.apply({ type: "import", request });
+    fixture.reload();
+  });
+}
+
+describe("an import", () => {
+  it("reproduces any exported store, even with repeated steps and restarts", async () => {
+    const commands = fc.array(randomCommand, { maxLength: 40, size: "max" });
+    const property = fc.asyncProperty(commands, fc.boolean(), async (history, isReliable) => {
+      const [source, target] = [new StoreFixture(), new StoreFixture()];
+      for (const command of history) source.apply(command);
+      await importFile(
+        fileOf(source.store.contents()),
+        (isReliable ? clientOf : unreliableClientOf)(target),
+      );
+      expect(observe(target.store)).toEqual(observe(source.store));
+    });
+    await fc.assert(property, { numRuns: 60 });
+  });
+
+  it("joins the largest value from several chunks, across restarts", async () => {
+    const fixture = new StoreFixture();
+    const value = "v".repeat(MAX_REQUEST_BYTES - 2);
+    await importFile(
+      fileOf({ versions: manyVersions(2, value.length) }),
+      unreliableClientOf(fixture),
+    );
+    expect(fixture.list()).toEqual([`k0=${value}`, `k1=${value}`]);
+  });
+
+  it("shows nothing before its commit, and is canceled by a put", () => {
+    const fixture = new StoreFixture();
+    const before = observe(fixture.store);
+    expect(run(fixture, 1, BEGIN, chunk({ id: 7n, ttl: 5 }, A))).toEqual([true, true]);
+    expect(observe(fixture.store)).toEqual(before);
+    fixture.put("mine", "x");
+    expect(run(fixture, 1, COMMIT, BEGIN)).toEqual([false, false]);
+    expect(fixture.list()).toEqual(["mine=x"]);
+  });
+
+  it("replaces an earlier import, whose further steps have no effect", () => {
+    const fixture = new StoreFixture();
+    run(fixture, 1, BEGIN, chunk(A));
+    run(fixture, 2, BEGIN, chunk(versionOf("b", "2", 3)));
+    expect(run(fixture, 1, COMMIT, { step: IMPORT_STEP.cancel })).toEqual([false, false]);
+    expect(run(fixture, 2, COMMIT)).toEqual([true]);
+    expect(fixture.list()).toEqual(["b=2"]);
+  });
+
+  it("frees its chunks if it is aborted", async () => {
+    const fixture = new StoreFixture();
+    const controller = new AbortController();
+    const client = clientOf(
+      fixture,
+      ({ step }) => void (step === IMPORT_STEP.chunk && controller.abort()),
+    );
+    await expect(
+      importFile(fileOf({ versions: [A] }), client, { signal: controller.signal }),
+    ).rejects.toThrow("aborted");
+    expect([fixture.list(), [...fixture.store.contents().importBlocks]]).toEqual([[], []]);
+  });
+
+  it.each<[string, Partial<ImportRequest>]>([
+    ["is missing", { ...chunk(A), sequence: 1 }],
+    ["ends inside a block", { ...chunk(A), isPartial: true }],
+    ["cannot be decoded", { ...chunk(A), data: Uint8Array.of(1, 9) }],
+    ["is out of order", chunk(versionOf("b", "", 3), A)],
+    ["has a future revision", chunk(versionOf("b", "", 4))],
+    ["skips a version", chunk({ ...A, version: 2 })],
+    ["exceeds the quota", chunk(...manyVersions(2, 500))],
+  ])("is not committed if a chunk %s", (_, step) => {
+    const fixture = new StoreFixture({ defaultQuotaBytes: 1_000 });
+    expect(run(fixture, 1, BEGIN, step, COMMIT).at(-1)).toBe(false);
+    expect([fixture.list(), fixture.store.revision]).toEqual([[], 1]);
+  });
+
+  it.each([
+    { count: 1, revision: 5 },
+    { count: 9, revision: 10 },
+  ])(
+    "of $count keys reuses no revision of deleted keys, and retains the store's leases",
+    async ({ count, revision }) => {
+      const fixture = new StoreFixture();
+      fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+      fixture.put("test");
+      fixture.delete("test");
+      const expected = { revision, compactRevision: 5 };
+      expect(
+        await importFile(fileOf({ versions: manyVersions(count, 1) }), clientOf(fixture)),
+      ).toEqual(expected);
+      expect(observe(fixture.store)).toMatchObject(expected);
+      expect(fixture.list({ maxModRevision: 2 })).toEqual(["k0=v"]);
+      expect(fixture.store.lease(7n)).not.toBeNull();
+    },
+  );
+
+  it("lets a later restore skip the lost revisions, although they exceed the log index", async () => {
+    const fixture = new StoreFixture();
+    fixture.apply({ type: "setClusterId", clusterId: "old" });
+    await importFile(fileOf({ versions: [versionOf("a", "", 2e9)] }), clientOf(fixture));
+    fixture.reload();
+    const lostCommands = 1_000;
+    fixture.index += lostCommands;
+    fixture.apply({ type: "setClusterId", clusterId: "restored" });
+    expect(fixture.store.compactRevision).toBeGreaterThan(2e9 + lostCommands);
+  });
+
+  it("has a history that the next writes do not compact, even above the budget", async () => {
+    const source = new StoreFixture();
+    for (let n = 0; n < 50; n++) source.put("a", `${n}`);
+    const fixture = new StoreFixture({ defaultQuotaBytes: 1_000, maxHistoryBytes: 500 });
+    await importFile(fileOf(source.store.contents()), clientOf(fixture));
+    fixture.put("a");
+    fixture.put("a");
+    expect(fixture.list({ revision: 2 })).toEqual(["a=0"]);
+  });
+});
