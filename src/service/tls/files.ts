@@ -7,7 +7,7 @@ import { type Credentials, CredentialsError } from "./credentials.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
 /** Matches one certificate, even a truncated one, which must be an error and not be skipped. */
-const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g;
+const PEM_CERTIFICATE = /^-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/gm;
 
 /** The absolute paths that `--tls-cert`, `--tls-key` and `--tls-ca` name. */
 export type CredentialPaths = Readonly<Record<keyof Credentials, string>>;

@@ -49,6 +49,8 @@ export class Handshakes {
       requestCert: true,
       // The default depends on NODE_TLS_REJECT_UNAUTHORIZED (oven-sh/bun#35240).
       rejectUnauthorized: true,
+      // As in etcd, an intermediate CA is trusted without its root, which may have other users.
+      allowPartialTrustChain: true,
       minVersion: "TLSv1.2",
       // gRPC clients offer only h2. Clients that offer both, such as curl, want JSON on HTTP/1.1.
       ALPNProtocols: ["http/1.1", "h2"],

@@ -120,7 +120,9 @@ export class TlsTerminator {
     if (problem !== null) throw new CredentialsError(problem);
     if (unchanged !== null) return;
     const authorities = parseCertificates(credentials.ca);
-    const handshakes = new Handshakes(credentials, this.#clock, this.#rejections);
+    // The runtime gets only the CAs that were parsed here, so it cannot find more of them, or none.
+    const ca = authorities.join("\n");
+    const handshakes = new Handshakes({ ...credentials, ca }, this.#clock, this.#rejections);
     const closedConnections = this.#replace({ credentials, certificate, authorities, handshakes });
     this.#onEvent({ type: "loaded", certificate, authorities, closedConnections });
   }
@@ -147,10 +149,9 @@ export class TlsTerminator {
     const isStillTrusted = ({ publicKey }: X509Certificate): boolean =>
       authorities.some((authority) => authority.publicKey.equals(publicKey));
     if (previous?.authorities.every(isStillTrusted) === true) return 0;
-    // Clients of an intermediate CA must connect again, so that the runtime verifies their chain.
-    const roots = authorities.filter((authority) => authority.verify(authority.publicKey));
+    // A client with a longer chain must connect again, so that the runtime verifies that chain.
     const revoked = [...this.#connections].filter(
-      ([, certificate]) => !roots.some(({ publicKey }) => certificate?.verify(publicKey)),
+      ([, certificate]) => !authorities.some(({ publicKey }) => certificate?.verify(publicKey)),
     );
     for (const [socket] of revoked) socket.destroy();
     return revoked.length;

@@ -10,7 +10,7 @@ import { certificateHosts, endpointUrls } from "../../../src/service/endpoint.ts
 import { listenTcp } from "../../../src/service/listen.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import { authoritySecrets, type CredentialSource } from "../../../src/service/tls/credentials.ts";
-import { fileCredentials } from "../../../src/service/tls/files.ts";
+import { fileCredentials, parseCertificates } from "../../../src/service/tls/files.ts";
 import { HANDSHAKE_TIMEOUT_MS, MAX_HANDSHAKES } from "../../../src/service/tls/handshakes.ts";
 import { issuedCredentials } from "../../../src/service/tls/issued.ts";
 import { REPORT_INTERVAL_MS } from "../../../src/service/tls/rejections.ts";
@@ -257,6 +257,17 @@ describe("TlsTerminator", () => {
     expect(await port.serves(await clientOf(KEY_A))).toBe(true);
   });
 
+  it("accepts an intermediate CA without its root, as etcd does", async () => {
+    const [root, intermediate] = await Promise.all(
+      [KEY_A, KEY_B].map(({ node }) => Authority.derive(node!.secret)),
+    );
+    const server = await intermediate!.issueServer(["127.0.0.1"], Date.now(), root!);
+    const ca = parseCertificates(server.cert)[1]!.toString();
+    const port = await new Port().start(() => ({ ...server, ca }));
+    expect(await port.serves(await clientOf(KEY_B))).toBe(true);
+    expect(await port.serves(await clientOf(KEY_A))).toBe(false);
+  });
+
   it("serves no client after its key was replaced by a client key", async () => {
     const port = await new Port().start();
     port.key = toClientKey(KEY_B);
@@ -273,6 +284,7 @@ describe("TlsTerminator", () => {
       [{ ca: "" }, /--tls-ca .* is empty/],
       [{ ca: first.ca + second.ca.slice(0, 200) }, /--tls-ca .* not valid/],
       [{ cert: "# none" }, /--tls-cert .* not valid/],
+      [{ ca: `# ${first.ca}` }, /--tls-ca .* not valid/],
       [{ key: second.key }, /is not the key of/],
       // The runtime cannot parse every revocation list, which must not end the process.
       [{ ca: "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n" }, /--tls-ca .* not valid/],
