@@ -243,17 +243,17 @@ function formatRotationSteps(
   );
   const certificates = advice(
     isFirstKey
-      ? "A restarted node forgets --etcd-insecure. If you use it, give it again in step 2, or give each etcd client a certificate first:"
+      ? "A restarted node forgets --etcd-insecure. If you use it, give it again, or give each etcd client a certificate first:"
       : "Give each client that has a certificate from the previous key three new files:",
     command("key cert NAME --out DIR"),
   );
   const steps = [
     copy,
-    `${restart}\n${check}`,
+    `${restart}\n${check}${isFirstKey ? `\n${certificates}` : ""}`,
     advice(
       `Copy ${path} to every client machine. If a client should not administer the cluster, give it a client key instead. To create one:`,
       command("key client"),
-    ) + `\n${certificates}`,
+    ) + (isFirstKey ? "" : `\n${certificates}`),
     `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
   ];
   return [
