@@ -79,6 +79,32 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     await etcd.server(3).ready();
   });
 
+  it("keeps quiet watches and a waiting lock through a compaction and a crash", async () => {
+    const holder = start(1, "lock --ttl 600 quiet-lock");
+    await holder.waitForLine(/^quiet-lock\//);
+    const waiter = start(3, "lock --ttl 600 quiet-lock echo acquired");
+    await waitForKeys("quiet-lock/", 2);
+    const watches = [start(3, "watch quiet/a"), start(3, "watch --prefix quiet/")];
+    await until("the server has all three watches", async () => {
+      const response = await fetch(`${etcd.server(3).url}/metrics`, { keepalive: false });
+      return (await response.text()).includes("mvcc_watcher_total 3\n");
+    });
+    await output(1, "put other 1");
+    await output(1, `compaction ${await revisionAfter("del other")}`);
+    await output(1, "defrag");
+    await etcd.server(3).kill();
+    await etcd.server(3).ready();
+    await output(1, "put quiet/a done");
+    for (const watch of watches) {
+      await watch.waitForLine(/^done$/);
+      expect(watch.stdoutLines).toEqual(["PUT", "quiet/a", "done"]);
+      await watch.kill();
+    }
+    expect(waiter.stdoutLines).toEqual([]);
+    await holder.stop("SIGINT");
+    await waiter.waitForLine(/^acquired$/);
+  });
+
   it("grants, renews, lists and revokes a lease", async () => {
     const id = await grant(600);
     await output(2, `put leased 1 --lease ${id}`);

@@ -1,6 +1,7 @@
 /** Tests `client.kv` while nodes and store services fail, lag or are replaced. */
 
 import { describe, expect, it } from "vitest";
+import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 
 describe("a write of client.kv", () => {
@@ -191,5 +192,20 @@ describe("KvClient.keepAlive", () => {
     sim.isolate(program);
     expect((await sim.failure(keptAlive)).code).toBe("LEASE_LOST");
     expect(await sim.wait(sim.admin.kv.get("a"))).not.toBeNull();
+  });
+});
+
+describe("a watch of client.kv whose revision is compacted during a restart", () => {
+  it("continues if its key was quiet, and fails if its key has changed", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, etcd, services } = fixture;
+    const [quiet, changed] = [await fixture.watch("quiet"), await fixture.watch("changed")];
+    for (const { simClient } of services.values()) simClient.kill();
+    const other = await etcd.startServer();
+    for (const key of ["changed", "other", "quiet"]) await etcd.put(other, key, "1");
+    await sim.wait(other.api.compact({ revision: 3, physical: false }, DEFAULT_CALL));
+    await fixture.startServices();
+    expect(await quiet.receive(1)).toEqual(["4 quiet=1"]);
+    expect((await sim.failure(changed.ended)).code).toBe("COMPACTED");
   });
 });

@@ -26,7 +26,7 @@ export const CATCH_UP_STEP_EVENTS = 10_000;
 /** The part of the store that watches read. */
 export type WatchHistory = Pick<
   Store,
-  "revision" | "compactRevision" | "eventsFrom" | "eventsAt" | "hasImported"
+  "revision" | "compactRevision" | "eventsFrom" | "compactedEvents" | "eventsAt" | "hasImported"
 >;
 
 /** One watch. It holds no events. */

@@ -93,7 +93,8 @@ export class WatchPolls {
   /** Reads a page from revision `start` on. It may end inside a revision, which can be huge. */
   #read(query: StoreQuery<"watch">, start: Revision): StoreReply<"events"> | "compacted" {
     const history = this.#history;
-    if (start < history.compactRevision) return "compacted";
+    if (start < history.compactRevision && history.compactedEvents(query, start)?.length !== 0)
+      return "compacted";
     const kvs: KeyValue[] = [];
     let bytes = 0;
     let examined = 0;

@@ -190,10 +190,9 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     const { history } = this.#hub;
     const { request } = watch;
     if (from < history.compactRevision) {
-      this.#remove(watch);
-      // As in etcd, the header has no revision, so that no client resumes after the lost events.
-      this.#send(watch.id, { canceled: true, compactRevision: history.compactRevision }, 0);
-      return 0;
+      this.#skipOrCancel(watch, from);
+      // The check of a range can examine many keys, so it ends the turn.
+      return request.rangeEnd.length === 0 ? 0 : budget;
     }
     const events: WatchEvent[] = [];
     let revisionStart = 0;
@@ -246,6 +245,22 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     watch.isIdle = false;
     for (const events of fragments)
       this.#send(watch.id, { events, fragment: events !== fragments.at(-1) }, revision);
+  }
+
+  /** Moves a watch from a compacted revision to the history, or cancels it if events may be
+   *  lost. */
+  #skipOrCancel(watch: Watch, from: Revision): void {
+    const { history } = this.#hub;
+    const { request } = watch;
+    const events = history.compactedEvents(request, from);
+    if (events === null || (request.prevKv && events.some(({ kv }) => kv.version > 1))) {
+      this.#remove(watch);
+      // As in etcd, the header has no revision, so that no client resumes after the lost events.
+      return this.#send(watch.id, { canceled: true, compactRevision: history.compactRevision }, 0);
+    }
+    this.#lagging.set(watch, history.compactRevision);
+    const wanted = events.filter((event) => passesFilters(request, event));
+    if (wanted.length > 0) this.#sendEvents(watch, toFragments(request, wanted), from);
   }
 
   #send(

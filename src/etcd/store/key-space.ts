@@ -8,6 +8,7 @@ import type {
   Revision,
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
+import { DeletedRanges } from "./deleted-ranges.ts";
 import { countLeading, isTombstone, KeyHistory, type Leaf, tombstoneOf } from "./key-history.ts";
 import { KeyIndex } from "./key-index.ts";
 import { LeaseKeys } from "./lease-keys.ts";
@@ -54,6 +55,8 @@ export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number 
  * reported as a tombstone, which is a `KeyValue` with version 0.
  */
 export class KeySpace {
+  /** The deletions up to the compaction revision. A store may replace it from its snapshot. */
+  deletedRanges: DeletedRanges;
   #revision: Revision;
   #compactRevision: Revision;
   readonly #index = new KeyIndex();
@@ -68,6 +71,7 @@ export class KeySpace {
   constructor({ revision, compactRevision, versions }: KeySpaceContents = EMPTY) {
     this.#revision = revision;
     this.#compactRevision = compactRevision;
+    this.deletedRanges = new DeletedRanges({ since: compactRevision, ranges: [] });
     for (const kv of versions) this.load(kv);
   }
 
@@ -248,10 +252,15 @@ export class KeySpace {
       revision >= this.#compactRevision,
       () => `a compaction at revision ${revision} follows one at ${this.#compactRevision}`,
     );
+    const compacted = this.#writes.slice(0, this.#positionOf(revision + 1));
+    // The revisions that a jump skips may have had any events in the previous cluster.
+    if (revision > this.#revision)
+      this.deletedRanges = new DeletedRanges({ since: revision, ranges: [] });
+    else this.deletedRanges.addWrites(compacted);
     this.#compactRevision = revision;
     this.#revision = Math.max(this.#revision, revision);
     // The writes at the compaction revision remain, but the versions before them do not.
-    this.#freeHistory(this.#writes.slice(0, this.#positionOf(revision + 1)));
+    this.#freeHistory(compacted);
     this.#writes.splice(0, this.#positionOf(revision));
   }
 

@@ -8,6 +8,7 @@ import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
+  KeyRange,
   LeaseId,
   PutRequest,
   PutResponse,
@@ -30,6 +31,7 @@ import type { StoreUsage } from "../../protocol/status-report.ts";
 import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
 import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
 import type { ImportRequest } from "../../protocol/kv/import.ts";
+import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
 import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
@@ -41,6 +43,7 @@ import {
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
 import { type PendingPart, PendingParts } from "./pending-parts.ts";
+import { compactedEvents } from "./quiet-range.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
 import type { RevisionEvents } from "./writes.ts";
 import { estimateKeys, readRange, type SelectedKeys, selectKeys } from "./range.ts";
@@ -66,6 +69,7 @@ export interface StoreContents extends KeySpaceContents {
  * value, so each must keep its name, and be plain data of at most a few megabytes.
  */
 export interface UpgradedContents {
+  readonly deletedRanges: DeletedRangesContents;
   readonly members: readonly StoreMember[];
   readonly quotaBytes: number;
   readonly history: HistoryRetentionState;
@@ -131,6 +135,7 @@ export class Store {
     this.#keys = keys;
     this.#imports = imports;
     for (const block of contents?.importBlocks ?? []) imports.restoreBlock(block);
+    if (contents?.upgraded) keys.deletedRanges = new DeletedRanges(contents.upgraded.deletedRanges);
     this.#clusterId = contents?.clusterId ?? null;
     this.#checkpointIndex = contents?.checkpointIndex ?? 0;
     this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
@@ -243,6 +248,12 @@ export class Store {
     return this.#keys.eventsAt(revision);
   }
 
+  /** Returns a range's events from a compacted revision on, as {@link compactedEvents}
+   *  describes. */
+  compactedEvents(range: KeyRange, from: Revision): WatchEvent[] | null {
+    return compactedEvents(this.#keys, range, from);
+  }
+
   /** Returns a lease, or null if it does not exist. */
   lease(id: LeaseId): StoreLease | null {
     return this.#leases.get(id);
@@ -281,6 +292,7 @@ export class Store {
 
   #upgradedContents(): UpgradedContents {
     return {
+      deletedRanges: this.#keys.deletedRanges.contents(),
       members: this.#members,
       quotaBytes: this.quotaBytes,
       history: this.#history.state,

@@ -63,6 +63,9 @@ export const DIFFERENCES = {
   delayedProgress: {
     description: "A progress request waits for watches that are catching up. etcd drops it.",
   },
+  quietWatch: {
+    description: "A watch can start at a compacted revision if it has missed no event.",
+  },
   compactedWatchId: {
     description:
       "A watch that has ended with the 'compacted' error frees its ID. In etcd, it keeps the ID " +

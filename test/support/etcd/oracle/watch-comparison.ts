@@ -100,7 +100,8 @@ export class WatchComparison {
     if (response["canceled"]) return this.#options.cover(`Watch: ${response["cancel_reason"]}`);
 
     const startRevision = Number(request.start_revision ?? 0) || store.revision + 1;
-    if (startRevision < store.compactRevision) return this.#endCompacted(response["watch_id"]);
+    if (startRevision < store.compactRevision)
+      return this.#endCompacted(response["watch_id"], { request, startRevision }, store);
     this.#watches.set(response["watch_id"], { request, startRevision });
     this.#isCatchingUp ||= startRevision <= store.revision;
     if (startRevision === store.compactRevision) this.#options.cover("Watch: oldest start");
@@ -109,13 +110,28 @@ export class WatchComparison {
   }
 
   /** Compares the errors of a watch that starts too early. See `DIFFERENCES.compactedWatchId`. */
-  async #endCompacted(id: string): Promise<void> {
+  async #endCompacted(id: string, watch: OpenWatch, store: StoreView): Promise<void> {
     const transcript = this.#etcd.transcript(id);
     await this.#waitForEtcd(() => transcript.at(-1)!["canceled"]);
     const count = transcript.length;
-    this.#etcd.send({ cancel_request: { watch_id: id } });
+    await this.#waitForRequests(store);
+    this.#sendToBoth({ cancel_request: { watch_id: id } });
     await this.#waitForEtcd(() => transcript.length > count);
     transcript.pop();
+    const ours = this.#ours.transcript(id);
+    await this.#waitForOurs(() => ours.at(-1)!["canceled"]);
+    if (ours.at(-1)!["compact_revision"] === "0") {
+      // See `DIFFERENCES.quietWatch`. Our watch must have reported every compacted event.
+      const isCompacted = (item: Message) =>
+        isReported(watch, item) && revisionOf(item) < store.compactRevision;
+      const reported = ours.splice(count - 1, Infinity, transcript.at(-1)!).map(revisionOf);
+      const due = this.#allEvents.transcript("0").filter(isCompacted).map(revisionOf);
+      return this.#compare(
+        `the revisions that watch ${id} has lost`,
+        [],
+        due.filter((each) => !reported.includes(each)),
+      );
+    }
     await this.#compareTranscript(id);
     this.#options.cover("Watch: compacted start");
   }

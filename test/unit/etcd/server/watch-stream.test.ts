@@ -374,3 +374,18 @@ describe("a large deletion", () => {
     expect(deletions.map(([event]) => event!.prevKv !== null)).toEqual([false, false, true, false]);
   });
 });
+
+describe("a watch that starts at a compacted revision", () => {
+  it("reports a put of that revision, unless it needs the discarded previous value", () => {
+    for (const [key, value] of ["a1", "a2", "b1", "a3"]) put(key!, value);
+    compact(4);
+    watch("a", "", { startRevision: 3 });
+    watch("a", "", { startRevision: 3, prevKv: true });
+    runDeferred();
+    expect(client.take().slice(2).map(formatWatchResponse)).toEqual([
+      "#0 @3: put a=2",
+      "#1 @0: canceled, compacted at 4",
+      "#0 @5: put a=3",
+    ]);
+  });
+});

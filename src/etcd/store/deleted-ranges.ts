@@ -1,0 +1,141 @@
+/**
+ * Remembers roughly where compactions have discarded deletions, in bounded memory. With that, the
+ * store can prove that a watch from a compacted revision has missed no deletion.
+ */
+
+import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
+import { countLeading } from "./key-history.ts";
+import { keysOf, type Write } from "./writes.ts";
+
+/** The number of ranges at which neighbors are merged, until half as many remain. */
+export const MAX_DELETED_RANGES = 1_024;
+/** The number of keys above which the deletions of one revision are recorded as one range. */
+const MAX_SEPARATE_KEYS = 128;
+/** The number of ranges that one compaction adds, which bounds its time. One more covers the
+ *  rest. */
+const MAX_ADDED_RANGES = 50_000;
+/** The length at which a key is cut. The result stands for all keys with that prefix. */
+const MAX_KEY_LENGTH = 128;
+/** A character that sorts after every byte of a key. */
+const AFTER_ALL_BYTES = "\u0100";
+
+/** Keys of which some may have been deleted, at `revision` or earlier. */
+interface DeletedRange extends KeyInterval {
+  readonly revision: Revision;
+}
+
+/** Everything that is needed to rebuild a `DeletedRanges`. Snapshots store the fields by name. */
+export interface DeletedRangesContents {
+  /** The revision before which any key may have been deleted. */
+  readonly since: Revision;
+  /** The later deletions, in key order. The ranges do not overlap. */
+  readonly ranges: readonly DeletedRange[];
+}
+
+/** A summary of deletions. It may report a deletion that never happened, but it omits none. */
+export class DeletedRanges {
+  readonly #since: Revision;
+  #ranges: DeletedRange[];
+
+  constructor({ since, ranges }: DeletedRangesContents) {
+    this.#since = since;
+    this.#ranges = [...ranges];
+  }
+
+  /** The first revision that the summary covers. */
+  get since(): Revision {
+    return this.#since;
+  }
+
+  /** Records the deletions among some writes, which are in the order of their revisions. */
+  addWrites(writes: readonly Write[]): void {
+    const deletions = writes.filter(({ kv }) => kv === null);
+    for (let first = 0, added = 0; first < deletions.length;) {
+      if (added >= MAX_ADDED_RANGES) return this.#addSpan(deletions.slice(first));
+      const { revision } = deletions[first]!;
+      const group = deletions.slice(
+        first,
+        countLeading(deletions, (write) => write.revision <= revision),
+      );
+      const keyCount = group.reduce((sum, write) => sum + keysOf(write).length, 0);
+      if (keyCount > MAX_SEPARATE_KEYS) this.#addSpan(group);
+      else for (const { name } of group.flatMap(keysOf)) this.#add(name, name, revision);
+      added += keyCount > MAX_SEPARATE_KEYS ? 1 : keyCount;
+      first += group.length;
+    }
+  }
+
+  /** Reports whether a key in an interval may have been deleted at revision `from` or later. */
+  mayInclude({ start, end }: KeyInterval, from: Revision): boolean {
+    const endPosition = countLeading(this.#ranges, (range) => range.start < end);
+    const overlapping = this.#ranges.slice(this.#positionOf(start), endPosition);
+    return from < this.#since || overlapping.some(({ revision }) => revision >= from);
+  }
+
+  /** Returns the contents as they are now. */
+  contents(): DeletedRangesContents {
+    return { since: this.#since, ranges: [...this.#ranges] };
+  }
+
+  /** Records one range that covers all keys of some deletions. */
+  #addSpan(deletions: readonly Write[]): void {
+    let [lowest, highest] = [AFTER_ALL_BYTES, ""];
+    for (const keys of deletions.map(keysOf)) {
+      if (keys[0]!.name < lowest) lowest = keys[0]!.name;
+      if (keys.at(-1)!.name > highest) highest = keys.at(-1)!.name;
+    }
+    this.#add(lowest, highest, deletions.at(-1)!.revision);
+  }
+
+  /** Adds a range, and merges it with those that it overlaps, none of which has a later
+   *  revision. */
+  #add(lowest: KeyString, highest: KeyString, revision: Revision): void {
+    const ranges = this.#ranges;
+    let start = cut(lowest);
+    let end = cut(highest) + (highest.length > MAX_KEY_LENGTH ? AFTER_ALL_BYTES : "\0");
+    const first = this.#positionOf(start);
+    let next = first;
+    for (let other; (other = ranges[next]) !== undefined && other.start < end; next++) {
+      if (other.start < start) start = other.start;
+      if (other.end > end) end = other.end;
+    }
+    ranges.splice(first, next - first, { start, end, revision });
+    if (ranges.length >= MAX_DELETED_RANGES) this.#ranges = mergeClosest(ranges);
+  }
+
+  /** Returns the position of the first range that ends after a key. */
+  #positionOf(name: KeyString): number {
+    return countLeading(this.#ranges, ({ end }) => end <= name);
+  }
+}
+
+/**
+ * Halves the number of ranges by closing the gaps whose two sides have the longest common prefix.
+ * Many deletions under one prefix therefore do not affect a watch on another prefix.
+ */
+function mergeClosest(ranges: readonly DeletedRange[]): DeletedRange[] {
+  const lengths = ranges.map(({ start }, position) =>
+    position === 0 ? -1 : commonPrefixLength(ranges[position - 1]!.end, start),
+  );
+  const closestFirst = [...ranges.keys()].sort((a, b) => lengths[b]! - lengths[a]!);
+  const joinsPrevious = new Set(closestFirst.slice(0, ranges.length / 2));
+  const merged: DeletedRange[] = [];
+  for (const [position, range] of ranges.entries()) {
+    const { start, revision } = joinsPrevious.has(position) ? merged.pop()! : range;
+    merged.push({ start, end: range.end, revision: Math.max(revision, range.revision) });
+  }
+  return merged;
+}
+
+/** Shortens a long key. The result is a copy, because a slice would keep the whole key in
+ *  memory. */
+function cut(name: KeyString): KeyString {
+  return name.length <= MAX_KEY_LENGTH ? name : name.split("", MAX_KEY_LENGTH).join("");
+}
+
+function commonPrefixLength(a: KeyString, b: KeyString): number {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
+}
