@@ -258,4 +258,22 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(stderr).toContain(`'${advice}'`);
     expect(code).not.toBe(0);
   });
+
+  // This test must be the last, because it takes two servers away.
+  it("no longer lists a node that runs with --etcd off, or that was removed", async () => {
+    const waitForMembers = (names: string) =>
+      until(
+        `the members are ${names}`,
+        async () =>
+          (await output(1, "member list"))
+            .match(/node-\d/g)!
+            .sort()
+            .join() === names,
+      );
+    await fixture.node(2).stop("SIGTERM");
+    fixture.up(2, "--etcd", "off");
+    await waitForMembers("node-1,node-3");
+    await fixture.mustRun(["members", "remove", "3"]);
+    await waitForMembers("node-1");
+  });
 });
