@@ -96,6 +96,9 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
       program: ETCDCTL,
     });
     await watch.waitForLine(/PUT/);
+    // Given a URL, etcdctl 3.4 sends an invalid `:authority` in its maintenance calls.
+    const status = [`--endpoints=https://127.0.0.1:${port}`, "endpoint", "status"];
+    await fixture.mustRun(etcdctlArgs(oldFiles, ...status), { program: ETCDCTL });
 
     await key("rotate");
     const newFiles = await issue("new");
