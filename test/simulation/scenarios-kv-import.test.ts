@@ -10,10 +10,10 @@ import type { KvClient } from "../../src/index.ts";
 import { IMPORT_STEP } from "../../src/protocol/kv/import.ts";
 import type { EtcdSnapshotResponse } from "../../src/protocol/kv/messages.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
-import { SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
+import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { clientOf, fileOf, importFile, versionOf } from "../support/etcd/snapshot-files.ts";
-import { StoreFixture } from "../support/etcd/store-fixture.ts";
+import { bytes, StoreFixture } from "../support/etcd/store-fixture.ts";
 
 const versions = [versionOf("a", "1", 2), versionOf("b", "2", 3, { lease: 7n })];
 const leases = [{ id: 7n, ttl: 600 }];
@@ -56,6 +56,14 @@ describe("an import", () => {
     await sim.wait(importFile(fileOf({ versions, leases, compactRevision: 9 }), sim.admin.kv));
     sim.isolate(program, "heal");
     expect((await sim.failure(native.ended)).code).toBe("COMPACTED");
+  });
+
+  it("ends the observers of elections, which would miss an imported leader", async () => {
+    const { sim, services } = await SimulatedKvFixture.start();
+    const changes = services.get(1)!.api.concurrency.observe({ name: bytes("e") }, DEFAULT_CALL);
+    const outcome = outcomeOf(changes.next());
+    await sim.wait(importFile(fileOf({ versions, leases }), sim.admin.kv));
+    expect(await sim.wait(outcome)).toContain("compacted");
   });
 
   it("gives each lease its full TTL, after which it expires", async () => {

@@ -568,6 +568,8 @@ export class EtcdServer implements EtcdApi {
     for (const lease of this.#store.leases()) this.#leaseTimers.restart(lease);
     this.#watches.handleImport(revisionBeforeImport);
     this.#polls.handleImport(revisionBeforeImport);
+    // An import has no events, so an observer would not learn of an imported leader.
+    this.concurrency.interrupt(etcdError("compacted"));
   }
 
   #stop(): void {
