@@ -162,8 +162,8 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
     const put = () => call("KV/Put", { key: bytes("a") });
     const hashAt = (offset: number) => (store: StoreView) =>
       call("Maintenance/HashKV", { revision: store.revision + offset });
-    // etcd 3.4.23 also rejects the revision of the compaction itself.
-    const offsets = realEtcdVersion().startsWith("3.4.") ? [-3, -1, 0, 1] : [-3, -2, -1, 0, 1];
+    // The compaction is at offset -2. See `DIFFERENCES.hashAtCompaction`.
+    const offsets = [-3, -1, 0, 1];
     await check();
     await comparison.check("The history", [
       put,

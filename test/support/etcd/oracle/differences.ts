@@ -34,6 +34,15 @@ export const DIFFERENCES = {
       if (message["hash"] > 0) message["hash"] = "not zero";
     },
   },
+  hashAtCompaction: {
+    description:
+      "HashKV at the compaction revision covers what is retained. etcd 3.4.23 rejects it, and " +
+      "3.5.30 returns the hash from before the compaction.",
+  },
+  lostContender: {
+    description:
+      "A waiting Lock or Campaign fails as soon as its key is deleted. etcd keeps waiting.",
+  },
   chosenLeaseId: {
     description: "A lease that is granted without an ID gets another positive ID.",
   },
