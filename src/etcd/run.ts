@@ -23,6 +23,7 @@ import { RequestMeter } from "./request-meter.ts";
 import type { ServerIdentity } from "./server/membership.ts";
 import { EtcdServer } from "./server/server.ts";
 import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
+import type { Overload } from "./transport/overload.ts";
 
 /** The time after which a starting server reports that the cluster does not respond. */
 const PROBE_TIMEOUT_MS = 2_000;
@@ -55,6 +56,8 @@ export type EtcdEvent =
   /** The replica has stopped, and all connections were closed. A new replica follows. */
   | { readonly type: "replica stopped"; readonly error: RaftError }
   | { readonly type: "snapshot failed"; readonly error: RaftError }
+  /** Clients have exceeded a limit of the port. */
+  | { readonly type: "overload"; readonly overload: Overload }
   /** A call has failed because of a bug. */
   | { readonly type: "internal error"; readonly error: unknown };
 
@@ -185,6 +188,7 @@ export class StoreService implements Service {
         api: this.#gate.api,
         meter: this.#meter,
         onInternalError,
+        onOverload: (overload) => onEvent({ type: "overload", overload }),
       });
       this.#listenError = null;
       onEvent({ type: "listening", port: this.#listener.port, urls: this.clientUrls() });

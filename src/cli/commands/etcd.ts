@@ -146,6 +146,10 @@ class EventReporter {
         const message = `${this.#title} could not write a snapshot, and will try again: ${reason}`;
         return this.#logFailure("etcd.snapshot_failed", message, event.error);
       }
+      case "overload": {
+        const { message, ...fields } = event.overload;
+        return this.#log({ event: "etcd.limit_exceeded", message, fields });
+      }
       case "internal error": {
         const { error } = event;
         const message = `a request to ${this.#title} failed: ${String(error)}\nThis is a bug in raft ${this.#context.version}. Please report it.`;

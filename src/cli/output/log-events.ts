@@ -133,6 +133,7 @@ export const EVENT_LEVELS = {
   "etcd.start_blocked": "error",
   "etcd.replica_stopped": "warn",
   "etcd.snapshot_failed": "warn",
+  "etcd.limit_exceeded": "warn",
   "etcd.request_failed": "error",
   "etcd.deleted": "warn",
   "etcd.failed": "error",

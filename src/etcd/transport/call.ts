@@ -17,6 +17,7 @@ import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { decodeJson } from "./codecs.ts";
 import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
+import type { ReportOverload } from "./overload.ts";
 import { AdmissionQueue, StepScheduler } from "./pacing.ts";
 import { CANCELED, type ResponseChannel, ResponseWriter } from "./response-writer.ts";
 
@@ -25,6 +26,8 @@ export interface Limits {
   readonly maxConnections: number;
   /** The maximum number of open calls, including streams. */
   readonly maxCalls: number;
+  /** The number of HTTP/2 streams that a connection may reset in a burst. */
+  readonly maxResets: number;
   /** The total size of unfinished requests and unread responses above which large requests fail. */
   readonly maxBufferedBytes: number;
   /** The estimated memory of the large reads and responses above which further ones wait. */
@@ -51,6 +54,8 @@ const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
 
 /** The parts of a call that differ between gRPC and JSON. */
 export interface Channel extends ResponseChannel {
+  /** The IP address of the client. */
+  readonly client: string;
   readonly input: Readable;
   /** The destination of the responses, whose `close` event marks the end of the call. */
   readonly output: Writable;
@@ -83,6 +88,7 @@ export class CallRegistry {
   readonly calls = new Set<Call>();
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
+  readonly reportOverload: ReportOverload;
   /** The total size of the unfinished requests and unread responses. */
   bufferedBytes = 0;
   readonly meter: RequestMeter;
@@ -98,8 +104,10 @@ export class CallRegistry {
     clock: Clock,
     limits: Limits,
     onInternalError: (error: unknown) => void,
+    reportOverload: ReportOverload,
   ) {
     this.api = api;
+    this.reportOverload = reportOverload;
     this.meter = meter;
     this.clock = clock;
     this.#limits = limits;
@@ -115,6 +123,7 @@ export class CallRegistry {
     if (!this.#isStopping && this.calls.size < this.#limits.maxCalls)
       return new Call(this, method, channel, options, record).start();
     const refusal = etcdError(this.#isStopping ? "stopped" : "tooManyRequests");
+    if (!this.#isStopping) this.reportOverload("calls", channel.client);
     record?.(refusal.status);
     channel.fail(refusal);
   }
@@ -273,6 +282,7 @@ class Call implements ResponseStream<object> {
     const isStalled = blocksOthers && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
     const isUnread = hasReservation && !this.isStreaming && responseAgeMs >= UNREAD_TIMEOUT_MS;
     if (isStalled || isUnread || requestAgeMs >= REQUEST_TIMEOUT_MS) {
+      this.#registry.reportOverload("stalled", this.#channel.client);
       this.#handleClose();
       this.#channel.abort();
     }

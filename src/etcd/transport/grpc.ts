@@ -39,7 +39,7 @@ export function createGrpcServer(registry: CallRegistry, checkAccess: AccessChec
   const options = {
     settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
     maxSessionMemory: MAX_CONNECTION_MEMORY_MB,
-    // By default, many canceled calls close the connection, which would end all of its watches.
+    // `ResetGuard` replaces this limit, whose default closes the connections of real clients too.
     streamResetBurst: UNLIMITED,
     streamResetRate: UNLIMITED,
   };
@@ -97,6 +97,11 @@ class GrpcChannel implements Channel {
     this.output = stream;
     this.connection = stream.session!;
     this.reader = new GrpcReader(isGzipAllowed);
+  }
+
+  get client(): string {
+    const { session } = this.input;
+    return (session?.destroyed === false && session.socket.remoteAddress) || "an unknown address";
   }
 
   truncationError(): EtcdError {

@@ -110,6 +110,10 @@ class JsonChannel implements Channel {
     this.writesLines = isStreaming;
   }
 
+  get client(): string {
+    return this.connection.remoteAddress ?? "an unknown address";
+  }
+
   truncationError(): EtcdError {
     return invalidJson("unexpected EOF");
   }

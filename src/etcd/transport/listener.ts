@@ -3,29 +3,28 @@
  * the protocol.
  */
 
-import type { Server as HttpServer } from "node:http";
-import type { Http2Server, ServerHttp2Session } from "node:http2";
 import type { AddressInfo, Server, Socket } from "node:net";
 import { type Clock, sleep, systemClock } from "../../os/clock.ts";
-import { type AccessCheck, allowOnlyPrograms } from "../../service/access.ts";
+import { allowOnlyPrograms } from "../../service/access.ts";
 import { type ListenError, listenTcp } from "../../service/listen.ts";
+import { ReportLimiter } from "../../service/report-limiter.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { EtcdApi } from "../api.ts";
 import { RequestMeter } from "../request-meter.ts";
-import { CallRegistry, type Limits, REQUEST_TIMEOUT_MS } from "./call.ts";
-import { createGrpcServer } from "./grpc.ts";
-import { createJsonServer } from "./json.ts";
-import { repairUrlAuthority } from "./url-authority.ts";
+import { CallRegistry, type Limits } from "./call.ts";
+import { Connections } from "./connections.ts";
+import { describeOverload, type Overload, type ReportOverload } from "./overload.ts";
+import { ResetGuard } from "./reset-guard.ts";
 
 const DEFAULT_LIMITS: Limits = {
   maxConnections: 4_096,
   maxCalls: 20_000,
+  // A real client may cancel all of its 10,000 streams at once.
+  maxResets: 15_000,
   maxBufferedBytes: 256 << 20,
   maxAdmittedBytes: 256 << 20,
 };
 
-/** The start of every HTTP/2 connection (RFC 9113 §3.4). No method of HTTP/1.1 has this name. */
-const HTTP2_PREFIX = "PRI ";
 const EXPIRY_INTERVAL_MS = 1_000;
 /** The time that pending calls have to finish when the listener closes. */
 const DRAIN_TIMEOUT_MS = 1_000;
@@ -46,6 +45,8 @@ export interface ListenOptions {
   readonly meter?: RequestMeter;
   /** Receives errors that `api` should not have thrown. The client gets the status "internal". */
   readonly onInternalError?: (error: unknown) => void;
+  /** Receives reports of clients that exceed a limit, at most one in 10 s for each reason. */
+  readonly onOverload?: (overload: Overload) => void;
   /** The source of the timeouts. The default is the system's clock. */
   readonly clock?: Clock;
   /** Replacements for the default limits. */
@@ -78,8 +79,17 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
   } = options;
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   const meter = options.meter ?? new RequestMeter(clock);
-  const registry = new CallRegistry(api, meter, clock, limits, onInternalError);
-  const connections = new Connections(registry, limits.maxConnections, allowOnlyPrograms(host));
+  const limiter = new ReportLimiter(clock);
+  const report: ReportOverload = (reason, client) =>
+    limiter.add(reason, (count) => options.onOverload?.(describeOverload(reason, client, count)));
+  const registry = new CallRegistry(api, meter, clock, limits, onInternalError, report);
+  const resets = new ResetGuard(clock, limits.maxResets, report);
+  const connections = new Connections(
+    registry,
+    limits.maxConnections,
+    resets,
+    allowOnlyPrograms(host),
+  );
   const serve = (socket: Socket): void => connections.accept(socket);
   const accept = (socket: Socket): void => (tls ? tls.accept(socket, serve) : serve(socket));
   const servers =
@@ -88,6 +98,8 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
       : [await listen(host, port, accept)];
   const expire = (): void => {
     registry.expireCalls();
+    resets.expire();
+    limiter.flush();
     cancelExpiry = clock.after(EXPIRY_INTERVAL_MS, expire);
   };
   let cancelExpiry = clock.after(EXPIRY_INTERVAL_MS, expire);
@@ -105,84 +117,6 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
       connections.destroyAll();
     },
   };
-}
-
-/** The open connections of a listener. */
-class Connections {
-  readonly #clock: Clock;
-  readonly #maxConnections: number;
-  readonly #grpc: Http2Server;
-  readonly #json: HttpServer;
-  readonly #sockets = new Set<Socket>();
-  readonly #sessions = new Set<ServerHttp2Session>();
-  /** The connections that have not shown a valid request yet, oldest first, and their timers. */
-  readonly #unproven = new Map<Socket, () => void>();
-
-  constructor(registry: CallRegistry, maxConnections: number, checkAccess: AccessCheck) {
-    this.#clock = registry.clock;
-    this.#maxConnections = maxConnections;
-    this.#grpc = createGrpcServer(registry, checkAccess);
-    this.#json = createJsonServer(registry, checkAccess);
-    this.#json.on("request", (request) => this.#stopTimer(request.socket));
-    this.#grpc.on("session", (session) => {
-      this.#sessions.add(session);
-      session.on("close", () => this.#sessions.delete(session));
-    });
-  }
-
-  accept(socket: Socket): void {
-    socket.on("error", ignore);
-    if (this.#sockets.size >= this.#maxConnections) {
-      // Silent connections must not lock out real clients.
-      const [oldest] = this.#unproven.keys();
-      if (oldest === undefined) return void socket.destroy();
-      this.#destroy(oldest);
-    }
-    this.#sockets.add(socket);
-    this.#unproven.set(
-      socket,
-      this.#clock.after(REQUEST_TIMEOUT_MS, () => this.#destroy(socket)),
-    );
-    socket.on("close", () => this.#destroy(socket));
-    this.#selectProtocol(socket, Buffer.alloc(0));
-  }
-
-  /** Tells the gRPC clients to start no further calls on their connections. */
-  announceShutdown(): void {
-    for (const session of this.#sessions) session.close();
-  }
-
-  destroyAll(): void {
-    for (const socket of this.#sockets) this.#destroy(socket);
-  }
-
-  #selectProtocol(socket: Socket, received: Buffer): void {
-    socket.once("data", (chunk: Buffer) => {
-      const bytes = Buffer.concat([received, chunk]);
-      const start = bytes.toString("latin1", 0, HTTP2_PREFIX.length);
-      if (start !== HTTP2_PREFIX && HTTP2_PREFIX.startsWith(start))
-        return this.#selectProtocol(socket, bytes);
-      if (start === HTTP2_PREFIX) {
-        // A gRPC client may connect long before its first call.
-        this.#stopTimer(socket);
-        repairUrlAuthority(socket, bytes, this.#clock, () => this.#grpc.emit("connection", socket));
-      } else {
-        socket.unshift(bytes);
-        this.#json.emit("connection", socket);
-      }
-    });
-  }
-
-  #stopTimer(socket: Socket): void {
-    this.#unproven.get(socket)?.();
-    this.#unproven.delete(socket);
-  }
-
-  #destroy(socket: Socket): void {
-    this.#stopTimer(socket);
-    this.#sockets.delete(socket);
-    socket.destroy();
-  }
 }
 
 async function listenOnLoopback(port: number, accept: (socket: Socket) => void): Promise<Server[]> {

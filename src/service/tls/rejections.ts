@@ -4,9 +4,7 @@
  */
 
 import type { Clock } from "../../os/clock.ts";
-
-/** The minimum time between two reports of the same reason. */
-export const REPORT_INTERVAL_MS = 10_000;
+import { ReportLimiter } from "../report-limiter.ts";
 
 const EXPLANATIONS = {
   plaintext: "it sent plain text to a TLS port\nUse an https:// URL and a client certificate.",
@@ -55,34 +53,26 @@ export interface TlsRejection {
 
 /** Reports the first rejection for each reason immediately, and further ones as a sum. */
 export class RejectionLog {
-  readonly #clock: Clock;
+  readonly #limiter: ReportLimiter;
   readonly #report: (rejection: TlsRejection) => void;
-  readonly #reportedMs = new Map<RejectionReason, number>();
-  readonly #pending = new Map<RejectionReason, { client: string; code: string; count: number }>();
 
   constructor(clock: Clock, report: (rejection: TlsRejection) => void) {
-    this.#clock = clock;
+    this.#limiter = new ReportLimiter(clock);
     this.#report = report;
   }
 
   /** Records a rejection. `code` is the runtime's error code, if there is one. */
   add(reason: RejectionReason, client: string, code = ""): void {
-    const count = (this.#pending.get(reason)?.count ?? 0) + 1;
-    this.#pending.set(reason, { client, code, count });
-    this.flush();
-  }
-
-  /** Reports the sums that are due. Call it periodically. */
-  flush(): void {
-    const nowMs = this.#clock.monotonicMs();
-    for (const [reason, { client, code, count }] of this.#pending) {
-      if (nowMs - (this.#reportedMs.get(reason) ?? -Infinity) < REPORT_INTERVAL_MS) continue;
-      this.#reportedMs.set(reason, nowMs);
-      this.#pending.delete(reason);
+    this.#limiter.add(reason, (count) => {
       const subject = count === 1 ? "a connection" : `${count} more connections, the last`;
       const detail = reason === "other" ? ` (${code})` : "";
       const message = `rejected ${subject} from ${client}: ${EXPLANATIONS[reason]}${detail}`;
       this.#report({ reason, client, count, message });
-    }
+    });
+  }
+
+  /** Reports the sums that are due. Call it periodically. */
+  flush(): void {
+    this.#limiter.flush();
   }
 }

@@ -11,6 +11,7 @@ import { connect, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
 import type { Limits } from "../../../src/etcd/transport/call.ts";
 import { type EtcdListener, listenEtcd } from "../../../src/etcd/transport/listener.ts";
+import type { Overload } from "../../../src/etcd/transport/overload.ts";
 import { type Clock, systemClock } from "../../../src/os/clock.ts";
 import { FakeEtcdApi } from "./fake-etcd-api.ts";
 
@@ -34,6 +35,7 @@ export interface RawConnection {
 export class TransportFixture {
   readonly api = new FakeEtcdApi();
   readonly internalErrors: unknown[] = [];
+  readonly overloads: Overload[] = [];
   listener!: EtcdListener;
   readonly #timers = new Set<{ readonly dueMs: number; readonly run: () => void }>();
   #skippedMs = 0;
@@ -68,6 +70,7 @@ export class TransportFixture {
       api: fixture.api,
       clock: fixture.#clock,
       limits,
+      onOverload: (overload) => fixture.overloads.push(overload),
       onInternalError: (error) => fixture.internalErrors.push(error),
     });
     onTestFinished(async () => {
@@ -123,8 +126,16 @@ export class TransportFixture {
   }
 
   /** Opens a TCP connection and sends `bytes`. */
-  async connect(bytes: string | Uint8Array = ""): Promise<RawConnection> {
-    const socket = connect({ host: "127.0.0.1", port: this.listener.port, noDelay: true });
+  async connect(
+    bytes: string | Uint8Array = "",
+    localAddress = "127.0.0.1",
+  ): Promise<RawConnection> {
+    const socket = connect({
+      host: "127.0.0.1",
+      port: this.listener.port,
+      localAddress,
+      noDelay: true,
+    });
     const connection = { socket, text: "", isClosed: false };
     socket.on("data", (chunk: Buffer) => (connection.text += chunk.toString("latin1")));
     socket.on("error", () => {}).on("close", () => (connection.isClosed = true));
@@ -198,4 +209,12 @@ export function grpcHeadersFrame(streamId: number, method: string, authority = "
     (text, at) => (at % 2 === 0 ? "\0" : "") + String.fromCharCode(text.length) + text,
   );
   return http2Frame(1, 4, streamId, Buffer.from(block.join(""), "latin1"));
+}
+
+/** Returns the bytes of an HTTP/2 connection that opens `count` calls and resets each at once. */
+export function resetFlood(count: number): Buffer {
+  const frames: Buffer[] = [HTTP2_PREFACE];
+  for (let id = 1; id < 2 * count; id += 2)
+    frames.push(grpcHeadersFrame(id, "KV/Put"), http2Frame(3, 0, id, Buffer.of(0, 0, 0, 8)));
+  return Buffer.concat(frames);
 }

@@ -13,7 +13,7 @@ import { authoritySecrets, type CredentialSource } from "../../../src/service/tl
 import { fileCredentials, parseCertificates } from "../../../src/service/tls/files.ts";
 import { HANDSHAKE_TIMEOUT_MS, MAX_HANDSHAKES } from "../../../src/service/tls/handshakes.ts";
 import { issuedCredentials } from "../../../src/service/tls/issued.ts";
-import { REPORT_INTERVAL_MS } from "../../../src/service/tls/rejections.ts";
+import { REPORT_INTERVAL_MS } from "../../../src/service/report-limiter.ts";
 import { type TlsEvent, TlsTerminator } from "../../../src/service/tls/terminator.ts";
 import { toHex } from "../../../src/transport/bytes.ts";
 import { formatKeyFile, parseKeyFile } from "../../../src/transport/key-file.ts";

@@ -14,6 +14,7 @@ import {
   grpcMessage,
   HTTP2_PREFACE,
   http2Frame,
+  resetFlood,
   resultOf,
   TransportFixture,
 } from "../../../support/etcd/transport-fixture.ts";
@@ -239,9 +240,7 @@ describe("a gRPC connection", () => {
 
   it("survives 12,000 calls that are reset immediately", async () => {
     const fixture = await TransportFixture.start();
-    const frames: Buffer[] = [HTTP2_PREFACE];
-    for (let id = 1; id < 24_000; id += 2)
-      frames.push(grpcHeadersFrame(id, "KV/Put"), http2Frame(3, 0, id, Buffer.of(0, 0, 0, 8)));
+    const frames = [resetFlood(12_000)];
     frames.push(grpcHeadersFrame(24_001, "KV/Range"), http2Frame(0, 1, 24_001, PUT));
     await fixture.connect(Buffer.concat(frames));
     await vi.waitUntil(() => fixture.api.calls.length > 0, WAIT);

@@ -1,0 +1,174 @@
+/** Selects the protocol of each connection, and keeps floods from locking out other clients. */
+
+import type { Server as HttpServer } from "node:http";
+import type { Http2Server, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
+import type { Socket } from "node:net";
+import type { Clock } from "../../os/clock.ts";
+import type { AccessCheck } from "../../service/access.ts";
+import { type CallRegistry, REQUEST_TIMEOUT_MS } from "./call.ts";
+import { createGrpcServer } from "./grpc.ts";
+import { createJsonServer } from "./json.ts";
+import type { ReportOverload } from "./overload.ts";
+import type { ResetGuard } from "./reset-guard.ts";
+import { repairUrlAuthority } from "./url-authority.ts";
+
+/** The start of every HTTP/2 connection (RFC 9113 §3.4). No method of HTTP/1.1 has this name. */
+const HTTP2_PREFIX = "PRI ";
+
+interface Connection {
+  readonly socket: Socket;
+  /** The IP address of the client. */
+  readonly client: string;
+  /** Cancels the timer that closes the connection if it stays silent. */
+  readonly cancelTimer: () => void;
+  session: ServerHttp2Session | null;
+  openCalls: number;
+  /** The position of the connection's latest call among all calls, or 0 before its first. */
+  lastCall: number;
+}
+
+/** The open connections of a listener. */
+export class Connections {
+  readonly #clock: Clock;
+  readonly #maxConnections: number;
+  readonly #resets: ResetGuard;
+  readonly #report: ReportOverload;
+  readonly #grpc: Http2Server;
+  readonly #json: HttpServer;
+  /** The connections, oldest first. */
+  readonly #open = new Map<Socket, Connection>();
+  readonly #countsByClient = new Map<string, number>();
+  #callCount = 0;
+
+  constructor(
+    registry: CallRegistry,
+    maxConnections: number,
+    resets: ResetGuard,
+    checkAccess: AccessCheck,
+  ) {
+    this.#clock = registry.clock;
+    this.#maxConnections = maxConnections;
+    this.#resets = resets;
+    this.#report = registry.reportOverload;
+    this.#grpc = createGrpcServer(registry, checkAccess);
+    this.#json = createJsonServer(registry, checkAccess);
+    this.#json.on("request", (request, response) => {
+      const connection = this.#open.get(request.socket);
+      if (connection === undefined) return;
+      connection.cancelTimer();
+      this.#countCall(connection);
+      response.on("close", () => connection.openCalls--);
+    });
+  }
+
+  /** Serves a new connection. If there are too many, it closes another one, or else the new one. */
+  accept(socket: Socket): void {
+    socket.on("error", () => {});
+    const client = socket.remoteAddress ?? "an unknown address";
+    if (this.#open.size >= this.#maxConnections) {
+      const victim = this.#chooseVictim(client);
+      this.#report("connections", victim?.client ?? client);
+      if (victim === null) return void socket.destroy();
+      this.#destroy(victim);
+    }
+    const cancelTimer = this.#clock.after(REQUEST_TIMEOUT_MS, () => {
+      this.#report("silent", client);
+      this.#destroy(connection);
+    });
+    const connection: Connection = {
+      socket,
+      client,
+      cancelTimer,
+      session: null,
+      openCalls: 0,
+      lastCall: 0,
+    };
+    this.#open.set(socket, connection);
+    this.#countsByClient.set(client, (this.#countsByClient.get(client) ?? 0) + 1);
+    socket.on("close", () => this.#destroy(connection));
+    this.#selectProtocol(connection, Buffer.alloc(0));
+  }
+
+  /** Tells the gRPC clients to start no further calls on their connections. */
+  announceShutdown(): void {
+    for (const { session } of this.#open.values()) session?.close();
+  }
+
+  /** Closes all connections immediately. */
+  destroyAll(): void {
+    for (const connection of this.#open.values()) this.#destroy(connection);
+  }
+
+  /**
+   * Returns the connection that makes room for one from `newClient`, or null if none does. If one
+   * address has most of the connections, only its own are closed, if necessary even with open
+   * calls.
+   */
+  #chooseVictim(newClient: string): Connection | null {
+    const dominant = this.#countsByClient
+      .entries()
+      .find(([, count]) => count > this.#open.size / 2)?.[0];
+    const candidates = [...this.#open.values()].filter(
+      ({ client }) => client === (dominant ?? client),
+    );
+    const unused = candidates.filter(({ lastCall }) => lastCall === 0);
+    const idle = candidates.filter(({ lastCall, openCalls }) => lastCall > 0 && openCalls === 0);
+    // The larger group is the flood. A real client is in the other one, or has joined only
+    // recently.
+    if (idle.length > unused.length)
+      return idle.reduce((a, b) => (a.lastCall < b.lastCall ? a : b));
+    return (
+      unused[0] ?? (dominant === undefined || dominant === newClient ? null : candidates.at(-1)!)
+    );
+  }
+
+  #selectProtocol(connection: Connection, received: Buffer): void {
+    const { socket } = connection;
+    socket.once("data", (chunk: Buffer) => {
+      const bytes = Buffer.concat([received, chunk]);
+      const start = bytes.toString("latin1", 0, HTTP2_PREFIX.length);
+      if (start !== HTTP2_PREFIX && HTTP2_PREFIX.startsWith(start))
+        return this.#selectProtocol(connection, bytes);
+      if (start === HTTP2_PREFIX) {
+        // A gRPC client may connect long before its first call.
+        connection.cancelTimer();
+        repairUrlAuthority(socket, bytes, this.#clock, () => this.#startHttp2(connection));
+      } else {
+        socket.unshift(bytes);
+        this.#json.emit("connection", socket);
+      }
+    });
+  }
+
+  #startHttp2(connection: Connection): void {
+    const countReset = this.#resets.createCounter(connection.client);
+    const handleStream = (stream: ServerHttp2Stream): void => {
+      this.#countCall(connection);
+      stream.on("close", () => {
+        connection.openCalls--;
+        const isReset = !stream.headersSent || Boolean(stream.rstCode);
+        if (isReset && !connection.socket.destroyed && countReset()) this.#destroy(connection);
+      });
+    };
+    const handleSession = (session: ServerHttp2Session): void => {
+      connection.session = session.on("stream", handleStream);
+    };
+    // The server creates the session within `emit`, and offers no other way to find its socket.
+    this.#grpc.on("session", handleSession).emit("connection", connection.socket);
+    this.#grpc.off("session", handleSession);
+  }
+
+  #countCall(connection: Connection): void {
+    connection.openCalls++;
+    connection.lastCall = ++this.#callCount;
+  }
+
+  #destroy({ socket, client, cancelTimer }: Connection): void {
+    if (!this.#open.delete(socket)) return;
+    const count = this.#countsByClient.get(client)! - 1;
+    if (count === 0) this.#countsByClient.delete(client);
+    else this.#countsByClient.set(client, count);
+    cancelTimer();
+    socket.destroy();
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Detects floods of HTTP/2 streams that are reset as soon as they open (CVE-2023-44487). They cost
+ * the client almost nothing, and never reach the limit on open streams. The runtime's own limit
+ * starts again with each connection.
+ */
+
+import type { Clock } from "../../os/clock.ts";
+import type { ReportOverload } from "./overload.ts";
+
+/** The rate at which a connection may reset streams indefinitely. */
+const RESETS_PER_SECOND = 500;
+/** The number of resets beyond that rate at which the log names the client. */
+const REPORTED_RESETS = 1_000;
+/** The number of resets beyond that rate that an address may send per connection after a flood. */
+const SUSPECT_RESETS = 100;
+/** The time after its last flood for which an address has that lower limit. */
+const SUSPICION_MS = 60_000;
+
+/** Counts the resets of a listener's connections. */
+export class ResetGuard {
+  readonly #clock: Clock;
+  readonly #maxResets: number;
+  readonly #report: ReportOverload;
+  /** The time of the last flood from each address. */
+  readonly #floodMs = new Map<string, number>();
+
+  constructor(clock: Clock, maxResets: number, report: ReportOverload) {
+    this.#clock = clock;
+    this.#maxResets = maxResets;
+    this.#report = report;
+  }
+
+  /** Returns a function that counts a reset of one connection, and returns true if it must
+   *  close. */
+  createCounter(client: string): () => boolean {
+    let excess = 0;
+    let lastMs = this.#clock.monotonicMs();
+    return () => {
+      const nowMs = this.#clock.monotonicMs();
+      const previous = Math.max(0, excess - ((nowMs - lastMs) * RESETS_PER_SECOND) / 1_000);
+      excess = previous + 1;
+      lastMs = nowMs;
+      const isFlood = excess > (this.#floodMs.has(client) ? SUSPECT_RESETS : this.#maxResets);
+      if (isFlood) this.#floodMs.set(client, nowMs);
+      if (isFlood || (previous < REPORTED_RESETS && excess >= REPORTED_RESETS))
+        this.#report("resets", client);
+      return isFlood;
+    };
+  }
+
+  /** Forgets the addresses that have stopped flooding. Call it periodically. */
+  expire(): void {
+    for (const [client, floodMs] of this.#floodMs)
+      if (this.#clock.monotonicMs() - floodMs >= SUSPICION_MS) this.#floodMs.delete(client);
+  }
+}
