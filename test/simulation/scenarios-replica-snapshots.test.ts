@@ -276,6 +276,13 @@ describe("a running replica", () => {
     );
   });
 
+  it("does not write snapshots in a loop if the estimate of their size is far too low", async () => {
+    const { replica } = await fixture.replicate({ ...JOURNAL, estimateBytes: () => 1 }, EAGER);
+    await fixture.propose(replica, ...longLines(1, 50));
+    await fixture.runFor(40_000);
+    expect(countRecords("snapshot")).toBe(1);
+  });
+
   it("leaves a due snapshot to the first of several replicas that starts to write it", async () => {
     const { replica } = await fixture.replicate(JOURNAL, EAGER);
     for (let others = 0; others < 3; others++) await fixture.replicate(JOURNAL, EAGER);

@@ -72,6 +72,12 @@ export class Applier<State extends object, Command, Result> {
   appliedTerm: Term = 0;
   /** The size of the records after the latest snapshot record, not counting chunks. */
   bytesSinceSnapshot = 0;
+  /** The size of all records that this replica has read, not counting chunks. */
+  #readBytes = 0;
+  /** The value of `#readBytes` when the latest snapshot began. */
+  #snapshotStartBytes = 0;
+  /** The same value for each attempt that has begun since, by its ID. */
+  readonly #attemptStartBytes = new Map<number, number>();
   readonly #definition: StateMachine<State, Command, Result>;
   readonly #listener: ApplierListener<Result>;
   /** The state, or null while the snapshot is being loaded. */
@@ -102,6 +108,11 @@ export class Applier<State extends object, Command, Result> {
     return this.#state!;
   }
 
+  /** The size of the snapshot and of the records since it began, which a new replica must read. */
+  get startupBytes(): number {
+    return (this.row.snapshot?.bytes ?? 0) + this.#readBytes - this.#snapshotStartBytes;
+  }
+
   /**
    * Processes the entries after `appliedIndex` in the verified record at `offset`.
    *
@@ -116,7 +127,10 @@ export class Applier<State extends object, Command, Result> {
         `a replica at index ${this.appliedIndex} was given the entries ${header.firstIndex} to ${header.lastIndex}`,
     );
     const { kind } = header;
-    if (kind !== RECORD_KIND.chunk) this.bytesSinceSnapshot += header.bytes;
+    if (kind !== RECORD_KIND.chunk) {
+      this.bytesSinceSnapshot += header.bytes;
+      this.#readBytes += header.bytes;
+    }
     if (kind === RECORD_KIND.command || kind === RECORD_KIND.chunk)
       this.#handlePayloads(header, bytes, offset);
     const change = tableChangeOf(header, bytes, offset);
@@ -142,6 +156,8 @@ export class Applier<State extends object, Command, Result> {
   }
 
   #handleChunk({ senderId: attemptId, version }: PayloadPrefix, content: Uint8Array): void {
+    if (!this.#attemptStartBytes.has(attemptId))
+      this.#attemptStartBytes.set(attemptId, this.#readBytes);
     if (this.#state !== null) this.#listener.onChunk(attemptId);
     else if (attemptId === this.row.snapshot?.attemptId) {
       this.#reader ??= new SnapshotReader(this.#definition, Math.max(version, FIRST_VERSION));
@@ -158,7 +174,12 @@ export class Applier<State extends object, Command, Result> {
     const ownVersion = versionOf(this.#definition);
     if (row.version > ownVersion) throw upgradedError(row, ownVersion);
     if (change.type === "upgrade") this.#version = Math.max(this.#version, change.version);
-    if (row.snapshot !== this.row.snapshot) this.bytesSinceSnapshot = 0;
+    if (row.snapshot !== this.row.snapshot) {
+      this.bytesSinceSnapshot = 0;
+      this.#snapshotStartBytes =
+        this.#attemptStartBytes.get(row.snapshot!.attemptId) ?? this.#readBytes;
+      this.#attemptStartBytes.clear();
+    }
     this.row = row;
   }
 

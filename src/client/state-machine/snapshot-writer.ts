@@ -38,16 +38,21 @@ const POLL_INTERVAL_MS = 5_000;
  * `close`, which waits for the snapshot, from waiting for the end of an outage.
  */
 const MAX_REQUEST_TIMEOUT_MS = 15_000;
+/**
+ * The multiple of a state's estimated size that a new replica may have to read before a snapshot is
+ * due. It is below 2, because the log continues to grow until the snapshot is complete.
+ */
+const MAX_STARTUP_FACTOR = 1.75;
 
 /** The dependencies of `SnapshotWriter`. */
 export interface SnapshotWriterDependencies<State extends object> {
   readonly definition: Pick<
     StateMachine<State, unknown, unknown>,
-    "version" | "snapshot" | "restore"
+    "version" | "snapshot" | "estimateBytes"
   >;
   readonly applier: Pick<
     Applier<State, unknown, unknown>,
-    "row" | "state" | "appliedIndex" | "bytesSinceSnapshot"
+    "row" | "state" | "appliedIndex" | "bytesSinceSnapshot" | "startupBytes"
   >;
   readonly group: SessionGroup;
   readonly limits: SnapshotLimits;
@@ -80,6 +85,11 @@ export class SnapshotWriter<State extends object> {
   readonly #timeoutMs: number;
   /** The S of the snapshot that the leader wants to have replaced, or null. */
   #demandedIndex: LogIndex | null = null;
+  /**
+   * The amount by which this replica's last snapshot exceeded its estimate. Without this
+   * correction, a low estimate would make each new snapshot due at once.
+   */
+  #underestimateBytes = 0;
 
   constructor(deps: SnapshotWriterDependencies<State>) {
     this.#deps = deps;
@@ -94,7 +104,18 @@ export class SnapshotWriter<State extends object> {
     const { applier, limits } = this.#deps;
     if (this.#demandedIndex === lastIncludedIndexOf(applier.row)) return true;
     const thresholdBytes = limits.growthFactor * (applier.row.snapshot?.bytes ?? 0);
-    return applier.bytesSinceSnapshot > Math.max(limits.minLogBytes, thresholdBytes);
+    if (applier.bytesSinceSnapshot > Math.max(limits.minLogBytes, thresholdBytes)) return true;
+    const stateBytes = this.#estimateBytes() + this.#underestimateBytes;
+    return (
+      applier.startupBytes >
+      Math.max(MAX_STARTUP_FACTOR * stateBytes, stateBytes + limits.minLogBytes)
+    );
+  }
+
+  /** Returns the definition's estimate of a new snapshot, or Infinity if it has none. */
+  #estimateBytes(): number {
+    const { definition, applier } = this.#deps;
+    return definition.estimateBytes?.(applier.state) ?? Infinity;
   }
 
   /** Notes that the leader needs a newer snapshot than the one in `row`, or none if undefined. */
@@ -218,6 +239,7 @@ export class SnapshotWriter<State extends object> {
       // A replica that has stopped may have a half-updated state.
       stopSignal.throwIfAborted();
       const lastIncludedIndex: LogIndex = applier.appliedIndex;
+      const estimatedBytes = this.#estimateBytes();
       let bytes = 0;
       let counter = 0;
       for (const chunk of captureSnapshot(definition, applier.state, limits.chunkBytes)) {
@@ -239,6 +261,7 @@ export class SnapshotWriter<State extends object> {
         version,
       } as const;
       await recordSession.send(encode(stateMachineChange, change), options);
+      this.#underestimateBytes = Math.max(0, bytes - estimatedBytes);
       return true;
     } catch (error) {
       stopSignal.throwIfAborted();

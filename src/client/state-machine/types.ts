@@ -100,6 +100,12 @@ export interface StateMachine<State extends object, Command, Result> {
    */
   createLoader?(version: number): SnapshotLoader<State>;
   /**
+   * Estimates the size of a snapshot of the state, in bytes. With this function, replicas write
+   * snapshots more often, so that a starting replica reads at most about twice that size, even
+   * after the state has shrunk. It is called often, so it must take constant time and not throw.
+   */
+  estimateBytes?(state: State): number;
+  /**
    * Converts the state in the snapshot of an older version, after `restore` if that is defined. It
    * must be deterministic. Without this function, such a state is used as it is. A state machine
    * without a snapshot starts from `initial`, so `apply` always gets a state of this version.
@@ -218,6 +224,7 @@ export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> 
   snapshot: SYNCHRONOUS_FUNCTION,
   restore: SYNCHRONOUS_FUNCTION,
   createLoader: SYNCHRONOUS_FUNCTION,
+  estimateBytes: SYNCHRONOUS_FUNCTION,
   migrate: SYNCHRONOUS_FUNCTION,
 };
 

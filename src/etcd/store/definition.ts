@@ -45,6 +45,7 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
       return result;
     },
     snapshot: (store) => encodeSnapshot(store.contents()),
+    estimateBytes: (store) => store.dataBytes + store.historyBytes,
     createLoader: () => new StoreLoader(limits),
   };
 }
