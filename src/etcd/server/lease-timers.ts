@@ -28,6 +28,10 @@ export const TICK_MS = 250;
 export const MAX_EXPIRY_BATCH = 500;
 /** The grace period after the shortest outage. It covers gRPC's first attempts to reconnect. */
 const MIN_GRACE_MS = 3_000;
+/** The number of deleted or compacted keys from which a command may stall a server noticeably. */
+export const LARGE_COMMAND_KEYS = 10_000;
+/** The time per key that such a command may take on a slow server, including its watch events. */
+const STALL_MS_PER_KEY = 0.01;
 /** The longest grace period. gRPC waits for up to 120 s plus 20% between two attempts. */
 const MAX_GRACE_MS = 150_000;
 /**
@@ -63,6 +67,8 @@ export class LeaseTimers {
   #unrecordedSince: { readonly index: LogIndex; readonly timeMs: number };
   /** The first tick that has not been processed. */
   #nextTick = 0;
+  /** The time on the lease clock until which a large command may be stalling another server. */
+  #stallEndMs = 0;
   #cancelTick = (): void => {};
   #writeState: "idle" | "writing" | "failed" = "idle";
   #isClosed = false;
@@ -85,7 +91,21 @@ export class LeaseTimers {
 
   /** Starts the timer of a lease with its full TTL, and discards the lease's previous timer. */
   restart(lease: StoreLease): void {
-    this.#set(lease, this.#leaseClock.nowMs() + lease.ttl * 1_000, 0);
+    const nowMs = this.#leaseClock.nowMs();
+    // A server may have sent this renewal just before it stalled.
+    this.#set(lease, nowMs + lease.ttl * 1_000, Math.max(0, this.#stallEndMs - nowMs));
+  }
+
+  /**
+   * Treats a command that has deleted or compacted many keys as an outage. A server passes on no
+   * renewals while it applies the command, and a faster server cannot see that. Every server
+   * therefore derives the grace period from the size of the command, and not from its own pause.
+   */
+  handleCommand(processedKeys: number): void {
+    if (processedKeys < LARGE_COMMAND_KEYS) return;
+    const graceMs = graceAfter(processedKeys * STALL_MS_PER_KEY);
+    this.#stallEndMs = Math.max(this.#stallEndMs, this.#leaseClock.nowMs() + graceMs);
+    this.#grantGrace(graceMs);
   }
 
   /** Discards the timer of a lease, if it has one. */
@@ -122,6 +142,11 @@ export class LeaseTimers {
     else others.add(timer);
   }
 
+  #grantGrace(graceMs: number): void {
+    for (const timer of [...this.#timers.values()])
+      if (timer.graceMs < graceMs) this.#set(timer.lease, timer.ttlEndMs, graceMs);
+  }
+
   #scheduleTick(delayMs: number): void {
     // Round up, because a timer that fires early finds nothing to do and must be set again.
     this.#cancelTick = afterPendingIo(this.#clock, Math.ceil(delayMs), () => this.#handleTick());
@@ -142,11 +167,7 @@ export class LeaseTimers {
   #advance(): number {
     const nowMs = this.#leaseClock.nowMs();
     const outageMs = this.#leaseClock.isRunning ? this.#leaseClock.takeOutageMs() : null;
-    if (outageMs !== null) {
-      const graceMs = graceAfter(outageMs);
-      for (const timer of [...this.#timers.values()])
-        if (timer.graceMs < graceMs) this.#set(timer.lease, timer.ttlEndMs, graceMs);
-    }
+    if (outageMs !== null) this.#grantGrace(graceAfter(outageMs));
     for (; this.#nextTick * TICK_MS <= nowMs; this.#nextTick++) {
       for (const timer of this.#running.get(this.#nextTick) ?? []) this.#ended.add(timer);
       this.#running.delete(this.#nextTick);

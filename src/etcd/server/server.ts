@@ -557,8 +557,10 @@ export class EtcdServer implements EtcdApi {
     };
   }
 
-  #handleChange({ events, renewedLease, removedLeaseId, revisionBeforeImport }: StoreChange): void {
+  #handleChange(change: StoreChange): void {
+    const { events, processedKeys, renewedLease, removedLeaseId, revisionBeforeImport } = change;
     if (this.#isStopped) return;
+    this.#leaseTimers.handleCommand(processedKeys);
     if (renewedLease !== null) this.#leaseTimers.restart(renewedLease);
     if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
     this.#watches.publish(events);

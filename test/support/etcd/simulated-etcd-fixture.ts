@@ -42,6 +42,7 @@ export class SimulatedEtcdFixture {
   readonly sim: JournalFixture;
   /** The limits of the servers that start from now on. */
   limits: SizeLimits = SIZE_LIMITS;
+  snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: 1_000 };
 
   private constructor(sim: JournalFixture) {
     this.sim = sim;
@@ -65,7 +66,7 @@ export class SimulatedEtcdFixture {
 
   /** Starts a server in a new process on a machine of its own. */
   async startServer(identity?: ServerIdentity): Promise<SimulatedServer> {
-    const snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: 1_000 };
+    const { snapshotLimits } = this;
     const program = await this.sim.connect({ snapshotLimits });
     const { client, simClient } = program;
     // A starting server compares its wall clock with the leader's times in the log.

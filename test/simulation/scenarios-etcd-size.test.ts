@@ -1,0 +1,139 @@
+/** Tests what a large store costs: the log that a server writes and reads, and no client's
+ *  lease. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { LARGE_COMMAND_KEYS } from "../../src/etcd/server/lease-timers.ts";
+import type { LeaseId } from "../../src/protocol/kv/messages.ts";
+import {
+  SimulatedEtcdFixture,
+  type SimulatedServer,
+} from "../support/etcd/simulated-etcd-fixture.ts";
+import { deleteRequest, op, txnRequest } from "../support/etcd/store-fixture.ts";
+
+let etcd: SimulatedEtcdFixture;
+let server: SimulatedServer;
+
+beforeEach(async () => {
+  etcd = await SimulatedEtcdFixture.start();
+});
+
+const deleteAll = () =>
+  etcd.sim.wait(server.api.deleteRange(deleteRequest("k", "l"), DEFAULT_CALL));
+
+describe("a lease with a TTL of 2 s, whose server is slower than another", () => {
+  /** Each function prepares a command that takes long, and returns a function that runs it. */
+  const COMMANDS: Record<string, (id: LeaseId) => Promise<() => Promise<unknown>>> = {
+    "a large deletion": async () => deleteAll,
+    "the revocation of a large lease": async (id) => () =>
+      etcd.sim.wait(server.api.leaseRevoke({ id }, DEFAULT_CALL)),
+    async "a large compaction"() {
+      const { revision } = (await deleteAll()).header;
+      await etcd.sim.runFor(5_000);
+      return () => etcd.sim.wait(server.api.compact({ revision, physical: false }, DEFAULT_CALL));
+    },
+  };
+  let slow: SimulatedServer;
+  let largeLease: LeaseId;
+
+  beforeEach(async () => {
+    server = await etcd.startServer();
+    slow = await etcd.startServer();
+    const lease = (largeLease = await etcd.grant(server, 1_000));
+    for (let first = 0; first < LARGE_COMMAND_KEYS; first += 125) {
+      const puts = Array.from({ length: 125 }, (_, i) => op.put(`k${first + i}`, "", { lease }));
+      await etcd.sim.wait(server.api.txn(txnRequest(puts), DEFAULT_CALL));
+    }
+  });
+
+  const renew = (id: LeaseId) => etcd.keepAlive(slow).handler.handleRequest({ id });
+
+  /** Runs a command after which the slow server stalls, and checks which leases are left. */
+  async function expectSurvival(run: () => Promise<unknown>): Promise<void> {
+    const grant = () => etcd.grant(slow, 2);
+    const [early, late, dead] = [await grant(), await grant(), await grant()];
+    await run();
+    // A renewal that the server sent before it stalled can follow the command in the log.
+    renew(late);
+    await etcd.sim.runFor(50);
+    slow.simClient.process.pause();
+    await etcd.sim.runFor(3_500);
+    slow.simClient.process.resume();
+    for (let count = 0; count < 8; count++) {
+      for (const id of [early, late]) renew(id);
+      await etcd.sim.runFor(600);
+    }
+    const { leases } = await etcd.sim.wait(server.api.leaseLeases({}, DEFAULT_CALL));
+    const exists = (wanted: LeaseId) => leases.some(({ id }) => id === wanted);
+    expect([early, late, dead].map(exists)).toEqual([true, true, false]);
+  }
+
+  it.each(Object.entries(COMMANDS))(
+    "survives %s, unless its holder is dead",
+    async (_, prepare) => {
+      await expectSurvival(await prepare(largeLease));
+    },
+  );
+
+  it("survives a snapshot that takes longer than the TTL", async () => {
+    for (const machine of etcd.sim.scenario.cluster.machines.values())
+      machine.diskQuality = { ...machine.diskQuality, minSyncMs: 30, maxSyncMs: 30 };
+    const id = await etcd.grant(slow, 2);
+    const snapshot = { isDone: false, startedMs: etcd.nowMs };
+    void slow.api.defragment({}, DEFAULT_CALL).then(() => (snapshot.isDone = true));
+    while (!snapshot.isDone) {
+      renew(id);
+      await etcd.sim.runFor(600);
+    }
+    expect(etcd.nowMs - snapshot.startedMs).toBeGreaterThan(4_000);
+    const { leases } = await etcd.sim.wait(server.api.leaseLeases({}, DEFAULT_CALL));
+    expect(leases).toContainEqual({ id });
+  });
+});
+
+describe("a starting server", () => {
+  const KEYS = 50;
+  const VALUE = ".".repeat(5_000);
+
+  beforeEach(async () => {
+    etcd.snapshotLimits = {
+      ...etcd.snapshotLimits,
+      minLogBytes: 20_000,
+      chunkBytes: 20_000,
+      quietMs: 100,
+      maxJitterMs: 50,
+    };
+    server = await etcd.startServer();
+    for (let i = 0; i < KEYS; i++) await etcd.put(server, `k${i}`, VALUE);
+  });
+
+  /** Discards the history, starts a server, and returns the size of the datagrams that it gets. */
+  async function countBytesOfStart(): Promise<number> {
+    const { revision } = (await etcd.put(server, "last")).header;
+    await etcd.sim.wait(server.api.compact({ revision, physical: false }, DEFAULT_CALL));
+    await etcd.sim.runFor(1_000);
+    const received = new Map<string, number>();
+    etcd.sim.scenario.cluster.network.interceptor = (_, { host }, { length }) => {
+      received.set(host, (received.get(host) ?? 0) + length);
+      return 0;
+    };
+    const { simClient } = await etcd.startServer();
+    simClient.kill();
+    return received.get(simClient.host)!;
+  }
+
+  it("reads at most twice the store, however often the keys were overwritten", async () => {
+    for (let round = 0; round < 8; round++) {
+      for (let i = 0; i < KEYS / 3; i++) await etcd.put(server, `k${i}`, VALUE);
+      const ratio = (await countBytesOfStart()) / (KEYS * VALUE.length);
+      expect(ratio).toBeGreaterThan(1);
+      expect(ratio).toBeLessThan(2);
+    }
+  });
+
+  it("does not read the keys that were deleted after the last snapshot", async () => {
+    await etcd.sim.wait(server.api.defragment({}, DEFAULT_CALL));
+    await deleteAll();
+    expect(await countBytesOfStart()).toBeLessThan(20_000);
+  });
+});
