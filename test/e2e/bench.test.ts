@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
 import type { BenchReport } from "../bench/report.ts";
 import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
@@ -111,6 +111,17 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     for (const resource of ["node memory", "server memory", "disk"])
       expect(report).toMatch(new RegExp(`^aim .* ${resource} at end / after warm-up is \\d`, "m"));
     expect(report).toMatch(/lease renewals +[1-9]/);
+    expect(report).toMatch(/^verified: all [1-9]/m);
+  });
+
+  it("fills a small quota, and reports memory, start time and pauses", async () => {
+    vi.stubEnv("RAFT_BENCH_QUOTA_MB", "1");
+    const { running } = startBenchmark("kv-size", "--seconds", "0.01");
+    vi.unstubAllEnvs();
+    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+    const report = running.stdoutLines.join("\n");
+    for (const name of ["peak memory", "start", "longest pause in deletion"])
+      expect(report).toMatch(new RegExp(`raft ${name} +\\d`));
     expect(report).toMatch(/^verified: all [1-9]/m);
   });
 

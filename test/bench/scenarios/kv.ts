@@ -1,5 +1,6 @@
 /** The scenarios for the key-value store. Their parts are in `../kv/`. */
 import { KV_RATE_SETTINGS, measureKvRates } from "../kv/rates.ts";
+import { measureKvSize, QUOTA_BYTES } from "../kv/size.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
 import type { Scenario } from "../scenario.ts";
 
@@ -19,4 +20,16 @@ export const kvScenarios: readonly Scenario[] = [
     settings: KV_SOAK_SETTINGS,
     run: runKvSoak,
   },
+  sizeScenario("kv-size", 500),
+  sizeScenario("kv-size-large", 100_000),
 ];
+
+function sizeScenario(name: string, pairBytes: number): Scenario {
+  return {
+    name,
+    description: `a full store with keys of ${pairBytes} bytes, beside a real etcd`,
+    isDefault: false,
+    settings: { quotaBytes: QUOTA_BYTES, pairBytes },
+    run: (context) => measureKvSize(context, pairBytes),
+  };
+}

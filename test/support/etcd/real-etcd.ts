@@ -31,6 +31,8 @@ export interface RealEtcd {
   /** The client port of the member that was the leader at startup. */
   readonly leaderPort: number;
   readonly pids: readonly number[];
+  /** Kills the member at a position in `ports`, starts it again and updates `pids`. */
+  readonly restart: (member: number) => Promise<void>;
   /** Kills all members, without deleting their data. */
   readonly stop: () => Promise<void>;
 }
@@ -55,7 +57,7 @@ export async function startRealEtcd(options: RealEtcdOptions): Promise<RealEtcd>
   const ports = await freePorts(2 * members);
   const peerUrls = ports.splice(members).map(urlOf);
   const cluster = peerUrls.map((url, i) => `m${i + 1}=${url}`).join(",");
-  const processes = ports.map(urlOf).map((clientUrl, i) => {
+  const starters = ports.map(urlOf).map((clientUrl, i) => () => {
     const name = `m${i + 1}`;
     const memberArgs = [
       ...["--name", name, "--data-dir", join(directory, name), "--initial-cluster", cluster],
@@ -64,10 +66,17 @@ export async function startRealEtcd(options: RealEtcdOptions): Promise<RealEtcd>
     ];
     return new RunningProcess(spawn(findCommand(ETCD) ?? ETCD, [...memberArgs, ...args]));
   });
+  const processes = starters.map((start) => start());
+  const pids = processes.map(({ pid }) => pid);
+  const restart = async (member: number) => {
+    await processes[member]!.kill();
+    processes[member] = starters[member]!();
+    pids[member] = processes[member].pid;
+  };
   const stop = async () => void (await Promise.all(processes.map((member) => member.kill())));
   try {
     const leaderPort = await until("etcd has a leader", () => findLeader(ports), READY_TIMEOUT_MS);
-    return { ports, leaderPort, pids: processes.map(({ pid }) => pid), stop };
+    return { ports, leaderPort, pids, restart, stop };
   } catch (error) {
     await stop();
     const lastLines = processes[0]?.lines.slice(-5).join("\n");

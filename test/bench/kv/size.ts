@@ -1,0 +1,252 @@
+/**
+ * Fills the key-value store, and then a real etcd, with the same keys. Measures the memory, the
+ * bytes written, the start time and the longest pause of each. README.md defines these.
+ */
+import { randomBytes } from "node:crypto";
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { OVERHEAD_BYTES, SIZE_LIMITS } from "../../../src/protocol/kv/limits.ts";
+import { until } from "../../support/e2e/wait.ts";
+import { GrpcClient } from "../../support/etcd/grpc-client.ts";
+import { noEtcdReason, realEtcdVersion, startRealEtcd } from "../../support/etcd/real-etcd.ts";
+import { encodeField, encodeMessage, GrpcConnection } from "../against/grpc-connection.ts";
+import { isAlive, processUse } from "../process-use.ts";
+import {
+  type Measurement,
+  measurement,
+  type RunResult,
+  type ScenarioContext,
+} from "../scenario.ts";
+import { startStore } from "./store-client.ts";
+
+/** The quota to fill, in bytes. */
+export const QUOTA_BYTES =
+  1e6 * Number(process.env["RAFT_BENCH_QUOTA_MB"] ?? SIZE_LIMITS.defaultQuotaBytes / 1e6);
+
+const PREFIX = "/registry/";
+const KEY_BYTES = PREFIX.length + 10;
+const ALL_KEYS = { key: Buffer.from(PREFIX), range_end: Buffer.from("/registry0") };
+const MAX_TXN_PUTS = 100;
+const MAX_TXN_BYTES = 200_000;
+const TXNS_IN_FLIGHT = 8;
+const PROBE_INTERVAL_MS = 50;
+const RENEWAL_INTERVAL_MS = 667;
+const TIMEOUT_MS = 900_000;
+
+/** A running cluster of three members. */
+interface SizedStore {
+  readonly name: "raft" | "etcd";
+  readonly ports: readonly number[];
+  /** Returns the processes of the member at a position in `ports`. */
+  readonly pidsOf: (member: number) => readonly number[];
+  /** Kills a follower, starts it again, and returns its position in `ports`. */
+  readonly restartFollower: () => Promise<number>;
+  readonly stop: () => Promise<unknown>;
+}
+
+/** Measures one cluster after the other, with keys of `pairBytes`, including their values. */
+export async function measureKvSize(
+  context: ScenarioContext,
+  pairBytes: number,
+): Promise<RunResult> {
+  // Leave room for the leases of the probes.
+  const keys = Math.floor((QUOTA_BYTES - 10_000) / (pairBytes + OVERHEAD_BYTES));
+  const raft = await measure(context, await startRaft(context), keys, pairBytes);
+  const reason = noEtcdReason();
+  context.reportProgress(
+    reason === null ? `comparing with etcd ${realEtcdVersion()}` : `no comparison: ${reason}`,
+  );
+  if (reason !== null) return { measurements: raft, verified: keys };
+  const etcd = await measure(context, await startEtcd(context), keys, pairBytes);
+  const both = [...raft, ...etcd];
+  const valueOf = (wanted: string) => both.find(({ name }) => name === wanted)!.value;
+  const ratios = ["peak memory", "start"].map((name) => {
+    const ratio = valueOf(`raft ${name}`) / valueOf(`etcd ${name}`);
+    return measurement(`raft / etcd ${name}`, ratio, "times", { atMost: 1.5 });
+  });
+  return { measurements: [...both, ...ratios], verified: 2 * keys };
+}
+
+async function measure(
+  context: ScenarioContext,
+  store: SizedStore,
+  keys: number,
+  pairBytes: number,
+): Promise<Measurement[]> {
+  const isRaft = store.name === "raft";
+  const clients = store.ports.map((port) => new GrpcClient(port));
+  for (const each of clients) context.defer(() => each.close());
+  const client = clients[0]!;
+  const results: Measurement[] = [];
+  const add: (...args: Parameters<typeof measurement>) => void = (name, value, unit, aim) => {
+    results.push(measurement(`${store.name} ${name}`, value, unit, isRaft ? aim : undefined));
+    context.reportProgress(`${store.name} ${name}: ${value.toFixed(1)} ${unit}`);
+  };
+  const peakMbOf = (member: number) =>
+    store.pidsOf(member).reduce((sum, pid) => sum + processUse(pid).rssPeakBytes, 0) / 1e6;
+  let peakMb = 0;
+  let lostLeases = 0;
+  const phase = async (name: string, expectedKeys: number, work: () => Promise<unknown>) => {
+    const { seconds, pauseMs, lost } = await probeDuring(store.ports, async () => {
+      await work();
+      for (const each of clients) await untilCount(each, expectedKeys);
+    });
+    add(name, seconds, "s");
+    add(`longest pause in ${name}`, pauseMs, "ms", { atMost: 300 });
+    lostLeases += lost;
+    peakMb = Math.max(peakMb, ...clients.map((_, member) => peakMbOf(member)));
+  };
+  const restart = async (name: string) => {
+    const member = await store.restartFollower();
+    const startedMs = performance.now();
+    const read = () => clients[member]!.call("KV/Range", { key: ALL_KEYS.key }).catch(() => null);
+    await until("the restarted member serves", read, TIMEOUT_MS);
+    add(name, (performance.now() - startedMs) / 1_000, "s");
+    add(`memory after ${name}`, peakMbOf(member), "MB");
+    peakMb = Math.max(peakMb, peakMbOf(member));
+    await untilCount(clients[member]!, keys);
+  };
+
+  const writtenBefore = deviceBytesWritten(context.directory);
+  await phase("fill", keys, () => fill(client.port, keys, pairBytes));
+  await restart("start");
+  const written = deviceBytesWritten(context.directory) - writtenBefore;
+  if (!Number.isNaN(written)) add("written per member", written / clients.length / 1e6, "MB");
+  if (isRaft) {
+    await phase("snapshot", keys, () => client.call("Maintenance/Defragment", {}, TIMEOUT_MS));
+    await restart("start from a new snapshot");
+  }
+  add("peak memory", peakMb, "MB");
+  // A call can time out and still take effect, which the count at the end of the phase checks.
+  await phase("deletion", 0, () =>
+    client.call("KV/DeleteRange", ALL_KEYS, TIMEOUT_MS).catch(() => {}),
+  );
+  const { revision } = (await client.call("KV/Range", ALL_KEYS, TIMEOUT_MS)).header;
+  await phase("compaction", 0, () => client.call("KV/Compact", { revision }, TIMEOUT_MS));
+  add("leases lost", lostLeases, "leases", { atMost: 0 });
+  await store.stop();
+  return results;
+}
+
+/** Writes the keys in a scattered order, which is the harder case for an index. */
+async function fill(port: number, keys: number, pairBytes: number): Promise<void> {
+  const fields = [Buffer.from(PREFIX.padEnd(KEY_BYTES)), randomBytes(pairBytes - KEY_BYTES)];
+  // A put is the second field of an operation, which is the second field of a transaction.
+  const asSecondField = (bytes: Buffer) => Buffer.concat(encodeField(bytes, 1));
+  const put = asSecondField(asSecondField(Buffer.concat(fields.flatMap(encodeField))));
+  const digitsOffset = put.indexOf(PREFIX) + PREFIX.length;
+  const prefix = encodeMessage();
+  const putsPerTxn = Math.min(MAX_TXN_PUTS, Math.ceil(MAX_TXN_BYTES / pairBytes));
+  const connection = new GrpcConnection(port, "KV/Txn");
+  let next = 0;
+  const write = async () => {
+    for (let length; (length = Math.min(putsPerTxn, keys - next)) > 0;) {
+      const message = Buffer.concat([prefix, ...Array.from({ length }, () => put)]);
+      message.writeUInt32BE(length * put.length, 1);
+      for (let offset = prefix.length; offset < message.length; offset += put.length) {
+        // Multiplying by an odd number permutes the 32-bit integers.
+        const digits = String(Math.imul(next++, 0x9e37_79b1) >>> 0).padStart(10, "0");
+        message.write(digits, offset + digitsOffset, "latin1");
+      }
+      await connection.call(message);
+    }
+  };
+  await Promise.all(Array.from({ length: TXNS_IN_FLIGHT }, write)).finally(() =>
+    connection.close(),
+  );
+}
+
+async function untilCount(client: GrpcClient, keys: number): Promise<void> {
+  const request = { ...ALL_KEYS, count_only: true };
+  const hasCount = () =>
+    client.call("KV/Range", request, TIMEOUT_MS).then(
+      ({ count }) => Number(count) === keys,
+      () => false,
+    );
+  await until(`port ${client.port} has ${keys} keys`, hasCount, TIMEOUT_MS);
+}
+
+/** Reads from each member, and holds a lease with a TTL of 2 s on each, while `work` runs. */
+async function probeDuring(ports: readonly number[], work: () => Promise<void>) {
+  const clients = ports.map((port) => new GrpcClient(port));
+  const result = { seconds: 0, pauseMs: 0, lost: 0 };
+  const done = new AbortController();
+  const probe = async (client: GrpcClient) => {
+    while (!done.signal.aborted) {
+      const sentMs = performance.now();
+      await client.call("KV/Range", { key: ALL_KEYS.key, serializable: true }, TIMEOUT_MS);
+      result.pauseMs = Math.max(result.pauseMs, performance.now() - sentMs);
+      await sleep(PROBE_INTERVAL_MS);
+    }
+  };
+  const hold = async (client: GrpcClient, id: string) => {
+    while (!done.signal.aborted) {
+      await sleep(RENEWAL_INTERVAL_MS, null, { signal: done.signal }).catch(() => {});
+      const stream = client.stream("Lease/LeaseKeepAlive");
+      stream.send({ ID: id });
+      const response = await stream.next(TIMEOUT_MS).catch(() => null);
+      stream.end();
+      if (response?.TTL === "0") return void result.lost++;
+    }
+  };
+  try {
+    const leases = await Promise.all(
+      clients.map((each) => each.call("Lease/LeaseGrant", { TTL: 2 }, TIMEOUT_MS)),
+    );
+    const startedMs = performance.now();
+    const working = work().finally(() => {
+      result.seconds = (performance.now() - startedMs) / 1_000;
+      done.abort();
+    });
+    await Promise.all([
+      working,
+      ...clients.flatMap((each, i) => [probe(each), hold(each, leases[i]!.ID)]),
+    ]);
+    return result;
+  } finally {
+    done.abort();
+    for (const client of clients) client.close();
+  }
+}
+
+async function startRaft(context: ScenarioContext): Promise<SizedStore> {
+  const { cluster, servers } = await startStore(context);
+  if (QUOTA_BYTES > SIZE_LIMITS.defaultQuotaBytes)
+    await (await cluster.client()).kv.setQuota(QUOTA_BYTES);
+  return {
+    name: "raft",
+    ports: servers.map(({ port }) => port),
+    pidsOf: (member) => [cluster.node(member + 1).pid, servers[member]!.pid!],
+    async restartFollower() {
+      const member = (await cluster.leader()).id % servers.length;
+      const pid = servers[member]!.pid!;
+      await cluster.node(member + 1).kill();
+      await until("the server has followed its node", () => !isAlive(pid));
+      cluster.restart(member + 1);
+      return member;
+    },
+    stop: () => Promise.all(cluster.nodes.map((node) => node.kill())),
+  };
+}
+
+async function startEtcd(context: ScenarioContext): Promise<SizedStore> {
+  const args = ["--quota-backend-bytes", String(2 ** 33)];
+  const starting = startRealEtcd({ directory: context.directory, members: 3, args });
+  context.defer(() => starting.then(({ stop }) => stop()).catch(() => {}));
+  const { ports, leaderPort, pids, restart, stop } = await starting;
+  const follower = ports.findIndex((port) => port !== leaderPort);
+  const restartFollower = () => restart(follower).then(() => follower);
+  return { name: "etcd", ports, pidsOf: (member) => [pids[member]!], restartFollower, stop };
+}
+
+/**
+ * Returns the bytes that all processes have written to the device of a directory, or NaN if it has
+ * none. Linux's count for one process can charge megabytes for a small write.
+ */
+function deviceBytesWritten(directory: string): number {
+  const { dev } = statSync(directory);
+  const path = `/sys/dev/block/${(dev >> 8) & 0xfff}:${(dev & 0xff) | ((dev >>> 20) << 8)}/stat`;
+  if (!existsSync(path)) return Number.NaN;
+  const sectorsWritten = readFileSync(path, "utf8").trim().split(/\s+/)[6];
+  return 512 * Number(sectorsWritten);
+}
