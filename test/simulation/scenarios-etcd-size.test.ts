@@ -77,7 +77,7 @@ describe("a lease with a TTL of 2 s, whose server is slower than another", () =>
 
   it("survives a snapshot that takes longer than the TTL", async () => {
     for (const machine of etcd.sim.scenario.cluster.machines.values())
-      machine.diskQuality = { ...machine.diskQuality, minSyncMs: 30, maxSyncMs: 30 };
+      machine.diskQuality = { ...machine.diskQuality, minSyncMs: 50, maxSyncMs: 50 };
     const id = await etcd.grant(slow, 2);
     const snapshot = { isDone: false, startedMs: etcd.nowMs };
     void slow.api.defragment({}, DEFAULT_CALL).then(() => (snapshot.isDone = true));

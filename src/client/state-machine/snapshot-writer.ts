@@ -43,6 +43,11 @@ const MAX_REQUEST_TIMEOUT_MS = 15_000;
  * due. It is below 2, because the log continues to grow until the snapshot is complete.
  */
 const MAX_STARTUP_FACTOR = 1.75;
+/** The number of chunks that are sent one by one, so that a replica that yields has wasted
+ *  little. */
+const SINGLE_CHUNKS = 64;
+/** The number of later chunks that are sent together, so that a snapshot keeps up with commands. */
+const CHUNKS_IN_FLIGHT = 4;
 
 /** The dependencies of `SnapshotWriter`. */
 export interface SnapshotWriterDependencies<State extends object> {
@@ -220,7 +225,7 @@ export class SnapshotWriter<State extends object> {
   }
 
   /**
-   * Appends the chunks and then the snapshot record, each after the previous one is committed. The
+   * Appends the chunks, and then the snapshot record once all of them are committed. The
    * snapshot record therefore never precedes a chunk, and a failure leaves nothing that has effect.
    *
    * @returns False if the attempt was abandoned in favor of another replica's.
@@ -242,16 +247,22 @@ export class SnapshotWriter<State extends object> {
       const estimatedBytes = this.#estimateBytes();
       let bytes = 0;
       let counter = 0;
+      const unsent: Uint8Array[] = [];
+      const sendChunks = () =>
+        Promise.all(unsent.splice(0).map((payload) => chunkSession.send(payload, options)));
       for (const chunk of captureSnapshot(definition, applier.state, limits.chunkBytes)) {
         const payload = encodePrefixed(
           { id, senderId: attempt.id, version, counter: counter++ },
           chunk,
         );
-        await chunkSession.send(payload, options);
+        bytes += chunk.length;
+        unsent.push(payload);
+        if (counter > SINGLE_CHUNKS && unsent.length < CHUNKS_IN_FLIGHT) continue;
+        await sendChunks();
         stopSignal.throwIfAborted();
         if (yields && (attempt.firstSeenId ?? attempt.id) !== attempt.id) return false;
-        bytes += chunk.length;
       }
+      if (unsent.length > 0) await sendChunks();
       const change = {
         type: "snapshot",
         id,
