@@ -9,6 +9,11 @@ export interface Leaf {
   readonly start: KeyString;
   /** The retained keys, in key order. */
   keys: KeyHistory[];
+  /**
+   * The oldest retained version of each key, or null if its history is empty. A snapshot copies
+   * these arrays, which is many times faster than visiting each key.
+   */
+  oldest: (KeyValue | null)[];
   /** The number of those keys that exist now. */
   existingCount: number;
 }
@@ -50,11 +55,6 @@ export class KeyHistory {
     return this.#deletedAt === 0 ? this.#newest : null;
   }
 
-  /** The oldest retained version. The history must not be empty. */
-  get oldest(): KeyValue {
-    return this.#older?.[0] ?? this.#newest!;
-  }
-
   /** Returns the version that is visible at `revision`, or null if there is none. */
   at(revision: Revision): KeyValue | null {
     if (this.#newest === null || this.#isDeletedAt(revision)) return null;
@@ -73,6 +73,7 @@ export class KeyHistory {
     this.#newest = kv;
     this.#deletedAt = 0;
     this.currentBytes = bytes;
+    if (this.#older === null) this.#updateOldest();
   }
 
   /** Deletes the current version, which must exist. */
@@ -84,23 +85,37 @@ export class KeyHistory {
 
   /** Discards the versions that no read at `revision` or later can see. */
   compact(revision: Revision): void {
-    if (this.#isDeletedAt(revision)) this.#newest = null;
-    if (this.#newest === null || this.#newest.modRevision <= revision) this.#older = null;
-    // A compaction calls this method for each event of the key, so later calls must be cheap.
-    if (this.#older === null || (this.#older[1]?.modRevision ?? Infinity) > revision) return;
-    const end = countUpTo(this.#older, revision);
-    this.#older.splice(0, isTombstone(this.#older[end - 1]!) ? end : end - 1);
-    if (this.#older.length === 0) this.#older = null;
+    const older = this.#older;
+    // A compaction calls this method for each write of the key, so later calls must be cheap.
+    if (this.#newest === null) return;
+    if (this.#isDeletedAt(revision)) this.#newest = this.#older = null;
+    else if (older === null || (older[1] ?? this.#newest).modRevision > revision) return;
+    else if (this.#newest.modRevision <= revision) this.#older = null;
+    else {
+      const end = countUpTo(older, revision);
+      older.splice(0, isTombstone(older[end - 1]!) ? end : end - 1);
+      if (older.length === 0) this.#older = null;
+    }
+    this.#updateOldest();
   }
 
-  /** Appends the key to another leaf. The caller removes it from the keys of its previous leaf. */
+  /** Appends the key to another leaf. The caller removes it from the lists of its previous leaf. */
   moveTo(leaf: Leaf): void {
     if (this.current !== null) {
       this.leaf.existingCount--;
       leaf.existingCount++;
     }
     leaf.keys.push(this);
+    leaf.oldest.push(this.#oldest);
     this.leaf = leaf;
+  }
+
+  get #oldest(): KeyValue | null {
+    return this.#older?.[0] ?? this.#newest;
+  }
+
+  #updateOldest(): void {
+    this.leaf.oldest[this.leaf.keys.indexOf(this)] = this.#oldest;
   }
 
   #isDeletedAt(revision: Revision): boolean {

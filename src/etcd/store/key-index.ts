@@ -7,6 +7,7 @@
  */
 
 import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
+import type { KeyValue } from "../../protocol/kv/messages.ts";
 import { countLeading, KeyHistory, type Leaf } from "./key-history.ts";
 
 /** The number of keys beyond which a leaf is split. Neighbors with half as many are merged. */
@@ -17,7 +18,7 @@ export type KeySelection = "existing" | "retained";
 
 /** The histories of all retained keys, in key order. */
 export class KeyIndex {
-  #leaves: Leaf[] = [{ start: "", keys: [], existingCount: 0 }];
+  #leaves: Leaf[] = [{ start: "", keys: [], oldest: [], existingCount: 0 }];
 
   /** Returns the history of a key, or null if the key is not retained. */
   get(name: KeyString): KeyHistory | null {
@@ -34,9 +35,11 @@ export class KeyIndex {
     if (leaf.keys[position]?.name === name) return leaf.keys[position];
     const history = new KeyHistory(name, key, leaf);
     leaf.keys.splice(position, 0, history);
+    leaf.oldest.splice(position, 0, null);
     if (leaf.keys.length > MAX_LEAF_KEYS) {
       const moved = leaf.keys.splice(MAX_LEAF_KEYS / 2);
-      const next: Leaf = { start: moved[0]!.name, keys: [], existingCount: 0 };
+      leaf.oldest.length = leaf.keys.length;
+      const next: Leaf = { start: moved[0]!.name, keys: [], oldest: [], existingCount: 0 };
       for (const each of moved) each.moveTo(next);
       this.#leaves.splice(leafPosition + 1, 0, next);
     }
@@ -47,7 +50,10 @@ export class KeyIndex {
    *  small. */
   removeEmpty(leaves: ReadonlySet<Leaf>): void {
     if (leaves.size === 0) return;
-    for (const leaf of leaves) leaf.keys = leaf.keys.filter((history) => !history.isEmpty);
+    for (const leaf of leaves) {
+      leaf.keys = leaf.keys.filter((_, position) => leaf.oldest[position] !== null);
+      leaf.oldest = leaf.oldest.filter((kv) => kv !== null);
+    }
     const remaining: Leaf[] = [];
     for (const leaf of this.#leaves) {
       const previous = remaining.at(-1);
@@ -88,6 +94,12 @@ export class KeyIndex {
       count += isOuter ? select(leaf, interval, selection).length : countOf(leaf, selection);
     }
     return count;
+  }
+
+  /** Returns the oldest retained version of each key, in key order and in one array for each
+   *  leaf. */
+  oldestVersions(): KeyValue[][] {
+    return this.#leaves.map(({ oldest }) => oldest.slice() as KeyValue[]);
   }
 
   #leafPositionOf(name: KeyString): number {

@@ -13,13 +13,7 @@ import { countLeading, isTombstone, KeyHistory, type Leaf, tombstoneOf } from ".
 import { KeyIndex } from "./key-index.ts";
 import { LeaseKeys } from "./lease-keys.ts";
 import { eventOf, keysOf, locate, RevisionEvents, type Write } from "./writes.ts";
-import {
-  ALL_KEYS,
-  type KeyString,
-  NO_BYTES,
-  toInterval,
-  toKeyString,
-} from "../../protocol/kv/keys.ts";
+import { type KeyString, NO_BYTES, toInterval, toKeyString } from "../../protocol/kv/keys.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 
 /** Everything that is needed to rebuild a `KeySpace`. */
@@ -41,7 +35,7 @@ const EMPTY: KeySpaceContents = { revision: 1, compactRevision: -1, versions: []
 export const MISSING_KEY: KeyValue = tombstoneOf(NO_BYTES, 0);
 
 /** The leaf of a key that is not in the index, because only the event of its deletion remains. */
-const NO_LEAF: Leaf = { start: "", keys: [], existingCount: 0 };
+const NO_LEAF: Leaf = { start: "", keys: [], oldest: [], existingCount: 0 };
 
 /** Returns the size that a version or a tombstone counts toward the limits, in bytes. */
 export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number {
@@ -270,9 +264,7 @@ export class KeySpace {
    */
   contents(): KeySpaceContents {
     const { revision, compactRevision } = this;
-    const oldest = Array.from(this.#index.batches(ALL_KEYS, "retained"), (batch) =>
-      batch.map((history) => history.oldest),
-    );
+    const oldest = this.#index.oldestVersions();
     const writes = this.#writes.slice();
     function* versions(): Generator<KeyValue> {
       for (const batch of oldest)
