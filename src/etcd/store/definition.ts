@@ -45,7 +45,7 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
       return result;
     },
     snapshot: (store) => encodeSnapshot(store.contents()),
-    estimateBytes: (store) => store.dataBytes + store.historyBytes,
+    estimateBytes: (store) => store.totalBytes,
     createLoader: () => new StoreLoader(limits),
   };
 }

@@ -44,6 +44,11 @@ export class ImportTracker {
     };
   }
 
+  /** The size of the import in progress, including its history, in bytes. */
+  get stagedBytes(): number {
+    return this.#staged === null ? 0 : this.#staged.dataBytes + this.#staged.keys.historyBytes;
+  }
+
   /** Returns the records of the import in progress, for a snapshot. */
   blocks(): Iterable<Uint8Array> {
     return this.#staged?.blocks() ?? [];

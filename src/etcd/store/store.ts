@@ -178,6 +178,11 @@ export class Store {
     return this.#quotaBytes !== null;
   }
 
+  /** The size of the data, the history and any import in progress, in bytes. */
+  get totalBytes(): number {
+    return this.dataBytes + this.historyBytes + this.#imports.stagedBytes;
+  }
+
   /** True if an import has been committed. */
   get hasImported(): boolean {
     return this.#imports.state.committedId !== null;
