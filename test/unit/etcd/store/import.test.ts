@@ -71,6 +71,11 @@ describe("an import", () => {
     expect(fixture.list()).toEqual([`k0=${value}`, `k1=${value}`]);
   });
 
+  it("has records whose bytes never change, because they stay in logs", () => {
+    const { data } = chunk({ id: 7n, ttl: 5 }, A);
+    expect(Buffer.from(data!).toString("hex")).toBe("0000070501016102020101310000");
+  });
+
   it("shows nothing before its commit, and is canceled by a put", () => {
     const fixture = new StoreFixture();
     const before = observe(fixture.store);
