@@ -68,7 +68,8 @@ describe("an import", () => {
 
   it("gives each lease its full TTL, after which it expires", async () => {
     const { sim, kv } = await SimulatedKvFixture.start();
-    await sim.wait(importFile(fileOf({ versions, leases: [{ id: 7n, ttl: 5 }] }), sim.admin.kv));
+    const shortLeases = [7n, 8n].map((id) => ({ id, ttl: 5 }));
+    await sim.wait(importFile(fileOf({ versions, leases: shortLeases }), sim.admin.kv));
     await sim.runFor(4_500);
     expect(await sim.wait(kv.get("b"))).toMatchObject({ lease: "7" });
     await sim.runFor(5_000);
@@ -136,8 +137,11 @@ describe("the download of a snapshot file", () => {
     const other = await etcd.startServer();
     sim.isolate(server);
     await etcd.put(other, "a", "2");
+    expect(await etcd.list(server, true)).not.toEqual(["a=2"]);
+    const begun = begin();
+    await sim.runFor(200);
     sim.isolate(server, "heal");
-    expect(await sim.wait((await sim.wait(begin()))())).toEqual(["a=2"]);
+    expect(await sim.wait((await sim.wait(begun))())).toEqual(["a=2"]);
   });
 
   it("works without a quorum, as in etcd", async () => {
