@@ -52,6 +52,14 @@ describe("a waiting Lock call", () => {
     expect(waiter.outcome).toBe("ok");
   });
 
+  it("reports no revision at which its predecessor held the lock", async () => {
+    const locked = other.api.concurrency.lock({ name, lease: 2n }, DEFAULT_CALL);
+    // Let the call propose its key, so that the server applies both commands without a pause.
+    await Promise.resolve();
+    const released = await wait(other.api.leaseRevoke({ id: 1n }, DEFAULT_CALL));
+    expect((await wait(locked)).header.revision).toBe(released.header.revision);
+  });
+
   it("fails when its lease ends, which does not give its successor the lock", async () => {
     const [second, third] = [await lock(other, 2n), await lock(other, 3n)];
     await revoke(2n);
@@ -89,6 +97,40 @@ describe("a waiting Lock call", () => {
     await etcd.sim.runFor(5_000);
     await revoke(1n);
     expect([repeated.outcome, third.outcome]).toEqual(["ok", "waiting"]);
+  });
+});
+
+describe("a Lock call that its client repeats after a deadline", () => {
+  it("keeps the lock if an election has delayed both calls", async () => {
+    await revoke(1n);
+    etcd.sim.scenario.leader()!.kill();
+    const hasty = { ...DEFAULT_CALL, timeoutMs: 10 };
+    void outcomeOf(server.api.concurrency.lock({ name, lease: 2n }, hasty));
+    await etcd.sim.runFor(20);
+    const repeated = await lock(server, 2n);
+    await etcd.sim.runFor(5_000);
+    const third = await lock(other, 3n);
+    expect([repeated.outcome, third.outcome]).toEqual(["ok", "waiting"]);
+  });
+
+  it.each([1, 2])(
+    "keeps the lock if a cut-off server ends %d earlier calls late",
+    async (count) => {
+      for (let i = 0; i < count; i++) await lock(other, 2n, { ...DEFAULT_CALL, timeoutMs: 1_200 });
+      etcd.sim.isolate(other);
+      await etcd.sim.runFor(1_000);
+      const [repeated, third] = [await lock(server, 2n), await lock(server, 3n)];
+      await revoke(1n);
+      etcd.sim.isolate(other, "heal");
+      await etcd.sim.runFor(5_000);
+      expect([repeated.outcome, third.outcome]).toEqual(["ok", "waiting"]);
+    },
+  );
+
+  it("leaves the queue if the repeated call times out too", async () => {
+    for (const to of [server, other]) await lock(to, 2n, { ...DEFAULT_CALL, timeoutMs: 800 });
+    await etcd.sim.runFor(1_000);
+    expect(await etcd.list(server)).toEqual(["m/1="]);
   });
 });
 

@@ -7,6 +7,10 @@
  * The key with the lowest create revision holds the lock or leads. Every other contender waits for
  * the deletion of the key before its own. The queue is therefore in the store, and a client that
  * repeats its call with the same lease, on any server, keeps its position.
+ *
+ * A call that its client abandons deletes its key. That deletion can be committed after a repeated
+ * call has been granted, which would give the lock two holders. A repeated call therefore writes a
+ * second version of the key, and the call that created the key deletes only the first version.
  */
 
 import type { Clock } from "../../os/clock.ts";
@@ -16,6 +20,7 @@ import { compareBytes, type KeyInterval, NO_BYTES, toInterval } from "../../prot
 import {
   type CampaignRequest,
   type CampaignResponse,
+  COMPARE_RESULT,
   COMPARE_TARGET,
   type ElectionLeaderRequest,
   type ElectionLeaderResponse,
@@ -81,6 +86,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
   readonly #clock: Clock;
   readonly #subscriptions = new IntervalIndex<Subscription>();
   readonly #waiters = new Set<Waiter>();
+  /** The versions with which this server has granted a call. No abandoned call deletes them. */
+  readonly #granted = new WeakSet<KeyValue>();
 
   constructor(api: KeyApi, store: Pick<Store, "range" | "revision">, clock: Clock) {
     this.#api = api;
@@ -183,29 +190,63 @@ export class ConcurrencyServices implements ConcurrencyApi {
     const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader };
     try {
       const lease = await this.#ensureLease(requestedLease, innerCall);
-      const key = withSuffix(name, `/${lease.toString(16)}`);
-      const put = putOp(key, value ?? NO_BYTES, lease);
-      const joined = await this.#ifCreatedAt({ key, rev: 0 }, [put], innerCall);
-      const existing = joined.responses[0]!.responseRange?.kvs[0];
-      const leader = { name, key, lease, rev: existing?.createRevision ?? joined.header.revision };
-      if (existing !== undefined && value !== null && compareBytes(existing.value, value) !== 0)
-        await this.proclaim({ leader, value }, innerCall);
-
+      const { leader, joined } = await this.#join({ name, lease }, value, waiter, innerCall);
       const hasWaited = await this.#waitForTurn(leader, waiter);
       // The lease may have expired, also in a command that this server has not applied yet.
       const needsCheck = waiter.failure === null && (hasWaited || !this.#exists(leader));
       const check = needsCheck ? await this.#ifCreatedAt(leader, [], innerCall) : null;
-      // A repeated call that is abandoned must not release what an earlier call has acquired.
-      if (waiter.isAbandoned && (hasWaited || joined.succeeded))
-        await this.resign({ leader }, DEFAULT_CALL);
+      if (waiter.isAbandoned) await this.#withdraw(leader, joined.succeeded);
       if (waiter.failure !== null) throw waiter.failure;
       if (check?.succeeded === false) throw value === null ? KEY_LOST : NOT_LEADER;
+      const own = this.#find(oneKey(leader.key));
+      if (own?.createRevision === leader.rev) this.#granted.add(own);
+      // Even without a wait, a predecessor may have left since the call joined the queue.
+      const acquired = check?.header ?? { ...joined.header, revision: this.#store.revision };
       // As in etcd, a lock reports the revision of its acquisition, and a campaign that of its
       // entry.
-      return { header: (value === null ? (check ?? joined) : joined).header, leader };
+      return { header: value === null ? acquired : joined.header, leader };
     } finally {
       waiter.close();
     }
+  }
+
+  /** Creates a contender's key, or takes it over. `joined.succeeded` is true if the key is new. */
+  async #join(
+    { name, lease }: LockRequest,
+    value: Uint8Array | null,
+    waiter: Waiter,
+    call: EtcdCall,
+  ): Promise<{ leader: LeaderKey; joined: TxnResponse }> {
+    const key = withSuffix(name, `/${lease.toString(16)}`);
+    const create = putOp(key, value ?? NO_BYTES, lease);
+    for (;;) {
+      const joined = await this.#ifCreatedAt({ key, rev: 0 }, [create], call);
+      const existing = joined.responses[0]!.responseRange?.kvs[0];
+      const leader = { name, key, lease, rev: existing?.createRevision ?? joined.header.revision };
+      if (existing === undefined || waiter.failure !== null) return { leader, joined };
+      const mayBeWithdrawn = existing.version === 1 && !this.#granted.has(existing);
+      const wanted = value ?? existing.value;
+      if (!mayBeWithdrawn && compareBytes(existing.value, wanted) === 0) return { leader, joined };
+      const updated = await this.#ifCreatedAt(leader, [putOp(key, wanted, lease)], call);
+      if (updated.succeeded) return { leader, joined };
+    }
+  }
+
+  /**
+   * Deletes the key of an abandoned call, unless another call may have been granted with that key.
+   * A call that has not created the key can rule that out only if the key still has a predecessor.
+   */
+  async #withdraw(own: LeaderKey, isCreator: boolean): Promise<void> {
+    const { key, rangeEnd } = firstContender(own.name);
+    const isTakenOver = { key: own.key, target: COMPARE_TARGET.version, version: 1 };
+    const isFirst = { key, rangeEnd, target: COMPARE_TARGET.create, createRevision: own.rev - 1 };
+    const mayBeGranted = {
+      ...EMPTY_COMPARE,
+      ...(isCreator ? isTakenOver : isFirst),
+      result: COMPARE_RESULT.greater,
+    };
+    const requestTxn = { compare: [mayBeGranted], success: [], failure: [deleteOp(own.key)] };
+    await this.#ifCreatedAt(own, [{ requestTxn }], DEFAULT_CALL);
   }
 
   /**
