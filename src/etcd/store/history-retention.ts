@@ -15,7 +15,7 @@ import type { KeySpace } from "./key-space.ts";
 const MARK_INTERVAL_MS = 10_000;
 /** The marks after which a revision is old: ten minutes, and six more to allow for clock jumps. */
 const RETAINED_MARKS = 66;
-/** The least and the most that one write compacts, as shares of `maxHistoryBytes`. */
+/** The least and the most that a small write compacts, as shares of `maxHistoryBytes`. */
 const MIN_STEP_SHARE = 1 / 64;
 const MAX_STEP_SHARE = 1 / 4;
 
@@ -70,16 +70,18 @@ export class HistoryRetention {
    * @param historyBytes - The size of the history before the write.
    */
   nextCompaction(
-    keys: Pick<KeySpace, "compactRevision" | "revisionThatFrees">,
+    keys: Pick<KeySpace, "compactRevision" | "historyBytes" | "revisionThatFrees">,
     historyBytes: number,
     quotaBytes: number,
   ): Revision | null {
     const { maxHistoryBytes, historyShare } = this.#limits;
     const { marks, importedBytes } = this.#state;
+    // A step must keep up with its write, or else large writes would outgrow the budget.
+    const stepBytes = Math.max(MAX_STEP_SHARE * maxHistoryBytes, keys.historyBytes - historyBytes);
     const stepToward = (targetBytes: number): Revision | null => {
       const excessBytes = historyBytes - targetBytes;
       if (excessBytes <= MIN_STEP_SHARE * maxHistoryBytes) return null;
-      return keys.revisionThatFrees(Math.min(excessBytes, MAX_STEP_SHARE * maxHistoryBytes));
+      return keys.revisionThatFrees(Math.min(excessBytes, stepBytes));
     };
     const budgetBytes = Math.max(maxHistoryBytes, historyShare * quotaBytes) + importedBytes;
     const byBudget = stepToward(budgetBytes);

@@ -64,12 +64,20 @@ describe("the history of an upgraded store", () => {
     expect(overwrite(fixture, 1, 1, 1_000)).toBe(126);
     expect(overwrite(fixture, 50, 1, 1_000)).toBe(26);
   });
+
+  it("stays near the budget if each write supersedes far more than one step frees", () => {
+    const fixture = upgraded();
+    fixture.put("large", ".".repeat(100_000));
+    overwrite(fixture, 300, 1, 1_000);
+    for (let count = 0; count < 40; count++) fixture.put("large", "", { ignoreValue: true });
+    expect(fixture.store.historyBytes).toBeLessThan(128_000 + 101_000);
+  });
 });
 
 describe("HistoryRetention", () => {
   it("retains an imported history beyond the budget until it is old", () => {
     const retention = new HistoryRetention(SIZE_LIMITS);
-    const keys = { compactRevision: -1, revisionThatFrees: () => 7 };
+    const keys = { compactRevision: -1, historyBytes: 300e6, revisionThatFrees: () => 7 };
     retention.protect(300e6);
     const targets = Array.from({ length: 720 }, (_, second) => {
       retention.handleWrite(100 + second, YEAR_MS + second * 1_000);
