@@ -468,8 +468,8 @@ export class Store {
   }
 
   #txn(request: TxnRequest): TxnResponse | EtcdErrorName {
-    if (readsMoreThan(this.#keys, request, maxTxnReadBytes(this.quotaBytes)))
-      return "tooManyOperations";
+    const storeBytes = Math.min(this.dataBytes + this.historyBytes, this.quotaBytes);
+    if (readsMoreThan(this.#keys, request, maxTxnReadBytes(storeBytes))) return "tooManyOperations";
     const plan = planTxn(this.#keys, request);
     const error = this.#check(plan.operations);
     if (error !== null) return error;

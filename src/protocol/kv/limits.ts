@@ -11,10 +11,11 @@ export const MAX_TXN_OPERATIONS = 128;
 
 /**
  * Returns the size of the versions that the key ranges of one transaction may cover, in bytes. It
- * is enough to compare, read and delete all keys of a full store.
+ * is enough to compare, read and delete all keys of a store of `storeBytes`. It does not depend on
+ * the unused quota, because the servers of a small store may not have the memory for a full one.
  */
-export function maxTxnReadBytes(quotaBytes: number): number {
-  return Math.max(150_000_000, 3 * quotaBytes);
+export function maxTxnReadBytes(storeBytes: number): number {
+  return Math.max(150_000_000, 3 * storeBytes);
 }
 
 /** The smallest quota, in bytes. It has room for five of the largest requests. */

@@ -109,7 +109,7 @@ export const DIFFERENCES = {
       "All nested transactions share the limit of 128 operations, even in both branches.",
   },
   transactionCost: {
-    description: "The ranges of one transaction may cover at most three times the quota.",
+    description: "The ranges of one transaction may cover 150 MB, or three times a larger store.",
   },
   conditionsOnly: {
     description: "A transaction without operations is linearizable. In etcd, it may be stale.",

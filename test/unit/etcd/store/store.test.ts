@@ -130,11 +130,14 @@ describe("the keys that a transaction may read", () => {
     expect(read(16) === "tooManyOperations").toBe(true);
   });
 
-  it("may cover three times a larger quota", () => {
+  it("grow with the size of an upgraded store, but not with its unused quota", () => {
     const fixture = largeStore();
-    fixture.apply({ type: "setQuota", quotaBytes: 100e6 });
-    const read = (count: number) => fixture.txn(times(count, op.range("b", "z")));
-    expect([typeof read(30), read(31) === "tooManyOperations"]).toEqual(["object", true]);
+    const isRejected = (count: number) =>
+      fixture.txn(times(count, op.range("b", "z"))) === "tooManyOperations";
+    fixture.apply({ type: "upgrade" });
+    expect(isRejected(16)).toBe(true);
+    for (let key = 0; key < 50; key++) fixture.put(`z${key}`, "v".repeat(1e6));
+    expect([isRejected(18), isRejected(19)]).toEqual([false, true]);
   });
 
   it.each([
