@@ -156,7 +156,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     await output(1, `compaction ${await revisionAfter("put other 1")}`);
     await fixture.node(3).stop("SIGTERM");
     expect(await interrupted).toContain("server stopped");
-    await fixture.restart(3);
+    fixture.restart(3);
     await etcd.server(3).ready();
     await holder.stop("SIGINT");
     const { key } = await etcd.server(3).post<{ key: string }>("lock/lock", request);
