@@ -14,7 +14,7 @@ export const MAX_DELETED_RANGES = 1_024;
 const MAX_SEPARATE_KEYS = 128;
 /** The number of ranges that one compaction adds, which bounds its time. One more covers the
  *  rest. */
-const MAX_ADDED_RANGES = 50_000;
+export const MAX_ADDED_RANGES = 20_000;
 /** The length at which a key is cut. The result stands for all keys with that prefix. */
 const MAX_KEY_LENGTH = 128;
 /** A character that sorts after every byte of a key. */

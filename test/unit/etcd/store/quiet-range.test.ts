@@ -2,7 +2,7 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
-import { MAX_DELETED_RANGES } from "../../../../src/etcd/store/deleted-ranges.ts";
+import { MAX_ADDED_RANGES, MAX_DELETED_RANGES } from "../../../../src/etcd/store/deleted-ranges.ts";
 import { rangeContains } from "../../../../src/protocol/kv/keys.ts";
 import type { KeyValue } from "../../../../src/protocol/kv/messages.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
@@ -76,6 +76,20 @@ describe("compactedEvents", () => {
     const { revision } = fixture.delete("a/", "a0").header;
     compactAndReload();
     expect(keys.filter((key) => eventsOf(revision - 1, key) !== null)).toEqual([]);
+    expect(eventsOf(1, "b")).toEqual([]);
+  });
+
+  it("forgets no deletion beyond the number that one compaction records separately", () => {
+    const puts = Array.from({ length: 100 }, (_, i) => op.put(`a/${i}`));
+    for (let count = 0; count < MAX_ADDED_RANGES; count += puts.length) {
+      fixture.txn(puts);
+      fixture.delete("a/", "a0");
+    }
+    const revisions = ["x", "z"].map(
+      (key) => (fixture.put(key), fixture.delete(key).header.revision),
+    );
+    compactAndReload();
+    for (const key of "xyz") expect(eventsOf(revisions[1]!, key)).toBeNull();
     expect(eventsOf(1, "b")).toEqual([]);
   });
 
