@@ -49,7 +49,8 @@ class Etcd3Test(unittest.TestCase):
         self.assertFalse(lock.is_acquired())
 
     def test_finds_the_leader_among_the_members(self):
-        self.assertEqual([a.status().leader.id], [member.id for member in a.members])
+        self.assertEqual(len(list(a.members)), 3)
+        self.assertIn(a.status().leader.id, [member.id for member in a.members])
 
 
 unittest.main(argv=sys.argv[:1], verbosity=2)
