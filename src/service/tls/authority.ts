@@ -132,7 +132,7 @@ export class Authority {
       ],
     });
     // Java reads no other format than PKCS #8.
-    const key = KeyObject.from(privateKey).export({ type: "pkcs8", format: "pem" }).toString();
+    const key = KeyObject.from(privateKey).export({ type: "pkcs8", format: "pem" });
     return { cert, key, ca: await this.#certify(this) };
   }
 
