@@ -8,7 +8,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import { requiresUpgrade } from "../../protocol/kv/commands.ts";
 import { MAX_UNSPLIT_BYTES } from "../../protocol/kv/limits.ts";
-import { appendInParts } from "../../protocol/kv/parts.ts";
+import { appendInParts } from "../../protocol/command-parts.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { encodePrefixed, FIRST_VERSION, RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { isRaftError } from "../errors.ts";

@@ -64,7 +64,7 @@ import {
   SIZE_LIMITS,
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
-import { appendInParts } from "../../protocol/kv/parts.ts";
+import { appendInParts } from "../../protocol/command-parts.ts";
 import { STEP_KEYS } from "../store/range.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {

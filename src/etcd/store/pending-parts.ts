@@ -1,4 +1,4 @@
-/** Joins the two parts of a command that protocol/kv/parts.ts has split. */
+/** Joins the two parts of a command that protocol/command-parts.ts has split. */
 
 import type { WallMs } from "../../base/types.ts";
 import { decodeCommand, isStoreCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
@@ -49,7 +49,9 @@ export class PendingParts {
     const first = this.#parts.find((part) => part.digest === digest);
     if (first === undefined) return "tooManyRequests";
     this.#parts = this.#parts.filter((part) => part !== first);
-    const encoded = Buffer.concat([first.bytes, rest]);
+    const encoded = new Uint8Array(first.bytes.length + rest.length);
+    encoded.set(first.bytes);
+    encoded.set(rest, first.bytes.length);
     // No node has seen the whole command, so it must not be one that needs the cluster key.
     // `isStoreCommand` accepts none of those.
     return isStoreCommand(encoded) ? decodeCommand(encoded) : "requestTooLarge";

@@ -1,8 +1,8 @@
 /** Splits a command that is too large for one log entry. etcd/store/pending-parts.ts joins it. */
 
 import { createHash } from "node:crypto";
-import { encodeCommand } from "./commands.ts";
-import { MAX_UNSPLIT_BYTES } from "./limits.ts";
+import { encodeCommand } from "./kv/commands.ts";
+import { MAX_UNSPLIT_BYTES } from "./kv/limits.ts";
 
 /**
  * Appends an encoded command, in two parts if necessary, and returns the promise of the last part.
