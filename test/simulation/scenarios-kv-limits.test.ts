@@ -97,4 +97,23 @@ describe("a change of the quota", () => {
     await sim.wait(sim.admin.kv.setQuota(2e9));
     expect(await sim.wait(kv.quota())).toMatchObject({ quotaBytes: 2e9 });
   });
+
+  it("is not forwarded for a client key by a follower that does not know the store yet", async () => {
+    const fixture = await SimulatedKvFixture.withoutStore();
+    const { sim } = fixture;
+    const { cluster } = sim.scenario;
+    const lagging = sim.scenario.follower();
+    // The follower stays connected to the leader, but behaves as if it had committed no store.
+    const { core, log } = sim.scenario.replica(lagging.id);
+    const { summary } = log.state;
+    log.state.summaryAt = () => summary;
+    Object.defineProperty(core, "commitIndex", { value: core.commitIndex });
+    const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
+    await fixture.startServices([others[0]!.id]);
+    const { client, simClient } = await sim.connect({ key: toClientKey(cluster.key) });
+    await sim.wait(client.kv.put("a", "1"));
+    cluster.partition([simClient], others);
+    await sim.failure(client.kv.setQuota(2e9));
+    expect(await sim.wait(fixture.kv.quota())).toMatchObject({ quotaBytes: 512e6 });
+  });
 });
