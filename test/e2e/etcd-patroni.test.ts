@@ -1,5 +1,5 @@
 /**
- * Tests Patroni and PostgreSQL on three machines that run `raft up --etcd`. Each test has its own
+ * Tests Patroni and PostgreSQL with the recipe of the etcd guide. Each test has its own
  * cluster. The tests run concurrently, because they mostly wait for a lease to expire.
  */
 import { semver } from "bun";
@@ -14,17 +14,6 @@ import {
 
 /** The line that Patroni logs on the primary after each renewal of its lease. */
 const RENEWAL_LINE = /no action\. I am .*the leader with the lock/;
-
-/** Makes the node on `machine` the Raft leader, and returns its term. */
-async function moveRaftLeader(cluster: PatroniFixture, { host }: DatabaseMachine): Promise<number> {
-  const leader = await cluster.waitUntil(`node ${host.id} is the Raft leader`, async () => {
-    const current = await waitForLeader(cluster.hosts);
-    if (current.id === host.id) return current;
-    await host.run(["transfer-leader", String(host.id)]);
-    return null;
-  });
-  return leader.term;
-}
 
 /** Waits until the primary has renewed its lease `count` more times. It renews once per second. */
 async function waitForRenewals(cluster: PatroniFixture, primary: DatabaseMachine, count: number) {
@@ -51,29 +40,32 @@ async function snapshotAndTrim({ host }: DatabaseMachine): Promise<void> {
 }
 
 describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_000 }, () => {
-  it("keeps its primary if the Raft leader is killed", async (context) => {
-    const cluster = new PatroniFixture(context);
+  it("keeps its primary while any one raft machine stays down", async (context) => {
+    const cluster = new PatroniFixture(context, 6);
+    const { raft } = cluster;
     const primary = await cluster.start();
-    const [replica, otherReplica] = cluster.machinesExcept(primary);
 
-    // The primary needs the server on its own machine, so restart that node, as systemd would.
-    const firstTerm = await moveRaftLeader(cluster, primary);
-    const lineCount = primary.patroniLog.length;
-    await primary.killNode();
-    await cluster.waitUntil("Patroni finds the port closed", () =>
-      primary.patroniLog.slice(lineCount).some((line) => line.includes("Connection refused")),
-    );
-    await primary.restartNode();
-    await waitForLeader(cluster.hosts, firstTerm);
+    // In the worst case, the failed node is both the Raft leader and the primary's etcd server.
+    const crashed = cluster.serverOf(primary);
+    const firstTerm = await raft.moveLeader(crashed);
+    await raft.kill(crashed);
+    await waitForLeader(raft.hosts, firstTerm);
     await waitForRenewals(cluster, primary, 2);
+    expect(cluster.serverOf(primary).id).not.toBe(crashed.id);
+    await raft.restart(crashed);
 
-    // A node on another machine may stay down. Continue until the lease has outlived its TTL.
-    const secondTerm = await moveRaftLeader(cluster, replica);
-    await replica.killNode();
-    await waitForLeader(cluster.hosts, secondTerm);
-    await waitForRenewals(cluster, primary, TTL_SECONDS + 2);
-
-    await cluster.waitForReplication(primary, [replica, otherReplica]);
+    // Each machine then loses power, and stays down until the lease has outlived its TTL.
+    for (const host of raft.hosts) {
+      const term = await raft.moveLeader(host);
+      await raft.powerOff(host);
+      const expiryMs = performance.now() + TTL_SECONDS * 1_000;
+      await waitForLeader(raft.hosts, term);
+      await cluster.waitUntil("the TTL has passed", () => performance.now() > expiryMs);
+      await waitForRenewals(cluster, primary, 2);
+      await cluster.waitForReplication(primary);
+      expect(cluster.serverOf(primary).id).not.toBe(host.id);
+      await raft.restart(host);
+    }
     expect(cluster.primaryHistory).toEqual([primary.name]);
   });
 
@@ -86,11 +78,11 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
     await snapshotAndTrim(primary);
     for (const replica of replicas) {
       await replica.host.node(replica.host.id).stop();
-      await replica.restartNode();
+      await cluster.raft.restart(replica.host);
     }
     await waitForRenewals(cluster, primary, 2);
 
-    await moveRaftLeader(cluster, primary);
+    await cluster.raft.moveLeader(primary.host);
     await primary.powerOff();
     const promoted = await cluster.waitForPrimary(replicas);
     primary.powerOn();
@@ -104,8 +96,8 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
     const primary = await cluster.start();
     const replicas = cluster.machinesExcept(primary);
 
-    // This is the worst case, because the primary's server can still reach the deposed leader.
-    await moveRaftLeader(cluster, primary);
+    // This is the worst case, because the primary can still reach the deposed leader's server.
+    await cluster.raft.moveLeader(primary.host);
     const beforeRenewalMs = performance.now();
     await waitForRenewals(cluster, primary, 2);
     primary.host.dropIncomingFrom(replicas.map(({ host }) => host.address));
@@ -118,9 +110,9 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
     // successor (patroni#2689). It does so with etcd too, so restart it instead.
     const mustRestart = semver.satisfies(await primary.patroniVersion(), "<3.0.3");
     if (mustRestart) await primary.killPatroni();
-    for (const host of cluster.hosts) host.dropIncomingFrom([]);
+    for (const host of cluster.raft.hosts) host.dropIncomingFrom([]);
     if (mustRestart) {
-      await primary.waitForServer();
+      await cluster.raft.waitForServer(primary.host);
       primary.startPatroni();
     }
 
@@ -135,7 +127,7 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
 
     await Promise.all([primary.powerOff(), lostReplica.powerOff()]);
     await survivor.host.runUntil(["recover", "--yes"], 0);
-    await survivor.restartNode();
+    await cluster.raft.restart(survivor.host);
     await cluster.waitForPrimary([survivor]);
 
     await primary.host.mustRun(["wipe", String(primary.host.id), "--yes"]);

@@ -1,20 +1,20 @@
 /**
- * Runs Patroni and PostgreSQL on three hosts of a simulated LAN. Each host also runs a node with an
- * etcd server, and each Patroni uses only the server on its own host.
+ * Runs Patroni and PostgreSQL on three hosts of a simulated LAN. Each Patroni reaches three etcd
+ * servers over mutual TLS, which run on the same hosts or on three others.
  *
  * The fixture tries to write to all three databases for as long as it runs, so it notices if two of
  * them act as the primary at the same time.
  */
 import { SQL, YAML } from "bun";
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { TestContext } from "vitest";
-import { bootstrapLan, createLan, type LanHost, noLanReason } from "../e2e/lan-fixture.ts";
+import { createLan, type LanHost, noLanReason } from "../e2e/lan-fixture.ts";
 import { mustRun, type RunOptions } from "../e2e/process-fixture.ts";
 import type { RunningProcess } from "../e2e/running-process.ts";
 import { sleep, until } from "../e2e/wait.ts";
-import { partsOf, readDocument, sectionOf } from "../guides.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
+import { LanEtcdFixture, listingOf } from "./lan-etcd-fixture.ts";
 
 /** The TTL of the primary's lease, in seconds. Patroni's documented minimum is 20. */
 export const TTL_SECONDS = 20;
@@ -73,15 +73,17 @@ interface PatroniConfiguration {
   readonly bootstrap: { readonly dcs: object };
 }
 
-/** Returns the configuration that `raft help etcd` recommends, so that the tests verify it. */
-function readRecipe(): PatroniConfiguration {
-  const guide = sectionOf(readDocument("src/docs/etcd.md"), "PostgreSQL failover with Patroni");
-  const block = partsOf(guide).codeBlocks.find(({ language }) => language === "yaml");
-  if (block === undefined) throw new Error("the guide has no configuration file for Patroni");
-  return YAML.parse(block.lines.join("\n")) as PatroniConfiguration;
+/**
+ * Returns the configuration that `raft help etcd` recommends, so that the tests verify it.
+ *
+ * @param directory - The directory that contains the certificate files.
+ */
+function readRecipe(directory: string): PatroniConfiguration {
+  const recipe = listingOf("PostgreSQL failover with Patroni", "etcd3:");
+  return YAML.parse(recipe.replaceAll("/etc/patroni", directory)) as PatroniConfiguration;
 }
 
-/** One machine, with a node, its etcd server, Patroni and PostgreSQL. */
+/** One machine with Patroni and PostgreSQL. */
 export class DatabaseMachine {
   readonly host: LanHost;
   /** The name of the machine in the Patroni cluster. */
@@ -126,33 +128,16 @@ export class DatabaseMachine {
     return this.host.mustRun(["--config-file", this.#configurationPath, ...args], options);
   }
 
-  /** Kills the node, and with it the etcd server. Patroni and PostgreSQL keep running. */
-  killNode(): Promise<void> {
-    return this.host.node(this.host.id).kill();
-  }
-
-  /** Starts the node and its etcd server again, and waits until the node is ready. */
-  restartNode(): Promise<void> {
-    return this.host.restart(this.host.id).ready();
-  }
-
-  /** Waits until the etcd server can serve a linearizable read. */
-  async waitForServer(): Promise<void> {
-    const request = ["-fsS", "http://127.0.0.1:2379/health"];
-    const isServing = async () => (await this.host.run(request, { program: "curl" })).code === 0;
-    await until(`the etcd server on ${this.name} is up to date`, isServing, STEP_TIMEOUT_MS, 1_000);
-  }
-
   /** Simulates a power failure. The machine sends no further packet, and all its processes die. */
   async powerOff(): Promise<void> {
     this.host.setLinkUp(false);
-    await Promise.all([this.killNode(), this.killPatroni()]);
+    await Promise.all([...this.host.nodes.map((node) => node.kill()), this.killPatroni()]);
   }
 
   /** Starts the machine again after `powerOff`. */
   powerOn(): void {
     this.host.setLinkUp(true);
-    this.host.restart(this.host.id);
+    for (const id of this.host.ids) this.host.restart(id);
     this.startPatroni();
   }
 
@@ -192,7 +177,7 @@ export class DatabaseMachine {
 
   /** Returns the recipe with this machine's name, address and paths, and with short timings. */
   #configuration(): object {
-    const recipe = readRecipe();
+    const recipe = readRecipe(dirname(this.#directory));
     return {
       ...recipe,
       name: this.name,
@@ -230,25 +215,23 @@ interface AcceptedWrite {
 /** A Patroni cluster of three machines, which is removed when the test ends. */
 export class PatroniFixture {
   readonly machines: readonly DatabaseMachine[];
+  readonly raft: LanEtcdFixture;
+  readonly #directory: string;
   readonly #writes: AcceptedWrite[] = [];
   #isEnded = false;
 
-  constructor({ onTestFinished, task }: TestContext) {
+  /** @param hostCount - 3 if each database shares its host with a node, or 6 if none does. */
+  constructor({ onTestFinished, task }: TestContext, hostCount: 3 | 6 = 3) {
     // The hooks run in reverse order, so the directory is deleted after the processes are gone.
-    const directory = temporaryDirectory("patroni", onTestFinished);
-    const hosts = createLan(3, onTestFinished);
-    this.machines = hosts.map((host) => new DatabaseMachine(host, directory));
-    mustRun("chown", ["-R", "postgres:postgres", directory]);
+    this.#directory = temporaryDirectory("patroni", onTestFinished);
+    const hosts = createLan(hostCount, onTestFinished);
+    this.raft = new LanEtcdFixture(hosts);
+    this.machines = hosts.slice(-3).map((host) => new DatabaseMachine(host, this.#directory));
     onTestFinished(async () => {
       this.#isEnded = true;
       if (task.result?.state === "fail") console.error(this.#formatLogs());
       await Promise.all(this.machines.map((machine) => machine.disconnect()));
     });
-  }
-
-  /** The hosts of all machines. */
-  get hosts(): LanHost[] {
-    return this.machines.map(({ host }) => host);
   }
 
   /**
@@ -263,9 +246,9 @@ export class PatroniFixture {
 
   /** Starts everything, and waits until both replicas follow the primary. Returns the primary. */
   async start(): Promise<DatabaseMachine> {
-    // Use a long election timeout, so that a busy machine does not cause an election by itself.
-    await bootstrapLan(this.hosts, "--etcd", "2379", "--election-timeout", "1s");
-    await Promise.all(this.machines.map((machine) => machine.waitForServer()));
+    await this.raft.start();
+    await this.raft.issueCertificate("patroni", this.#directory);
+    mustRun("chown", ["-R", "postgres:postgres", this.#directory]);
     for (const machine of this.machines) machine.startPatroni();
     await this.waitUntil("Patroni has created a primary", async () => {
       const statement = "create table if not exists writes (machine text, time float8)";
@@ -276,6 +259,14 @@ export class PatroniFixture {
     const primary = await this.waitForPrimary(this.machines);
     await this.waitForReplication(primary);
     return primary;
+  }
+
+  /** Returns the host of the etcd server that the Patroni on `machine` currently uses. */
+  serverOf(machine: DatabaseMachine): LanHost {
+    const selection = machine.patroniLog.findLast((line) => line.includes("Selected new etcd"));
+    const host = this.raft.hosts.find(({ address }) => selection?.includes(`//${address}:`));
+    if (host === undefined) throw new Error(`${machine.name} uses no known server: ${selection}`);
+    return host;
   }
 
   /** Returns the two machines other than `excluded`. */
@@ -329,12 +320,14 @@ export class PatroniFixture {
   #formatLogs(): string {
     const tailOf = (lines: string[]) =>
       lines.filter((line) => !ROUTINE_LINE.test(line)).slice(-LOG_TAIL_LINES);
-    const sections = this.machines.flatMap(({ name, host, patroniLog }) => [
+    const ofPatroni = this.machines.flatMap(({ name, patroniLog }) => [
       `--- Patroni on ${name}`,
       ...tailOf(patroniLog),
-      `--- raft on ${name}`,
-      ...tailOf(host.starts.flatMap(({ running }) => running.lines)),
     ]);
-    return sections.join("\n");
+    const ofNodes = this.raft.hosts.flatMap(({ id, starts }) => [
+      `--- node ${id}`,
+      ...tailOf(starts.flatMap(({ running }) => running.lines)),
+    ]);
+    return [...ofPatroni, ...ofNodes].join("\n");
   }
 }
