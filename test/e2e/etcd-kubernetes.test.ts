@@ -2,14 +2,23 @@
  * Tests the Kubernetes API server on three nodes with `--etcd`. It is a demanding etcd client: it
  * keeps a watch open for each resource type, and relies on transactions, leases, compaction and
  * progress notifications.
+ *
+ * With `RAFT_TEST_LARGE=1`, the migration starts with 1,000 Pods instead of 20, the controller
+ * manager holds its leader lease, and every machine loses power instead of only one.
  */
 import { describe, expect, it } from "vitest";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import {
   KubeApiserverFixture,
   noKubeApiserverReason,
 } from "../support/etcd/kube-apiserver-fixture.ts";
+import { type LanEtcdFixture, listingOf } from "../support/etcd/lan-etcd-fixture.ts";
+import { MigrationFixture } from "../support/etcd/migration-fixture.ts";
+import { noEtcdReason } from "../support/etcd/real-etcd.ts";
+
+const isLarge = process.env["RAFT_TEST_LARGE"] === "1";
 
 const CONFIG_MAPS = "/api/v1/namespaces/default/configmaps";
 const DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments";
@@ -25,10 +34,12 @@ const GONE = 410;
 const TIMEOUT_MS = 90_000;
 const WRITER_COUNT = 4;
 const CONSISTENT_READ_COUNT = 3;
-/** The number of objects that the test creates before it kills the leader, and again afterward. */
-const OBJECTS_PER_PHASE = 60;
+/** The number of objects that the test creates before it kills a leader, and again afterward. */
+const OBJECTS_PER_PHASE = 20;
 const DEPLOYMENT_COUNT = 200;
 const REPLICAS = 5;
+/** The largest content that Kubernetes allows in a ConfigMap. */
+const LARGEST_DATA = { text: "x".repeat(2 ** 20) };
 /** The time that the controllers may take for all Deployments on a busy machine. */
 const ROLLOUT_TIMEOUT_MS = 200_000;
 
@@ -51,127 +62,193 @@ async function create(
   await until(`${path}/${name} is created`, isCreated, TIMEOUT_MS);
 }
 
-describe.skipIf(noKubeApiserverReason !== null)("kube-apiserver", { timeout: 400_000 }, () => {
-  it("creates, watches and compacts across a leader kill", async () => {
+/** Creates `count` more Deployments at once, and waits until every Deployment has its Pods. */
+async function rollOut(kubernetes: KubeApiserverFixture, count: number): Promise<void> {
+  const list = async (path: string) => (await kubernetes.list(path)).items;
+  const first = (await list(DEPLOYMENTS)).length;
+  const createDeployment = (name: string) => {
+    const labels = { app: name };
+    const template = { metadata: { labels }, spec: { containers: [{ name, image: "none" }] } };
+    const spec = { replicas: REPLICAS, selector: { matchLabels: labels }, template };
+    return create(kubernetes, DEPLOYMENTS, name, { spec });
+  };
+  await Promise.all(
+    Array.from({ length: count }, (_, at) => createDeployment(`app-${first + at}`)),
+  );
+
+  // A status counts the Pods only if the watches of Deployments, ReplicaSets and Pods all deliver.
+  let completeCount = 0;
+  const isComplete = async () => {
+    const deployments = await list(DEPLOYMENTS);
+    completeCount = deployments.filter(({ status }) => status?.replicas === REPLICAS).length;
+    return completeCount === first + count;
+  };
+  const formatFailure = () =>
+    `all Deployments have their Pods, not only ${completeCount}:\n${kubernetes.logTail}`;
+  await until(formatFailure, isComplete, ROLLOUT_TIMEOUT_MS, 1_000);
+  expect(await list(PODS)).toHaveLength((first + count) * REPLICAS);
+}
+
+/** Creates ConfigMaps, and kills the leader while some are in flight. Returns their names. */
+async function writeAcrossKill(
+  kubernetes: KubeApiserverFixture,
+  raft: LanEtcdFixture,
+  host: LanHost,
+): Promise<string[]> {
+  await raft.moveLeader(host);
+  const names: string[] = [];
+  const write = async () => {
+    while (names.length < 2 * OBJECTS_PER_PHASE) {
+      const name = `map-${host.id}-${names.length}`;
+      if (names.push(name) === OBJECTS_PER_PHASE) await raft.kill(host);
+      await create(kubernetes, CONFIG_MAPS, name);
+    }
+  };
+  await Promise.all(Array.from({ length: WRITER_COUNT }, write));
+  await create(kubernetes, CONFIG_MAPS, `large-${host.id}`, { data: LARGEST_DATA });
+  return [...names, `large-${host.id}`];
+}
+
+/**
+ * Checks that the servers respond to progress requests. No secret changes, so only a progress
+ * notification can bring their watch cache up to date. Without one, the API server falls back to
+ * reading from etcd. A periodic notification could serve one read by chance, but not several in a
+ * row.
+ */
+async function expectCachedReads(kubernetes: KubeApiserverFixture, migration: MigrationFixture) {
+  const isCached = async () => {
+    const before = await kubernetes.metric(CACHED_SECRET_READS);
+    for (let i = 0; i < CONSISTENT_READ_COUNT; i++) {
+      await migration.runAsRaftClient("etcdctl put unrelated value");
+      await kubernetes.list(SECRETS);
+    }
+    return (await kubernetes.metric(CACHED_SECRET_READS)) - before >= CONSISTENT_READ_COUNT;
+  };
+  await until("the watch cache serves consistent reads", isCached, TIMEOUT_MS);
+}
+
+/** Kills each node in turn, and checks that the controllers, a watch and compaction continue. */
+async function expectWorkAcrossKills(
+  kubernetes: KubeApiserverFixture,
+  migration: MigrationFixture,
+) {
+  const { raft } = migration;
+  const { revision, items: imported } = await kubernetes.list(CONFIG_MAPS);
+  const events = kubernetes.watch(CONFIG_MAPS, revision);
+  const names: string[] = [];
+  const waitForEvents = () => {
+    const formatFailure = () =>
+      `${names.length} events, not ${events.length} up to ${JSON.stringify(events.at(-1))?.slice(0, 500)}:\n${kubernetes.logTail}`;
+    return until(formatFailure, () => events.length >= names.length, TIMEOUT_MS);
+  };
+  for (const host of raft.hosts) {
+    names.push(...(await writeAcrossKill(kubernetes, raft, host)));
+    await waitForEvents();
+    await rollOut(kubernetes, 2);
+    await expectCachedReads(kubernetes, migration);
+    await raft.restart(host);
+  }
+
+  const oldList = `${CONFIG_MAPS}?resourceVersion=${revision}&resourceVersionMatch=Exact`;
+  const isGone = async () => (await kubernetes.statusOf("GET", oldList)) === GONE;
+  await until(`revision ${revision} is compacted`, isGone, TIMEOUT_MS, 250);
+  await expect(migration.runAsRaftClient(`etcdctl get any --rev ${revision}`)).rejects.toThrow(
+    "required revision has been compacted",
+  );
+  await create(kubernetes, CONFIG_MAPS, "after-compaction");
+  names.push("after-compaction");
+  await waitForEvents();
+
+  // The watch has delivered each object exactly once, in the order of the revisions.
+  const created = (await kubernetes.list(CONFIG_MAPS)).items
+    .toSorted((a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion))
+    .slice(imported.length);
+  expect(created.map(({ metadata }) => metadata.name).toSorted()).toEqual(names.toSorted());
+  expect(events).toMatchObject(created.map((object) => ({ type: "ADDED", object })));
+  const intact = created.filter(({ data }) => data?.["text"] === LARGEST_DATA.text);
+  expect(intact.length).toBe(raft.hosts.length);
+}
+
+/** Ends Kubernetes, moves the store, and checks that a new API server finds the same objects. */
+async function expectSameAfter(
+  before: KubeApiserverFixture,
+  move: () => Promise<KubeApiserverFixture>,
+): Promise<KubeApiserverFixture> {
+  const objectsOf = (kubernetes: KubeApiserverFixture) =>
+    Promise.all([PODS, CONFIG_MAPS].map(async (path) => (await kubernetes.list(path)).items));
+  const objects = await objectsOf(before);
+  await before.kill();
+  const after = await move();
+  // The objects include their revisions.
+  expect(await objectsOf(after)).toEqual(objects);
+  return after;
+}
+
+function complaintsOf(kubernetes: KubeApiserverFixture): string[] {
+  return kubernetes.process.lines.filter((line) => STORAGE_COMPLAINT.test(line));
+}
+
+const noMigrationReason = noLanReason ?? noEtcdReason();
+if (noMigrationReason !== null) console.warn(`skipped: migration (${noMigrationReason})`);
+
+describe.skipIf(noKubeApiserverReason !== null)("Kubernetes", { timeout: 900_000 }, () => {
+  it("moves from etcd, works while each machine is down, and moves back", async (context) => {
+    if (noMigrationReason !== null) context.skip();
+    const migration = new MigrationFixture();
+    const { raft, clientHost } = migration;
+    const startOnEtcd = () =>
+      KubeApiserverFixture.start(clientHost, `--etcd-servers=${migration.etcdUrl}`);
+    await migration.startEtcd();
+    const onEtcd = await startOnEtcd();
+    await create(onEtcd, SERVICE_ACCOUNTS, "default");
+    await create(onEtcd, CONFIG_MAPS, "imported", { data: LARGEST_DATA });
+    onEtcd.startControllers(isLarge);
+    await rollOut(onEtcd, isLarge ? DEPLOYMENT_COUNT : 4);
+
+    const onRaft = await expectSameAfter(onEtcd, async () => {
+      await migration.moveToRaft();
+      await migration.run(raft.firstHost, listingOf("Kubernetes", "key cert"));
+      const flags = listingOf("Kubernetes", "--etcd-servers")
+        .replaceAll("/etc/kubernetes/pki", migration.directory)
+        .split("\n");
+      // Compact during the test, and pass the watch of the ConfigMaps directly to the store.
+      flags.push("--etcd-compaction-interval=15s", "--watch-cache-sizes=configmaps#0");
+      return KubeApiserverFixture.start(clientHost, ...flags);
+    });
+    onRaft.startControllers(isLarge);
+    await expectWorkAcrossKills(onRaft, migration);
+
+    // The API server takes up to 40 s to give up a connection to a machine without power.
+    for (const host of isLarge ? raft.hosts : [raft.firstHost]) {
+      await raft.moveLeader(host);
+      await raft.powerOff(host);
+      await create(onRaft, CONFIG_MAPS, `without-${host.id}`, { data: LARGEST_DATA });
+      await rollOut(onRaft, 2);
+      await raft.restart(host);
+    }
+    await onRaft.ready();
+    expect(complaintsOf(onRaft)).toEqual([]);
+
+    const backOnEtcd = await expectSameAfter(onRaft, () => migration.moveBack().then(startOnEtcd));
+    backOnEtcd.startControllers(isLarge);
+    await rollOut(backOnEtcd, 2);
+  });
+
+  it("creates the 1,000 Pods of 200 Deployments in a new store", async () => {
     // Use a long election timeout, so that a busy machine does not cause an election by itself.
-    const etcd = await startEtcdCluster(createFixture(), 3, "--election-timeout", "1s");
-    const { fixture } = etcd;
+    const { fixture, urls } = await startEtcdCluster(
+      createFixture(),
+      3,
+      "--election-timeout",
+      "1s",
+    );
     const kubernetes = await KubeApiserverFixture.start(
       fixture,
-      `--etcd-servers=${etcd.urls.join(",")}`,
-      "--etcd-compaction-interval=10s",
+      `--etcd-servers=${urls.join(",")}`,
     );
-    const events = await kubernetes.watch(
-      CONFIG_MAPS,
-      (await kubernetes.list(CONFIG_MAPS)).revision,
-    );
-
-    // Kill the leader while the other writers have requests in flight.
-    const names: string[] = [];
-    let killedTerm = 0;
-    const killLeader = async () => {
-      const { id, term } = await fixture.leader();
-      killedTerm = term;
-      await fixture.node(id).kill();
-    };
-    const write = async () => {
-      while (names.length < 2 * OBJECTS_PER_PHASE) {
-        const name = `map-${names.length}`;
-        if (names.push(name) === OBJECTS_PER_PHASE) await killLeader();
-        await create(kubernetes, CONFIG_MAPS, name);
-      }
-    };
-    await Promise.all(Array.from({ length: WRITER_COUNT }, write));
-    const survivor = etcd.server((await fixture.leader(killedTerm)).id);
-
-    // No secret changes, so only a progress notification can bring their watch cache up to date.
-    // Without one, the API server falls back to reading from etcd. A periodic notification could
-    // serve one read by chance, but not several in a row.
-    await until("the watch cache serves consistent reads", async () => {
-      const before = await kubernetes.metric(CACHED_SECRET_READS);
-      for (let i = 0; i < CONSISTENT_READ_COUNT; i++) {
-        await survivor.post("kv/put", { key: btoa("unrelated") });
-        await kubernetes.list(SECRETS);
-      }
-      return (await kubernetes.metric(CACHED_SECRET_READS)) - before >= CONSISTENT_READ_COUNT;
-    });
-
-    const { revision } = await kubernetes.list(CONFIG_MAPS);
-    await create(kubernetes, CONFIG_MAPS, "before-compaction");
-    const oldList = `${CONFIG_MAPS}?resourceVersion=${revision}&resourceVersionMatch=Exact`;
-    const isGone = async () => (await kubernetes.statusOf("GET", oldList)) === GONE;
-    await until(`revision ${revision} is compacted`, isGone, TIMEOUT_MS, 250);
-    await expect(survivor.post("kv/range", { key: btoa("any"), revision })).rejects.toThrow(
-      "required revision has been compacted",
-    );
-    await create(kubernetes, CONFIG_MAPS, "after-compaction");
-    names.push("before-compaction", "after-compaction");
-
-    // The watch has delivered each object exactly once, in the order of the revisions.
-    const { items } = await kubernetes.list(CONFIG_MAPS);
-    expect(items.map(({ metadata }) => metadata.name).toSorted()).toEqual(names.toSorted());
-    await until(
-      () =>
-        `${names.length} events; the last of ${events.length} is ${JSON.stringify(events.at(-1))}`,
-      () => events.length >= names.length,
-    );
-    const byRevision = items.toSorted(
-      (a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion),
-    );
-    expect(events).toMatchObject(byRevision.map((object) => ({ type: "ADDED", object })));
-
-    await kubernetes.ready();
-    expect(kubernetes.process.lines.filter((line) => STORAGE_COMPLAINT.test(line))).toEqual([]);
+    await create(kubernetes, SERVICE_ACCOUNTS, "default");
+    kubernetes.startControllers();
+    await rollOut(kubernetes, DEPLOYMENT_COUNT);
+    expect(complaintsOf(kubernetes)).toEqual([]);
   });
 });
-
-const noControllersReason =
-  noKubeApiserverReason ??
-  (Bun.which("kube-controller-manager") === null
-    ? "needs the kube-controller-manager command"
-    : null);
-if (noControllersReason !== null) console.warn(`skipped: Deployments (${noControllersReason})`);
-
-describe.skipIf(noControllersReason !== null)(
-  "kube-controller-manager",
-  { timeout: 500_000 },
-  () => {
-    it("creates the 1,000 Pods of 200 Deployments", async () => {
-      const { fixture, urls } = await startEtcdCluster(
-        createFixture(),
-        3,
-        "--election-timeout",
-        "1s",
-      );
-      const kubernetes = await KubeApiserverFixture.start(
-        fixture,
-        `--etcd-servers=${urls.join(",")}`,
-      );
-      await create(kubernetes, SERVICE_ACCOUNTS, "default");
-      const manager = kubernetes.startControllers(fixture, ["deployment", "replicaset"]);
-      const createDeployment = (name: string) => {
-        const labels = { app: name };
-        const template = { metadata: { labels }, spec: { containers: [{ name, image: "none" }] } };
-        const spec = { replicas: REPLICAS, selector: { matchLabels: labels }, template };
-        return create(kubernetes, DEPLOYMENTS, name, { spec });
-      };
-      await Promise.all(
-        Array.from({ length: DEPLOYMENT_COUNT }, (_, at) => createDeployment(`app-${at}`)),
-      );
-
-      // A status counts the Pods only if the watches of Deployments, ReplicaSets and Pods all
-      // deliver.
-      let completeCount = 0;
-      const isComplete = async () => {
-        const { items } = await kubernetes.list(DEPLOYMENTS);
-        completeCount = items.filter(({ status }) => status?.replicas === REPLICAS).length;
-        return completeCount === DEPLOYMENT_COUNT;
-      };
-      const formatFailure = () =>
-        `all Deployments have their Pods, not only ${completeCount}:\n${manager.lines.slice(-5).join("\n")}`;
-      await until(formatFailure, isComplete, ROLLOUT_TIMEOUT_MS, 2_000);
-      expect((await kubernetes.list(PODS)).items).toHaveLength(DEPLOYMENT_COUNT * REPLICAS);
-      expect(kubernetes.process.lines.filter((line) => STORAGE_COMPLAINT.test(line))).toEqual([]);
-    });
-  },
-);

@@ -3,22 +3,26 @@ import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "../../bench/free-ports.ts";
+import { LanHost } from "../e2e/lan-fixture.ts";
 import type { ProcessFixture } from "../e2e/process-fixture.ts";
 import type { RunningProcess } from "../e2e/running-process.ts";
-import { until } from "../e2e/wait.ts";
+import { sleep, until } from "../e2e/wait.ts";
 
-/** The time that the API server may take to start on a busy machine. */
-const START_TIMEOUT_MS = 150_000;
+/** The time that the API server may take to start or to fail over on a busy machine. */
+const TIMEOUT_MS = 150_000;
+const RESUME_DELAY_MS = 250;
 
-/** The reason why this machine cannot run the API server, or null if it can. */
-export const noKubeApiserverReason =
-  Bun.which("kube-apiserver") === null ? "needs the kube-apiserver command" : null;
+const missing = ["kube-apiserver", "kube-controller-manager"].find((name) => !Bun.which(name));
+
+/** The reason why this machine cannot run the API server and its controllers, or null if it can. */
+export const noKubeApiserverReason = missing === undefined ? null : `needs the ${missing} command`;
 if (noKubeApiserverReason !== null) console.warn(`skipped: Kubernetes (${noKubeApiserverReason})`);
 
 /** The fields of a Kubernetes object that the tests read. */
 export interface KubernetesObject {
   /** `resourceVersion` is the etcd revision of the object's latest change. */
   readonly metadata: { readonly name: string; readonly resourceVersion: string };
+  readonly data?: Readonly<Record<string, string>>;
   readonly status?: { readonly replicas?: number };
 }
 
@@ -31,7 +35,11 @@ export interface KubernetesEvent {
 /** One `kube-apiserver` process. It ends with the `ProcessFixture` that runs it. */
 export class KubeApiserverFixture {
   readonly process: RunningProcess;
+  readonly #fixture: ProcessFixture;
   readonly #url: string;
+  /** The Unix socket that leads to the port, if the API server is in a network namespace. */
+  #relay: string | null = null;
+  #controllers: RunningProcess | null = null;
   readonly #token = randomUUID();
 
   private constructor(fixture: ProcessFixture, port: number, flags: readonly string[]) {
@@ -40,6 +48,7 @@ export class KubeApiserverFixture {
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
     writeFileSync(keyFile, privateKey.export({ type: "sec1", format: "pem" }));
     writeFileSync(tokenFile, `${this.#token},admin,admin,system:masters\n`);
+    this.#fixture = fixture;
     this.#url = `https://127.0.0.1:${port}`;
     const args = [
       "--bind-address=127.0.0.1",
@@ -61,6 +70,7 @@ export class KubeApiserverFixture {
   static async start(fixture: ProcessFixture, ...flags: string[]): Promise<KubeApiserverFixture> {
     const [port = 0] = await freePorts(1);
     const server = new KubeApiserverFixture(fixture, port, flags);
+    if (fixture instanceof LanHost) server.#relay = await fixture.relayPort(port);
     await server.ready();
     return server;
   }
@@ -72,12 +82,29 @@ export class KubeApiserverFixture {
       if (!this.process.isRunning) throw new Error(`ended before ${formatFailure()}`);
       return (await this.statusOf("GET", "/readyz").catch(() => null)) === 200;
     };
-    await until(formatFailure, isReady, START_TIMEOUT_MS, 250);
+    await until(formatFailure, isReady, TIMEOUT_MS, 250);
   }
 
-  /** Starts `kube-controller-manager` for this API server, with the given controllers. */
-  startControllers(fixture: ProcessFixture, controllers: readonly string[]): RunningProcess {
-    const path = join(fixture.directory, "kubeconfig.json");
+  /** The last warnings and errors of both programs, except for failed attempts to connect. */
+  get logTail(): string {
+    const tailOf = (running: RunningProcess | null) =>
+      running?.lines.filter((line) => !/^I\d|createTransport/.test(line)).slice(-10) ?? [];
+    return [this.process, this.#controllers].flatMap(tailOf).join("\n");
+  }
+
+  /** Kills the controllers and the API server. */
+  async kill(): Promise<void> {
+    await this.#controllers?.kill();
+    await this.process.kill();
+  }
+
+  /**
+   * Starts `kube-controller-manager` with the controllers that turn Deployments into Pods.
+   *
+   * @param electsLeader - Whether it holds a lease, and exits if it cannot renew that for 10 s.
+   */
+  startControllers(electsLeader = false): void {
+    const path = join(this.#fixture.directory, "kubeconfig.json");
     const name = "test";
     const config = {
       clusters: [{ name, cluster: { server: this.#url, "insecure-skip-tls-verify": true } }],
@@ -88,14 +115,14 @@ export class KubeApiserverFixture {
     writeFileSync(path, JSON.stringify(config));
     const args = [
       `--kubeconfig=${path}`,
-      `--controllers=${controllers.join(",")}`,
+      "--controllers=deployment,replicaset",
       "--secure-port=0",
-      "--leader-elect=false",
+      `--leader-elect=${electsLeader}`,
       // The default of 20 requests per second would cause no bursts.
       "--kube-api-qps=1000",
       "--kube-api-burst=1000",
     ];
-    return fixture.start(args, { program: "kube-controller-manager" });
+    this.#controllers = this.#fixture.start(args, { program: "kube-controller-manager" });
   }
 
   /** Sends a request, and returns the HTTP status of the response. */
@@ -113,35 +140,43 @@ export class KubeApiserverFixture {
   }
 
   /**
-   * Returns the objects of a collection, and the revision at which they were read.
-   *
-   * @throws If the request fails.
+   * Returns the objects of a collection, and the revision at which they were read. Retries, because
+   * a request fails if the API server sends it to a machine that has just lost power.
    */
   async list(path: string): Promise<{ items: KubernetesObject[]; revision: string }> {
-    const response = await this.#fetch("GET", path);
-    if (!response.ok) throw new Error(`GET ${path} failed: ${await response.text()}`);
-    const list = (await response.json()) as KubernetesObject & { items: KubernetesObject[] };
+    let text = "";
+    const isListed = async () => {
+      const response = await this.#fetch("GET", path);
+      text = await response.text();
+      return response.ok;
+    };
+    await until(() => `GET ${path} succeeds: ${text}`, isListed, TIMEOUT_MS);
+    const list = JSON.parse(text) as KubernetesObject & { items: KubernetesObject[] };
     return { items: list.items, revision: list.metadata.resourceVersion };
   }
 
   /**
    * Watches a collection for changes after `revision`. Returns an array that grows as events
-   * arrive. The watch is not resumed, so the array stops growing if the API server ends the watch.
+   * arrive. The watch is resumed only after the error "no leader", which a slow election on a busy
+   * machine causes. The API server reports that error only for a resource without a watch cache.
    */
-  async watch(path: string, revision: string): Promise<KubernetesEvent[]> {
-    const response = await this.#fetch("GET", `${path}?watch=true&resourceVersion=${revision}`);
-    if (!response.ok) throw new Error(`watching ${path} failed: ${await response.text()}`);
+  watch(path: string, revision: string): KubernetesEvent[] {
     const events: KubernetesEvent[] = [];
-    const collect = async () => {
+    const collect = async (): Promise<void> => {
+      const after = events.at(-1)?.object.metadata.resourceVersion ?? revision;
+      const response = await this.#fetch("GET", `${path}?watch=true&resourceVersion=${after}`);
       let rest = "";
       for await (const text of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
         const lines = (rest + text).split("\n");
         rest = lines.pop() ?? "";
-        events.push(...lines.map((line) => JSON.parse(line) as KubernetesEvent));
+        for (const line of lines) {
+          if (line.includes("etcdserver: no leader")) return sleep(RESUME_DELAY_MS).then(collect);
+          events.push(JSON.parse(line) as KubernetesEvent);
+        }
       }
     };
     collect().catch(() => {
-      // The stream fails when the test ends and kills the API server.
+      // The stream fails when the test kills the API server.
     });
     return events;
   }
@@ -149,6 +184,7 @@ export class KubeApiserverFixture {
   #fetch(method: string, path: string, body?: object): Promise<Response> {
     return fetch(`${this.#url}${path}`, {
       method,
+      ...(this.#relay !== null && { unix: this.#relay }),
       headers: { authorization: `Bearer ${this.#token}`, "content-type": "application/json" },
       body: body === undefined ? null : JSON.stringify(body),
       // The API server signs its own certificate.

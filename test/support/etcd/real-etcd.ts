@@ -10,7 +10,8 @@ import { READY_TIMEOUT_MS, RunningProcess } from "../e2e/running-process.ts";
 import { until } from "../e2e/wait.ts";
 import { checkInstalled, findCommand, versionOf } from "../programs.ts";
 
-const ETCD = process.env["RAFT_TEST_ETCD"] ?? "etcd";
+/** The selected etcd: a path, or a name to find in the PATH. */
+export const ETCD = process.env["RAFT_TEST_ETCD"] ?? "etcd";
 
 /** The `etcdctl` that belongs to the selected etcd: a path, or a name to find in the PATH. */
 export const ETCDCTL = join(dirname(ETCD), "etcdctl");
