@@ -142,12 +142,18 @@ export class Connections {
 
   #startHttp2(connection: Connection): void {
     const countReset = this.#resets.createCounter(connection.client);
+    const handleReset = (): void => {
+      if (connection.socket.destroyed || !countReset()) return;
+      this.#destroy(connection);
+      // The session would otherwise handle the thousands of frames that it has already received.
+      connection.session!.destroy();
+    };
     const handleStream = (stream: ServerHttp2Stream): void => {
       this.#countCall(connection);
-      stream.on("close", () => {
+      // Unlike `close`, `aborted` precedes the next frame. It occurs only before the response ends.
+      stream.on("aborted", handleReset).on("close", () => {
         connection.openCalls--;
-        const isReset = !stream.headersSent || Boolean(stream.rstCode);
-        if (isReset && !connection.socket.destroyed && countReset()) this.#destroy(connection);
+        if (!stream.aborted && (!stream.headersSent || stream.rstCode)) handleReset();
       });
     };
     const handleSession = (session: ServerHttp2Session): void => {

@@ -47,7 +47,7 @@ export function createGrpcServer(registry: CallRegistry, checkAccess: AccessChec
   server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // A failed stream also emits `close`, which ends its call.
     stream.on("error", ignore);
-    if (!stream.destroyed) handleStream(registry, checkAccess, stream, headers);
+    if (!isClosed(stream)) handleStream(registry, checkAccess, stream, headers);
   });
   return server;
 }
@@ -165,7 +165,8 @@ function formatStatus({ status, message }: EtcdError): OutgoingHttpHeaders {
 }
 
 function isClosed(stream: ServerHttp2Stream): boolean {
-  return stream.destroyed || stream.closed;
+  // Bun marks a stream as destroyed later than its session, but already refuses a response.
+  return stream.destroyed || stream.closed || stream.session?.destroyed !== false;
 }
 
 function ignore(): void {}

@@ -212,9 +212,9 @@ export function grpcHeadersFrame(streamId: number, method: string, authority = "
 }
 
 /** Returns the bytes of an HTTP/2 connection that opens `count` calls and resets each at once. */
-export function resetFlood(count: number): Buffer {
+export function resetFlood(count: number, method = "KV/Put"): Buffer {
   const frames: Buffer[] = [HTTP2_PREFACE];
   for (let id = 1; id < 2 * count; id += 2)
-    frames.push(grpcHeadersFrame(id, "KV/Put"), http2Frame(3, 0, id, Buffer.of(0, 0, 0, 8)));
+    frames.push(grpcHeadersFrame(id, method), http2Frame(3, 0, id, Buffer.of(0, 0, 0, 8)));
   return Buffer.concat(frames);
 }

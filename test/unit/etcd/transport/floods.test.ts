@@ -2,8 +2,10 @@
 
 import { describe, expect, it, vi } from "vitest";
 import {
+  grpcHeadersFrame,
   grpcMessage,
   HTTP2_PREFACE,
+  http2Frame,
   httpPost,
   resetFlood,
   TransportFixture,
@@ -57,6 +59,33 @@ describe("a flood of HTTP/2 resets", () => {
     }
     expect((await fixture.callGrpc("KV/Put", grpcMessage())).status).toBe(0);
     expect(fixture.overloads[0]).toMatchObject({ reason: "resets", client: "127.0.0.1", count: 1 });
+  });
+
+  it("does not respond to the unfinished calls of the closed connection", async () => {
+    const fixture = await TransportFixture.start({ maxResets: 0 });
+    const calls = [1, 3, 5].map((id) => grpcHeadersFrame(id, "KV/Put"));
+    const flood = await fixture.connect(Buffer.concat([HTTP2_PREFACE, ...calls]));
+    await vi.waitUntil(() => flood.text !== "", WAIT);
+    flood.socket.write(http2Frame(3, 0, 3, Buffer.of(0, 0, 0, 8)));
+    await vi.waitUntil(() => flood.isClosed, WAIT);
+    // A response would throw an uncaught exception, which fails the test run.
+    expect((await fixture.callGrpc("KV/Put", grpcMessage())).status).toBe(0);
+  });
+
+  it("ends at the limit, although further frames have already arrived", async () => {
+    const fixture = await TransportFixture.start({ maxResets: 0 });
+    const flood = await fixture.connect(resetFlood(100, "Watch/Watch"));
+    await vi.waitUntil(() => flood.isClosed, WAIT);
+    expect(fixture.api.streams.length).toBe(1);
+  });
+
+  it("is not confused with a client that disconnects while it has open streams", async () => {
+    const fixture = await TransportFixture.start({ maxResets: 0 });
+    const raw = await fixture.connect(Buffer.concat([HTTP2_PREFACE, grpcHeadersFrame(1, "Watch/Watch")]));
+    await vi.waitUntil(() => fixture.api.streams.length === 1 && raw.text !== "", WAIT);
+    raw.socket.end();
+    await vi.waitUntil(() => fixture.api.streams.some(({ closes }) => closes > 0), WAIT);
+    expect(fixture.overloads).toEqual([]);
   });
 
   it("is not confused with calls that succeed or fail", async () => {

@@ -23,6 +23,11 @@ const hasIpv6 = Object.values(networkInterfaces()).some((addresses) =>
   addresses?.some(({ address }) => address === "::1"),
 );
 
+function createKvs(count: number, valueBytes: number): object[] {
+  const value = new Uint8Array(valueBytes);
+  return Array.from({ length: count }, () => ({ value }));
+}
+
 describe("listenEtcd", () => {
   it.each(hasIpv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"])(
     "reports a port that is in use on %s",
@@ -151,7 +156,7 @@ describe("the limits of the etcd listener", () => {
     "queue a large response until the %s clients that do not read are removed",
     async (_, request) => {
       const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
-      const kvs = Array(1_000).fill({ value: new Uint8Array(100_000) });
+      const kvs = createKvs(1_000, 100_000);
       fixture.api.respond = () => ({ kvs, prevKv: kvs[0] });
       for (let count = 0; count < 4; count++) (await fixture.connect(request)).socket.pause();
       await vi.waitUntil(() => fixture.api.calls.length === 4, WAIT);
@@ -170,7 +175,7 @@ describe("the limits of the etcd listener", () => {
 
   it("deliver twenty responses that together exceed the memory limits", async () => {
     const fixture = await TransportFixture.start({ maxBufferedBytes: 1e6, maxAdmittedBytes: 1e6 });
-    fixture.api.respond = () => ({ kvs: Array(100).fill({ value: new Uint8Array(10_000) }) });
+    fixture.api.respond = () => ({ kvs: createKvs(100, 10_000) });
     const reads = Array.from({ length: 10 }, async () => {
       const grpc = fixture.callGrpc("KV/Range", grpcMessage());
       expect(JSON.parse((await fixture.post("/v3/kv/range", "{}")).text).kvs).toHaveLength(100);
@@ -202,7 +207,7 @@ describe("the limits of the etcd listener", () => {
 
   it("reject a response that gRPC cannot carry", async () => {
     const fixture = await TransportFixture.start();
-    fixture.api.respond = () => ({ kvs: Array(5_000).fill({ value: new Uint8Array(1e6) }) });
+    fixture.api.respond = () => ({ kvs: createKvs(5_000, 1e6) });
     const { status } = await fixture.callGrpc("KV/Range", grpcMessage());
     expect(status).toBe(GRPC_STATUS.resourceExhausted);
   });
