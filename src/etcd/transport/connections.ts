@@ -14,6 +14,8 @@ import { repairUrlAuthority } from "./url-authority.ts";
 
 /** The start of every HTTP/2 connection (RFC 9113 §3.4). No method of HTTP/1.1 has this name. */
 const HTTP2_PREFIX = "PRI ";
+/** The share of a full port that is freed at once, because each search examines all connections. */
+const EVICTED_SHARE = 1 / 128;
 
 interface Connection {
   readonly socket: Socket;
@@ -61,15 +63,20 @@ export class Connections {
     });
   }
 
-  /** Serves a new connection. If there are too many, it closes another one, or else the new one. */
+  /** Serves a new connection. If there are too many, it closes some others, or else the new one. */
   accept(socket: Socket): void {
     socket.on("error", () => {});
     const client = socket.remoteAddress ?? "an unknown address";
     if (this.#open.size >= this.#maxConnections) {
-      const victim = this.#chooseVictim(client);
-      this.#report("connections", victim?.client ?? client);
-      if (victim === null) return void socket.destroy();
-      this.#destroy(victim);
+      const victims = this.#rankVictims(client);
+      if (victims.length === 0) {
+        this.#report("connections", client);
+        return void socket.destroy();
+      }
+      for (const victim of victims.slice(0, Math.ceil(this.#maxConnections * EVICTED_SHARE))) {
+        this.#report("connections", victim.client);
+        this.#destroy(victim);
+      }
     }
     const cancelTimer = this.#clock.after(REQUEST_TIMEOUT_MS, () => {
       this.#report("silent", client);
@@ -100,11 +107,11 @@ export class Connections {
   }
 
   /**
-   * Returns the connection that makes room for one from `newClient`, or null if none does. If one
+   * Returns the connections that can make room for one from `newClient`, in order. If one
    * address has most of the connections, only its own are closed, if necessary even with open
    * calls.
    */
-  #chooseVictim(newClient: string): Connection | null {
+  #rankVictims(newClient: string): Connection[] {
     const dominant = this.#countsByClient
       .entries()
       .find(([, count]) => count > this.#open.size / 2)?.[0];
@@ -115,11 +122,9 @@ export class Connections {
     const idle = candidates.filter(({ lastCall, openCalls }) => lastCall > 0 && openCalls === 0);
     // The larger group is the flood. A real client is in the other one, or has joined only
     // recently.
-    if (idle.length > unused.length)
-      return idle.reduce((a, b) => (a.lastCall < b.lastCall ? a : b));
-    return (
-      unused[0] ?? (dominant === undefined || dominant === newClient ? null : candidates.at(-1)!)
-    );
+    if (idle.length > unused.length) return idle.sort((a, b) => a.lastCall - b.lastCall);
+    const sparesBusy = unused.length > 0 || dominant === undefined || dominant === newClient;
+    return sparesBusy ? unused : candidates.slice(-1);
   }
 
   #selectProtocol(connection: Connection, received: Buffer): void {

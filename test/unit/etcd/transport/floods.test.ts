@@ -81,7 +81,9 @@ describe("a flood of HTTP/2 resets", () => {
 
   it("is not confused with a client that disconnects while it has open streams", async () => {
     const fixture = await TransportFixture.start({ maxResets: 0 });
-    const raw = await fixture.connect(Buffer.concat([HTTP2_PREFACE, grpcHeadersFrame(1, "Watch/Watch")]));
+    const raw = await fixture.connect(
+      Buffer.concat([HTTP2_PREFACE, grpcHeadersFrame(1, "Watch/Watch")]),
+    );
     await vi.waitUntil(() => fixture.api.streams.length === 1 && raw.text !== "", WAIT);
     raw.socket.end();
     await vi.waitUntil(() => fixture.api.streams.some(({ closes }) => closes > 0), WAIT);
