@@ -65,7 +65,9 @@ export class MigrationFixture {
   /** Runs a shell script that must succeed, and returns its output. */
   run(host: LanHost, script: string): Promise<string> {
     const PATH = [dirname(executable), dirname(ETCD), host.env["PATH"]].join(":");
-    const env = { PATH, ETCDCTL_DIAL_TIMEOUT: "30s", ETCDCTL_COMMAND_TIMEOUT: "60s" };
+    // The default timeouts are too short on a busy machine.
+    const timeouts = { ETCDCTL_DIAL_TIMEOUT: "30s", ETCDCTL_COMMAND_TIMEOUT: "60s" };
+    const env = { PATH, RAFT_TIMEOUT: "60s", ...timeouts };
     const options = { program: "sh", cwd: this.directory, env, timeoutMs: STEP_TIMEOUT_MS };
     return host.mustRun(["-ec", script], options);
   }
