@@ -12,7 +12,13 @@ import type { EtcdSnapshotResponse } from "../../src/protocol/kv/messages.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
-import { clientOf, fileOf, importFile, versionOf } from "../support/etcd/snapshot-files.ts";
+import {
+  clientOf,
+  fileOf,
+  importFile,
+  manyVersions,
+  versionOf,
+} from "../support/etcd/snapshot-files.ts";
 import { bytes, StoreFixture } from "../support/etcd/store-fixture.ts";
 
 const versions = [versionOf("a", "1", 2), versionOf("b", "2", 3, { lease: 7n })];
@@ -64,6 +70,26 @@ describe("an import", () => {
     const outcome = outcomeOf(changes.next());
     await sim.wait(importFile(fileOf({ versions, leases }), sim.admin.kv));
     expect(await sim.wait(outcome)).toContain("compacted");
+  });
+
+  it("succeeds over a link that carries only a few chunks per timeout", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    let nowMs = 0;
+    let queuedMs = 0;
+    // The link carries 100 bytes per millisecond, and each step times out after 15 s.
+    const importStep: KvClient["importStep"] = async (request, options) => {
+      const durationMs = request.data.length / 100;
+      queuedMs += durationMs;
+      expect(queuedMs).toBeLessThan(15_000);
+      const result = await sim.admin.kv.importStep(request, options);
+      queuedMs -= durationMs;
+      nowMs += durationMs;
+      return result;
+    };
+    const client = { list: kv.list.bind(kv), quota: kv.quota.bind(kv), importStep };
+    const clock = { defer: (run: () => void) => run(), monotonicMs: () => nowMs };
+    await sim.wait(importFile(fileOf({ versions: manyVersions(40, 100_000) }), client, { clock }));
+    expect((await sim.wait(kv.list("", { limit: 0 }))).count).toBe(40);
   });
 
   it("gives each lease its full TTL, after which it expires", async () => {

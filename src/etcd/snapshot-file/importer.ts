@@ -20,8 +20,13 @@ import type { SnapshotFile, SnapshotSummary } from "./reader.ts";
 
 /** The maximum size of the data of one command. It fits into a log entry. */
 const CHUNK_BYTES = 512 << 10;
-/** The number of chunks in flight. The next ones wait until a server has applied these. */
-const BATCH_CHUNKS = 16;
+/** The largest number of chunks in flight. The next ones wait until a server has applied these. */
+const MAX_BATCH_CHUNKS = 16;
+/**
+ * The time that one batch of chunks should take. A whole batch must finish within the client's
+ * timeout, so its size starts at one chunk and follows the speed of the network and the disks.
+ */
+const TARGET_BATCH_MS = 1_000;
 /** The number of timeouts of one step after which the import fails. */
 const MAX_ATTEMPTS = 3;
 /** The time for which a failed import tries to free the servers' memory. */
@@ -43,7 +48,7 @@ export type ImportPhase = "checksum" | "check" | "send" | "commit";
 /** The dependencies of an `Importer`. */
 export interface ImporterOptions {
   readonly kv: Pick<KvClient, "list" | "quota" | "importStep">;
-  readonly clock: Pick<Clock, "defer">;
+  readonly clock: Pick<Clock, "defer" | "monotonicMs">;
   /** A random safe integer. */
   readonly id: number;
   readonly signal: AbortSignal;
@@ -113,6 +118,8 @@ export class Importer {
       }
     }
     const batch: Partial<ImportRequest>[] = [];
+    const { clock } = this.#options;
+    let batchChunks = 1;
     let sequence = 0;
     this.#options.onProgress("send", 0);
     for (const block of encodeRecords(counted(this.#file.records()))) {
@@ -125,8 +132,11 @@ export class Importer {
           isPartial: end < block.length,
         });
       }
-      if (batch.length < BATCH_CHUNKS) continue;
+      if (batch.length < batchChunks) continue;
+      const startMs = clock.monotonicMs();
       await this.#apply(batch.splice(0));
+      const factor = clock.monotonicMs() - startMs < TARGET_BATCH_MS ? 2 : 0.5;
+      batchChunks = Math.min(MAX_BATCH_CHUNKS, Math.ceil(batchChunks * factor));
       this.#options.onProgress("send", readBytes / (dataBytes + historyBytes));
     }
     if (batch.length > 0) await this.#apply(batch);

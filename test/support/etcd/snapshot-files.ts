@@ -102,7 +102,7 @@ export async function importFile(
   const importer = new Importer(new SnapshotFile(readable), {
     kv,
     id: nextImportId++,
-    clock: { defer: (run) => run() },
+    clock: { defer: (run) => run(), monotonicMs: () => 0 },
     signal: new AbortController().signal,
     onProgress: () => {},
     ...options,
