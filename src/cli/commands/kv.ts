@@ -46,7 +46,7 @@ export const kvCommand: RaftCommand = {
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
-    usage: "put|get|list|delete|watch|quota|import|defrag [KEY [VALUE]]",
+    usage: "put|get|list|delete|watch|quota|import|defrag [ARGS]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
