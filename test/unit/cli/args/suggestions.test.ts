@@ -46,7 +46,7 @@ describe('"Did you mean" suggestions', () => {
     ["health", "status --check"],
     ["member", "members list"],
     ["join", "up --id N", "members add ID"],
-    ["snapshot restore x", "restore DIR --id N"],
+    ["snapshot restore x", "restore DIR --id N", "kv import FILE"],
     ["constructor"],
   ])(
     "offer the equivalent raft commands for an unknown command (input: %s)",
