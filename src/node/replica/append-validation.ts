@@ -70,7 +70,7 @@ export function upgradesStoreTooEarly(
   request: AppendRequest,
   summary: Pick<LogSummary, "format" | "stateMachines">,
 ): boolean {
-  if (summary.format >= VERSIONS_FORMAT) return false;
+  if (request.type !== "stateMachineAppend" || summary.format >= VERSIONS_FORMAT) return false;
   const storeId = reservedIdOf(summary.stateMachines);
   return hasCommand(
     request,
