@@ -5,6 +5,11 @@ import { type Address, formatAddress } from "../base/hosts.ts";
 
 /** The number of connections that may wait in the kernel until the service accepts them. */
 const BACKLOG = 4_096;
+/**
+ * The silence after which the kernel probes a connection. A machine that loses power never closes
+ * its connections, and those with a quiet watch would otherwise accumulate until the port is full.
+ */
+const KEEPALIVE_DELAY_MS = 300_000;
 
 /** The cause of each common failure to listen, and what to do about it. */
 const REASONS: Readonly<Record<string, string>> = {
@@ -41,7 +46,8 @@ export function listenTcp(
 ): Promise<Server> {
   return new Promise((resolve, reject) => {
     // Nagle's algorithm would delay a response until the previous one has been acknowledged.
-    const server = createServer({ noDelay: true }, accept);
+    const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_DELAY_MS };
+    const server = createServer(options, accept);
     const shown = { host: host.includes(":") ? `[${host}]` : host, port };
     server.on("error", (error: NodeJS.ErrnoException) =>
       reject(new ListenError(title, shown, error.code ?? error.message)),
