@@ -6,6 +6,8 @@ import { readSmallFile } from "../../os/file-system.ts";
 import { type Credentials, CredentialsError } from "./credentials.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
+/** The extended key usages "serverAuth" and "any" (RFC 5280 §4.2.1.12). */
+const SERVER_USAGES: ReadonlySet<string> = new Set(["1.3.6.1.5.5.7.3.1", "2.5.29.37.0"]);
 /** Matches one certificate, even a truncated one, which must be an error and not be skipped. */
 const PEM_CERTIFICATE = /^-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/gm;
 
@@ -65,6 +67,14 @@ function validate(files: Credentials, paths: CredentialPaths): void {
   // Given an empty list of CAs, the runtime would trust every CA of its default trust store.
   parse("ca", parseCertificates);
   const [certificate] = parse("cert", parseCertificates);
+  // A certificate without a list of usages is valid for all of them.
+  const usages = certificate.keyUsage as readonly string[] | undefined;
+  if (usages?.some((usage) => SERVER_USAGES.has(usage)) === false)
+    throw fileError(
+      paths,
+      "cert",
+      "it is not valid for a server, as it lacks the usage serverAuth",
+    );
   if (!certificate.checkPrivateKey(parse("key", createPrivateKey)))
     throw fileError(paths, "key", `it is not the key of the first certificate in ${paths.cert}`);
 }

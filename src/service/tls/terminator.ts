@@ -75,7 +75,7 @@ export class TlsTerminator {
 
   /** The reason why no client can connect, or null if clients can. */
   get problem(): string | null {
-    return this.#loaded === null ? this.#failure : this.#checkDates(this.#loaded.certificate);
+    return this.#loaded === null ? this.#failure : this.#checkDates(this.#loaded);
   }
 
   /** Calls `serve` with the decrypted connection if its client is allowed, or else closes it. */
@@ -116,10 +116,10 @@ export class TlsTerminator {
   #load(credentials: Credentials): void {
     const unchanged = Bun.deepEquals(credentials, this.#loaded?.credentials) ? this.#loaded : null;
     const certificate = unchanged?.certificate ?? parseCertificates(credentials.cert)[0];
-    const problem = this.#checkDates(certificate);
+    const authorities = unchanged?.authorities ?? parseCertificates(credentials.ca);
+    const problem = this.#checkDates({ certificate, authorities });
     if (problem !== null) throw new CredentialsError(problem);
     if (unchanged !== null) return;
-    const authorities = parseCertificates(credentials.ca);
     // The runtime gets only the CAs that were parsed here, so it cannot find more of them, or none.
     const ca = authorities.join("\n");
     const handshakes = new Handshakes({ ...credentials, ca }, this.#clock, this.#rejections);
@@ -157,13 +157,19 @@ export class TlsTerminator {
     return revoked.length;
   }
 
-  #checkDates({ validFromDate, validToDate }: X509Certificate): string | null {
+  #checkDates({
+    certificate,
+    authorities,
+  }: Pick<Loaded, "certificate" | "authorities">): string | null {
+    const { validFromDate, validToDate } = certificate;
     const nowMs = this.#clock.wallMs();
     const remedy = "Replace the file of --tls-cert, or correct this machine's clock.";
     if (nowMs > validToDate.getTime())
       return `the server's TLS certificate expired at ${validToDate.toISOString()}\n${remedy}`;
     if (nowMs < validFromDate.getTime())
       return `the server's TLS certificate is not valid before ${validFromDate.toISOString()}\n${remedy}`;
+    if (authorities.every((authority) => nowMs > authority.validToDate.getTime()))
+      return "every CA certificate in the file of --tls-ca has expired\nReplace that file, or correct this machine's clock.";
     return null;
   }
 }

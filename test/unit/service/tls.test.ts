@@ -276,6 +276,18 @@ describe("TlsTerminator", () => {
     expect(port.tls.problem).toMatch(/client key is not enough/);
   });
 
+  it("reports a problem once the last of its CAs has expired", async () => {
+    // The CAs of cluster keys never expire, so two other certificates stand in for CAs.
+    const older = [89, 80].map((days) => serverOf(KEY_A, Date.now() - days * DAY_MS));
+    const ca = (await Promise.all(older)).map(({ cert }) => cert).join("");
+    const server = await serverOf(KEY_A);
+    const port = await new Port().start(() => ({ ...server, ca }));
+    port.clockErrorMs = 2 * DAY_MS;
+    expect(port.tls.problem).toBeNull();
+    port.clockErrorMs = 11 * DAY_MS;
+    expect(port.tls.problem).toMatch(/--tls-ca has expired/);
+  });
+
   it("keeps the previous files while the new ones are unusable, and reports each cause once", async () => {
     const directory = temporaryDirectory("tls");
     const [first, second] = [await serverOf(KEY_A), await serverOf(KEY_B)];
@@ -289,6 +301,8 @@ describe("TlsTerminator", () => {
       // The runtime cannot parse every revocation list, which must not end the process.
       [{ ca: "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n" }, /--tls-ca .* not valid/],
       [await serverOf(KEY_A, Date.now() - 91 * DAY_MS), /expired at/],
+      [await clientOf(KEY_A), /--tls-cert .* not valid for a server/],
+      [{ ca: (await serverOf(KEY_A, Date.now() - 91 * DAY_MS)).cert }, /--tls-ca has expired/],
     ] as const;
     for (const [files, message] of mistakes) {
       writeCredentials(directory, { ...first, ...files });
