@@ -55,9 +55,12 @@ export interface EtcdCall {
   readonly signal?: AbortSignal;
   /**
    * Runs long work between other requests, once there is memory for it. The memory stays reserved
-   * until the call's next response has been sent. Rejects with an `EtcdError` if the client leaves.
+   * until the response has been sent. Rejects with an `EtcdError` if the client leaves. Only unary
+   * calls have this function.
    */
-  readonly runLarge?: <Result>(estimatedBytes: number, steps: Steps<Result>) => Promise<Result>;
+  readonly runLarge?:
+    | (<Result>(estimatedBytes: number, steps: Steps<Result>) => Promise<Result>)
+    | undefined;
 }
 
 /** The server's side of a streaming call. Its methods do nothing once the call has ended. */

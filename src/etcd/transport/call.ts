@@ -208,7 +208,10 @@ class Call implements ResponseStream<object> {
     this.#options = {
       requiresLeader: options.requiresLeader,
       timeoutMs: options.timeoutMs,
-      runLarge: (bytes, steps) => this.#writer.runLarge(bytes, steps),
+      // A stream would keep the reserved memory for as long as it is open.
+      runLarge: this.isStreaming
+        ? undefined
+        : (bytes, steps) => this.#writer.runLarge(bytes, steps),
       get signal() {
         return getSignal();
       },
@@ -278,9 +281,11 @@ class Call implements ResponseStream<object> {
     const requestAgeMs = nowMs - (this.#requestSinceMs ?? nowMs);
     const responseAgeMs = this.#writer.stalledMs(nowMs);
     const { hasReservation } = this.#writer;
-    const blocksOthers = isFull || (hasReservation && this.#registry.admission.isFull);
+    const { admission } = this.#registry;
+    const blocksOthers = isFull || (hasReservation && admission.isFull);
     const isStalled = blocksOthers && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
-    const isUnread = hasReservation && !this.isStreaming && responseAgeMs >= UNREAD_TIMEOUT_MS;
+    const mayStayUnread = this.isStreaming && !admission.hasWaitingCalls(this.#channel.connection);
+    const isUnread = hasReservation && !mayStayUnread && responseAgeMs >= UNREAD_TIMEOUT_MS;
     if (isStalled || isUnread || requestAgeMs >= REQUEST_TIMEOUT_MS) {
       this.#registry.reportOverload("stalled", this.#channel.client);
       this.#handleClose();

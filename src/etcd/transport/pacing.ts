@@ -7,6 +7,8 @@ import type { Clock } from "../../os/clock.ts";
 const SLICE_MS = 2;
 /** The largest share of the budget that one call counts, so that it never excludes all others. */
 const MAX_SHARE = 1 / 4;
+/** The largest share that one connection holds, so that a frozen client leaves room for others. */
+const MAX_CONNECTION_SHARE = 1 - MAX_SHARE;
 
 /** Runs the steps of all large calls in turns, for a short time in each pass of the event loop. */
 export class StepScheduler {
@@ -69,15 +71,22 @@ export class AdmissionQueue {
   readonly #maxBytes: number;
   /** The waiting calls of each connection, oldest first. The next connection comes first. */
   readonly #waiting = new Map<object, Set<WaitingCall>>();
+  readonly #bytesByConnection = new WeakMap<object, number>();
   #reservedBytes = 0;
+  #isFull = false;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
 
-  /** True if any call waits for memory. */
+  /** True if a call waits for memory that other connections hold. */
   get isFull(): boolean {
-    return this.#waiting.size > 0;
+    return this.#isFull;
+  }
+
+  /** Reports whether any call of `connection` waits for memory. */
+  hasWaitingCalls(connection: object): boolean {
+    return this.#waiting.has(connection);
   }
 
   /** Queues a call of `connection` that needs about `estimatedBytes` of memory. */
@@ -88,7 +97,7 @@ export class AdmissionQueue {
     this.#waiting.set(connection, calls.add(call));
     this.#admitWaiting();
     const release = (): void => {
-      if (!calls.delete(call)) this.#reservedBytes -= call.bytes;
+      if (!calls.delete(call)) this.#addReserved(connection, -call.bytes);
       else if (calls.size === 0) this.#waiting.delete(connection);
       resolve();
       this.#admitWaiting();
@@ -96,11 +105,20 @@ export class AdmissionQueue {
     return { admitted: promise, release };
   }
 
+  #addReserved(connection: object, bytes: number): void {
+    this.#reservedBytes += bytes;
+    this.#bytesByConnection.set(connection, (this.#bytesByConnection.get(connection) ?? 0) + bytes);
+  }
+
   #admitWaiting(): void {
+    this.#isFull = false;
     for (const [connection, calls] of this.#waiting) {
       const call = calls.values().next().value!;
-      if (this.#reservedBytes + call.bytes > this.#maxBytes) return;
-      this.#reservedBytes += call.bytes;
+      const ownBytes = this.#bytesByConnection.get(connection) ?? 0;
+      if (ownBytes + call.bytes > this.#maxBytes * MAX_CONNECTION_SHARE) continue;
+      this.#isFull = this.#reservedBytes + call.bytes > this.#maxBytes;
+      if (this.#isFull) return;
+      this.#addReserved(connection, call.bytes);
       calls.delete(call);
       this.#waiting.delete(connection);
       if (calls.size > 0) this.#waiting.set(connection, calls);

@@ -205,6 +205,31 @@ describe("the limits of the etcd listener", () => {
     expect(fixture.internalErrors).toEqual([]);
   });
 
+  it("do not wait for open streams that began with a large read", async () => {
+    const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
+    for (let count = 0; count < 4; count++) await fixture.connect(httpPost("/v3/watch", "{}"));
+    await vi.waitUntil(() => fixture.api.streams.length === 4, WAIT);
+    function* read(): Generator<void> {
+      yield;
+    }
+    for (const { call } of fixture.api.streams) await call.runLarge?.(1e6, read());
+    fixture.api.respond = () => ({ prevKv: { value: new Uint8Array(1e6) } });
+    expect((await fixture.callGrpc("KV/Put", grpcMessage())).status).toBe(0);
+  });
+
+  it("of one slow connection neither delay another client nor end each other", async () => {
+    const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
+    const kvs = Array(10).fill({ value: new Uint8Array(100_000) });
+    fixture.api.respond = () => ({ kvs });
+    for (let count = 0; count < 8; count++) fixture.openGrpc("KV/Range").end(grpcMessage()).pause();
+    await vi.waitUntil(() => fixture.api.calls.length === 8, WAIT);
+    expect((await fixture.post("/v3/kv/range", "{}")).status).toBe(200);
+    fixture.skipSeconds(10);
+    expect(fixture.overloads).toEqual([]);
+    fixture.skipSeconds(60);
+    expect(fixture.overloads[0]).toMatchObject({ reason: "stalled" });
+  });
+
   it("reject a response that gRPC cannot carry", async () => {
     const fixture = await TransportFixture.start();
     fixture.api.respond = () => ({ kvs: createKvs(5_000, 1e6) });

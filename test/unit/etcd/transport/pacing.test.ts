@@ -10,10 +10,10 @@ const settle = () => new Promise(setImmediate);
 describe("AdmissionQueue", () => {
   it("lets connections take turns, and skips a call that has left", async () => {
     const queue = new AdmissionQueue(100);
-    const [greedy, modest] = [{}, {}];
+    const [first, greedy, modest] = [{}, {}, {}];
     const admitted: number[] = [];
     const calls = Array.from({ length: 10 }, (_, at) =>
-      queue.reserve(at < 9 ? greedy : modest, 1e9),
+      queue.reserve(at < 3 ? first : at < 9 ? greedy : modest, 1e9),
     );
     calls[4]!.release();
     for (const [at, call] of calls.entries())
