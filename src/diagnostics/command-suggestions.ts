@@ -19,6 +19,8 @@ export interface StartupSettings {
   readonly timingFlags: () => string;
   /** The path of the key file that is in use. */
   readonly keyFile: string;
+  /** True if the local node was started with `--etcd`. */
+  readonly hasEtcdPort: boolean;
 }
 
 const DEFAULT_SETTINGS: StartupSettings = {
@@ -26,6 +28,7 @@ const DEFAULT_SETTINGS: StartupSettings = {
   usesCustomDirectories: false,
   timingFlags: () => "",
   keyFile: "raft.key",
+  hasEtcdPort: false,
 };
 /** The placeholder that the user must replace with the path of a data directory. */
 const DIRECTORY_PLACEHOLDER = "DIR";
@@ -125,6 +128,14 @@ export class CommandSuggestions {
   /** The path of the key file that is in use, or "raft.key" by default. */
   get keyFile(): string {
     return this.#settings.keyFile;
+  }
+
+  /**
+   * True if the local node was started with `--etcd`. Commands for other nodes omit the option,
+   * because its address and certificates can differ between nodes.
+   */
+  get hasEtcdPort(): boolean {
+    return this.#settings.hasEtcdPort;
   }
 
   /**

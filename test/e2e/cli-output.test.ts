@@ -52,6 +52,14 @@ async function waitForStatus(fixture: ProcessFixture, verdict: RegExp): Promise<
 }
 
 describe("the output of raft up", () => {
+  it("says that the missing nodes need --etcd too, if this node has the option", async () => {
+    const fixture = createFixture();
+    await expectLines(fixture.up(1, "--etcd", "0"), fixture, [
+      "./raft up --id 3",
+      "Add --etcd and its related options for each node that should serve etcd clients.",
+    ]);
+  });
+
   it("reports each step of a bootstrap, from waiting for the other nodes to being ready", async () => {
     const fixture = createFixture();
     const firstNode = fixture.up(1);

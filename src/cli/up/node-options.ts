@@ -205,6 +205,7 @@ export function readUpSettings(
         isCustomDirectory && (isLocal || nodeId === id) ? directoryOf(nodeId) : null,
       usesCustomDirectories: isCustomDirectory,
       timingFlags: () => formatTimingFlags(flags.timings),
+      hasEtcdPort: etcd !== null,
     }),
     services: readServices(reader, machine, wanted, { cluster, key, keyPath, suggestions }),
   };

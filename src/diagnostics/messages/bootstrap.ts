@@ -115,6 +115,9 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
         suggestions.localSize === null ? start : START_LOCAL_SENTENCE,
         ...new Set(ids.map((id) => suggestions.upWithVoters(id, initialVoters))),
       ),
+      ...(suggestions.hasEtcdPort && suggestions.localSize === null
+        ? ["Add --etcd and its related options for each node that should serve etcd clients."]
+        : []),
     );
   },
 
