@@ -48,6 +48,13 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["reset", "raft wipe ID"],
   ["status --endpoints=10.0.0.7", "--peers"],
   ["up -dev", "--local"],
+  ["up --cert-file a.crt", "--tls-cert"],
+  ["up --trusted-ca-file ca.crt", "--tls-ca"],
+  ["up --advertise-client-urls https://a:2379", "--etcd-advertise"],
+  ["up --quota-backend-bytes 1000000000", "raft kv quota"],
+  ["cert app", "raft key cert NAME"],
+  ["help tls", "raft help key", "raft help etcd"],
+  ["help kubernetes", "raft help etcd"],
   ["help put", "raft help send", "raft help kv"],
   // A value without its option.
   ["trim 20", "--before 20"],
@@ -80,6 +87,10 @@ describe("the command line", () => {
     ["up --id 1 --http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :99999", /expected PORT or HOST:PORT/],
+    ["up --id 1 --etcd https://0.0.0.0:2379", /not a URL\n.*'0\.0\.0\.0:2379'/],
+    ["kv export raft.db", /unknown subcommand "export".*\n.*'etcdctl snapshot save FILE'/],
+    ["kv snapshot save raft.db", /'etcdctl snapshot save FILE'/],
+    ["verify /etc/passwd", /is a file, but a data directory or a backup is a directory/],
   ])(
     "explains what to use instead of an unsupported option or address: raft %s",
     async (commandLine, advice) => {

@@ -15,7 +15,7 @@ import { quoted, shellQuote } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { UsageError } from "../exit-codes.ts";
 import type { ParsedArguments } from "./argument-reader.ts";
-import { didYouMean, optionAdvice, suggestOption, suggestSubcommand } from "./suggestions.ts";
+import { didYouMean, adviceForUnknown, suggestOption, suggestSubcommand } from "./suggestions.ts";
 import type { CommandSyntax } from "./syntax.ts";
 
 /** The problems that {@link inspectOptions} found in a command line, and the input for citty. */
@@ -177,7 +177,7 @@ function parseOptionNames(
 
 function formatUnknownOption(text: string, command: CommandSyntax, executable: string): string {
   const [option = ""] = text.split("=");
-  const alternative = optionAdvice(option, command);
+  const alternative = adviceForUnknown(option, command);
   if (alternative !== null) return `unknown option ${shellQuote(option)}\n${alternative}`;
   const suggestions = suggestOption(option, command, executable);
   const { dashAdvice, freeText } = command.positionals;
@@ -202,10 +202,13 @@ function checkPositionals(
   const [first] = positionals;
   const usage = advice("Usage:", `${executable} ${command.name} ${argumentSyntax}`);
   if (choices !== undefined && first !== undefined && !choices.includes(first)) {
+    const problem = `unknown subcommand ${quoted(first)} for '${executable} ${command.name}'`;
+    const alternative = adviceForUnknown(first, command);
+    if (alternative !== null) return `${problem}\n${alternative}`;
     const suggestions = suggestSubcommand(first, command, executable);
     const next =
       suggestions.length > 0 ? didYouMean(suggestions) : `\nExpected ${formatList(choices, "or")}.`;
-    return `unknown subcommand ${quoted(first)} for '${executable} ${command.name}'${next}`;
+    return `${problem}${next}`;
   }
   if (freeText !== undefined && args[freeText.alternativeOption] !== undefined) {
     if (first === undefined) return null;

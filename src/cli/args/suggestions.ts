@@ -26,8 +26,8 @@ export const COMMAND_GUESSES: Guesses = {
   "kv list": "keys, kv ls, kv keys, kv range",
   "kv delete KEY": "del, kv del, kv rm, kv remove",
   "kv watch KEY": "watch, kv follow",
-  "kv quota": "quota",
-  "kv defrag": "defrag, defragment, kv defragment, kv snapshot",
+  "kv quota": "quota, up --quota, up --quota-backend-bytes",
+  "kv defrag": "defrag, defragment, kv defragment",
   "log --follow": "tail, follow, watch, subscribe, sub",
   status: "ps, ls, list, info, state, stats, top, monitor, endpoint, alarm, describe, cluster",
   "status --check": "health, healthcheck, ping, check, is-active, endpoint health",
@@ -45,6 +45,7 @@ export const COMMAND_GUESSES: Guesses = {
   "key new": "keygen, auth, keyring, key generate, key create, key gen, key init",
   "key rotate": "rotate, keyring, key --add, key add, key change, key renew",
   "key show": "key list, key get, key info",
+  "key cert NAME": "cert, certs, certificate, certificates, tls, key certificate, key tls",
   retention: "keep, retain, compact, compaction",
   "trim --before INDEX":
     "keep, keep --from, retention --from, retention --before, compact, compaction, truncate, prune, purge, delete, del, delete-records",
@@ -69,6 +70,7 @@ export const COMMAND_GUESSES: Guesses = {
   "help operations": "running",
   "help state-machines": "state-machines, statemachine, statemachines, fsm, replicate",
   "help metrics": "prometheus",
+  "help etcd": "etcdctl, kubernetes, k8s, patroni, tls, certificates",
   help: "man, manual, docs, usage",
 };
 
@@ -109,13 +111,16 @@ export const OPTION_GUESSES: Guesses = {
   "if-revision": "cas, modify-index",
   ttl: "lease, expire",
   etcd: "etcd-port, listen-client-urls",
+  "etcd-advertise": "advertise-client-urls",
+  "tls-cert": "cert-file, cert",
+  "tls-ca": "trusted-ca-file, cacert",
 };
 
 /**
- * Advice for options that users expect but raft lacks. Each input is a command name followed by
- * such an option.
+ * Advice for options and subcommands that users expect but raft lacks. Each input is a command name
+ * followed by such a word.
  */
-const OPTION_ADVICE: Guesses = {
+const ADVICE: Guesses = {
   "To remove a remembered option, give it the value off, as in '--http off' or '--etcd off'.":
     "up --no-http, up --no-etcd, up --no-ui, up --no-peers, up --forget, up --reset",
   "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":
@@ -130,11 +135,13 @@ const OPTION_ADVICE: Guesses = {
     "kv -w, kv --write-out",
   "'kv get KEY' already prints only the value. To omit the final newline, add '--raw'.":
     "kv --print-value-only",
+  "To save the store in etcd's format, run 'etcdctl snapshot save FILE' against a node that has --etcd. To load such a file, use 'kv import FILE'. To back up the whole cluster, use 'backup DIR'.":
+    "kv export, kv snapshot, kv save, kv backup, kv restore",
 };
 
-/** Returns advice for an unknown option that has no direct equivalent, or null. */
-export function optionAdvice(option: string, { name }: CommandSyntax): string | null {
-  return lookUp(OPTION_ADVICE, `${name} ${option}`)[0] ?? null;
+/** Returns advice for an unknown option or subcommand that has no direct equivalent, or null. */
+export function adviceForUnknown(word: string, { name }: CommandSyntax): string | null {
+  return lookUp(ADVICE, `${name} ${word}`)[0] ?? null;
 }
 
 /**

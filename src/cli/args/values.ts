@@ -92,6 +92,11 @@ export function parseHttpAddress(text: string): Parsed<Address> {
     return parseFailure(
       `the host is missing\nUse '0.0.0.0${text}' to listen on all addresses, or '${text.slice(1)}' to accept connections only from this machine.`,
     );
+  const [, authority] = /^https?:\/\/([^/]+)\/?$/.exec(text) ?? [];
+  if (authority !== undefined && parseHttpAddress(authority).ok)
+    return parseFailure(
+      `expected HOST:PORT, not a URL\nUse '${authority}'. By default, only an etcd port on the network uses TLS.`,
+    );
   return parseFailure("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
 }
 

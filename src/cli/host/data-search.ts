@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
-import { isDirectory, listDirectories } from "../../os/file-system.ts";
+import { isDirectory, isRegularFile, listDirectories } from "../../os/file-system.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   tryInspect,
@@ -44,6 +44,11 @@ export function findNodesWithData(
   if (nodes.length > 0) return nodes;
   const searchedDirectory = absolute ?? defaultSearchDirectory(machine, cluster);
   if (searchedDirectory !== null) checkTreeAccess(searchedDirectory, 2);
+  if (absolute !== null && isRegularFile(absolute))
+    throw new CommandError(
+      `"${path}" is a file, but a data directory or a backup is a directory`,
+      EXIT.usage,
+    );
   if (absolute !== null && !isDirectory(absolute))
     throw new CommandError(`directory "${path}" does not exist`, EXIT.usage);
   const ofCluster = cluster === null ? "" : ` of cluster "${cluster}"`;
