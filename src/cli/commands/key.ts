@@ -145,7 +145,8 @@ export const keyCommand: RaftCommand = {
     terminal.printMessage(
       [
         `Created a cluster key for "${cluster}" (${formatFingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
-        `Copy ${path} to every machine that runs a node or a client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+        `Copy ${path} to every machine that runs a node or a raft client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+        "An etcd client does not need this file. Give it a certificate from 'key cert NAME' instead.",
         "If any nodes are already running without a cluster key, stop them with Ctrl-C and start them again, so that they load the new key. Until then, commands that use the key cannot reach those nodes.",
       ].join("\n"),
     );

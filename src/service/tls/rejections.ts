@@ -16,7 +16,7 @@ const EXPLANATIONS = {
   forged: "the signature of its certificate is invalid, so the certificate is forged or corrupt",
   purpose: "its certificate is not valid for client authentication",
   aborted:
-    "the client ended the handshake\nIt may not trust this server's CA, or may use a host name that is not in the server's certificate.",
+    "the client ended the handshake\nIt may not trust this server's CA, as after a key rotation, or may use a host name that is not in the server's certificate.",
   timeout: "it did not complete the TLS handshake in time",
   flood: "too many TLS handshakes are in progress, and this host has the largest number of them",
   other: "the TLS handshake failed",
