@@ -249,8 +249,8 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
   });
 
   it.each([
-    ["auth enable", "raft key new"],
-    ["user list", "raft key new"],
+    ["auth enable", "client certificates"],
+    ["user list", "client certificates"],
     ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
     ["member remove 1", "raft members"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {

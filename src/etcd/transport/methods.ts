@@ -147,7 +147,7 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
     /^\/etcdserverpb\.Auth\/|^auth\//,
     unsupportedError(
       "users and roles",
-      "Every program on this machine has full access. To protect the traffic between machines, create a cluster key with 'raft key new'.",
+      "Every client that can connect has full access. To control access with client certificates, see 'raft help etcd'.",
     ),
   ],
   [

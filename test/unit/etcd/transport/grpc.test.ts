@@ -119,7 +119,7 @@ describe("a unary gRPC call", () => {
 
   it.each([
     ["Auth/Authenticate", 9, "etcdserver: authentication is not enabled"],
-    ["Auth/UserAdd", 12, "raft key new"],
+    ["Auth/UserAdd", 12, "client certificates"],
     ["Cluster/MemberAdd", 12, "raft members"],
     ["Maintenance/MoveLeader", 12, "raft transfer-leader"],
     ["Maintenance/Downgrade", 12, "raft help operations"],
