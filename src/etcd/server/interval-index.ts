@@ -1,6 +1,6 @@
 /** Finds the intervals that contain a key, without examining every interval. */
 
-import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
+import { commonPrefixLength, type KeyInterval, type KeyString } from "../../protocol/kv/keys.ts";
 import type { RevisionEvents } from "../store/writes.ts";
 
 /**
@@ -66,8 +66,7 @@ function isSingleKey({ start, end }: KeyInterval): boolean {
 }
 
 function sharedPrefixOf({ start, end }: KeyInterval): KeyString {
-  let length = 0;
-  while (length < start.length && start[length] === end[length]) length++;
+  const length = commonPrefixLength(start, end);
   // The keys from "job1" up to "job2" also share the character in which the two bounds differ.
   const endsAtNextCharacter =
     end.length === length + 1 && end.charCodeAt(length) === start.charCodeAt(length) + 1;

@@ -3,9 +3,14 @@
  * store can prove that a watch from a compacted revision has missed no deletion.
  */
 
-import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
+import { partitionPoint } from "../../base/lists.ts";
+import {
+  AFTER_ALL_KEYS,
+  commonPrefixLength,
+  type KeyInterval,
+  type KeyString,
+} from "../../protocol/kv/keys.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import { countLeading } from "./key-history.ts";
 import { keysOf, type Write } from "./writes.ts";
 
 /** The number of ranges at which neighbors are merged, until half as many remain. */
@@ -17,8 +22,6 @@ const MAX_SEPARATE_KEYS = 128;
 export const MAX_ADDED_RANGES = 20_000;
 /** The length at which a key is cut. The result stands for all keys with that prefix. */
 const MAX_KEY_LENGTH = 128;
-/** A character that sorts after every byte of a key. */
-const AFTER_ALL_BYTES = "\u0100";
 
 /** Keys of which some may have been deleted, at `revision` or earlier. */
 interface DeletedRange extends KeyInterval {
@@ -56,7 +59,7 @@ export class DeletedRanges {
       const { revision } = deletions[first]!;
       const group = deletions.slice(
         first,
-        countLeading(deletions, (write) => write.revision <= revision),
+        partitionPoint(deletions, (write) => write.revision <= revision),
       );
       const keyCount = group.reduce((sum, write) => sum + keysOf(write).length, 0);
       if (keyCount > MAX_SEPARATE_KEYS) this.#addSpan(group);
@@ -68,7 +71,7 @@ export class DeletedRanges {
 
   /** Reports whether a key in an interval may have been deleted at revision `from` or later. */
   mayInclude({ start, end }: KeyInterval, from: Revision): boolean {
-    const endPosition = countLeading(this.#ranges, (range) => range.start < end);
+    const endPosition = partitionPoint(this.#ranges, (range) => range.start < end);
     const overlapping = this.#ranges.slice(this.#positionOf(start), endPosition);
     return from < this.#since || overlapping.some(({ revision }) => revision >= from);
   }
@@ -80,7 +83,7 @@ export class DeletedRanges {
 
   /** Records one range that covers all keys of some deletions. */
   #addSpan(deletions: readonly Write[]): void {
-    let [lowest, highest] = [AFTER_ALL_BYTES, ""];
+    let [lowest, highest] = [AFTER_ALL_KEYS, ""];
     for (const keys of deletions.map(keysOf)) {
       if (keys[0]!.name < lowest) lowest = keys[0]!.name;
       if (keys.at(-1)!.name > highest) highest = keys.at(-1)!.name;
@@ -93,7 +96,7 @@ export class DeletedRanges {
   #add(lowest: KeyString, highest: KeyString, revision: Revision): void {
     const ranges = this.#ranges;
     let start = cut(lowest);
-    let end = cut(highest) + (highest.length > MAX_KEY_LENGTH ? AFTER_ALL_BYTES : "\0");
+    let end = cut(highest) + (highest.length > MAX_KEY_LENGTH ? AFTER_ALL_KEYS : "\0");
     const first = this.#positionOf(start);
     let next = first;
     for (let other; (other = ranges[next]) !== undefined && other.start < end; next++) {
@@ -106,7 +109,7 @@ export class DeletedRanges {
 
   /** Returns the position of the first range that ends after a key. */
   #positionOf(name: KeyString): number {
-    return countLeading(this.#ranges, ({ end }) => end <= name);
+    return partitionPoint(this.#ranges, ({ end }) => end <= name);
   }
 }
 
@@ -132,10 +135,4 @@ function mergeClosest(ranges: readonly DeletedRange[]): DeletedRange[] {
  *  memory. */
 function cut(name: KeyString): KeyString {
   return name.length <= MAX_KEY_LENGTH ? name : name.split("", MAX_KEY_LENGTH).join("");
-}
-
-function commonPrefixLength(a: KeyString, b: KeyString): number {
-  let length = 0;
-  while (length < a.length && a[length] === b[length]) length++;
-  return length;
 }

@@ -1,5 +1,6 @@
 /** Holds the retained versions of one key. */
 
+import { partitionPoint } from "../../base/lists.ts";
 import { type KeyString, NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 
@@ -133,20 +134,6 @@ export function isTombstone(kv: KeyValue): boolean {
   return kv.version === 0;
 }
 
-/** Counts the items that match, by binary search. They must precede all items that do not. */
-export function countLeading<Item>(
-  items: readonly Item[],
-  matches: (item: Item) => boolean,
-): number {
-  let low = 0;
-  for (let high = items.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (matches(items[middle]!)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
 function countUpTo(versions: readonly KeyValue[], revision: Revision): number {
-  return countLeading(versions, (kv) => kv.modRevision <= revision);
+  return partitionPoint(versions, (kv) => kv.modRevision <= revision);
 }

@@ -6,9 +6,10 @@
  * can delete or discard a million keys without searching for any of them.
  */
 
+import { partitionPoint } from "../../base/lists.ts";
 import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
 import type { KeyValue } from "../../protocol/kv/messages.ts";
-import { countLeading, KeyHistory, type Leaf } from "./key-history.ts";
+import { KeyHistory, type Leaf } from "./key-history.ts";
 
 /** The number of keys beyond which a leaf is split. Neighbors with half as many are merged. */
 const MAX_LEAF_KEYS = 256;
@@ -103,12 +104,12 @@ export class KeyIndex {
   }
 
   #leafPositionOf(name: KeyString): number {
-    return countLeading(this.#leaves, ({ start }) => start <= name) - 1;
+    return partitionPoint(this.#leaves, ({ start }) => start <= name) - 1;
   }
 }
 
 function positionIn({ keys }: Leaf, name: KeyString): number {
-  return countLeading(keys, (history) => history.name < name);
+  return partitionPoint(keys, (history) => history.name < name);
 }
 
 function countOf(leaf: Leaf, selection: KeySelection): number {

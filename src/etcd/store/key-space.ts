@@ -1,6 +1,7 @@
 /** Holds the versions of all keys, ordered both by key and by revision. */
 
 import { assert } from "../../base/assert.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import type {
   KeyRange,
   KeyValue,
@@ -9,7 +10,7 @@ import type {
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
-import { countLeading, isTombstone, KeyHistory, type Leaf, tombstoneOf } from "./key-history.ts";
+import { isTombstone, KeyHistory, type Leaf, tombstoneOf } from "./key-history.ts";
 import { KeyIndex } from "./key-index.ts";
 import { LeaseKeys } from "./lease-keys.ts";
 import { eventOf, keysOf, locate, RevisionEvents, type Write } from "./writes.ts";
@@ -337,6 +338,6 @@ export class KeySpace {
 
   /** Returns the position of the first write at `revision` or later. */
   #positionOf(revision: Revision): number {
-    return countLeading(this.#writes, (write) => write.revision < revision);
+    return partitionPoint(this.#writes, (write) => write.revision < revision);
   }
 }

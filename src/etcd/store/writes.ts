@@ -1,5 +1,6 @@
 /** Defines how the store records its writes, and derives the events of watches from them. */
 
+import { partitionPoint } from "../../base/lists.ts";
 import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
 import {
   EVENT_TYPE,
@@ -7,7 +8,7 @@ import {
   type Revision,
   type WatchEvent,
 } from "../../protocol/kv/messages.ts";
-import { countLeading, type KeyHistory, tombstoneOf } from "./key-history.ts";
+import { type KeyHistory, tombstoneOf } from "./key-history.ts";
 
 /** The number of events in a revision from which watches of the same keys share one list. */
 export const MIN_SHARED_EVENTS = 10_000;
@@ -107,6 +108,6 @@ export function locate(
   keys: readonly KeyHistory[],
   { start, end }: KeyInterval,
 ): { from: number; to: number } {
-  const from = countLeading(keys, ({ name }) => name < start);
-  return { from, to: start < end ? countLeading(keys, ({ name }) => name < end) : from };
+  const from = partitionPoint(keys, ({ name }) => name < start);
+  return { from, to: start < end ? partitionPoint(keys, ({ name }) => name < end) : from };
 }

@@ -12,7 +12,7 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 export type KeyString = string;
 
 /** A string that sorts after every key, because its character is not a byte. */
-const AFTER_ALL_KEYS = "\u0100";
+export const AFTER_ALL_KEYS = "\u0100";
 /** The most arguments that are passed to a function at once. More could overflow the stack. */
 const MAX_ARGUMENTS = 4_096;
 
@@ -58,4 +58,11 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) if (a[i] !== b[i]) return a[i]! - b[i]!;
   return a.length - b.length;
+}
+
+/** Returns the number of leading bytes that two keys share. */
+export function commonPrefixLength(a: KeyString, b: KeyString): number {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
 }

@@ -123,9 +123,6 @@ export type StatusResponse = Plain<etcd.StatusResponse>;
 /** Lists (0), raises (1) or clears (2) alarms. */
 export type AlarmRequest = Plain<etcd.AlarmRequest>;
 
-/** The checksum of the whole store. */
-export type HashResponse = Plain<etcd.HashResponse>;
-
 /** Asks for the checksum of the history up to a revision. */
 export type HashKvRequest = Plain<etcd.HashKvRequest>;
 
