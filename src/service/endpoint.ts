@@ -25,7 +25,7 @@ export function endpointUrls(
   // A URL may have been remembered before the cluster had a key.
   if (advertised.length > 0)
     return advertised.map((url) => (hasTls ? url.replace(/^http:/, "https:") : url));
-  const hosts = host === ALL_ADDRESSES ? widestHosts(machineHosts) : [host];
+  const hosts = host === ALL_ADDRESSES ? mostReachableHosts(machineHosts) : [host];
   return hosts.map((name) => `${hasTls ? "https" : "http"}://${name}:${port}`);
 }
 
@@ -46,7 +46,7 @@ export function certificateHosts(
 }
 
 /** Returns the addresses for other machines, or else those for containers, or else loopback. */
-function widestHosts(machineHosts: readonly string[]): readonly string[] {
+function mostReachableHosts(machineHosts: readonly string[]): readonly string[] {
   const firstLoopback = machineHosts.findIndex(isLoopback);
   if (firstLoopback > 0) return machineHosts.slice(0, firstLoopback);
   const others = machineHosts.filter((host) => !isLoopback(host));

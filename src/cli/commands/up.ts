@@ -62,7 +62,7 @@ import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembe
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
 import { printUnit } from "../up/service-setup.ts";
-import { insecureEnded } from "../up/service-tls.ts";
+import { tlsRequiredWarning } from "../up/service-tls.ts";
 
 /** The declaration of `raft up`. */
 export const upCommand: RaftCommand = {
@@ -135,7 +135,7 @@ export const upCommand: RaftCommand = {
     dropLinesIfBlocked(options, context);
     if (notice !== null && !settings.isChild)
       log({ event: "node.options_remembered", message: notice });
-    if (resolved.hasEndedInsecure && !settings.isChild) log(insecureEnded(settings));
+    if (resolved.hasEndedInsecure && !settings.isChild) log(tlsRequiredWarning(settings));
     if (!isParent) return runNode(resolved, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);

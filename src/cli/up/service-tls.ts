@@ -44,7 +44,9 @@ export async function startTls(
 }
 
 /** Returns the warning that a port which was open to everyone now requires certificates. */
-export function insecureEnded({ suggestions }: Pick<ClusterTarget, "suggestions">): LogMessage {
+export function tlsRequiredWarning({
+  suggestions,
+}: Pick<ClusterTarget, "suggestions">): LogMessage {
   const message = advice(
     "--etcd-insecure no longer applies, because the cluster now has a key\nThe etcd port requires mutual TLS. To create the files for a client:",
     suggestions.command("key cert NAME"),
@@ -68,7 +70,7 @@ function chooseSource(
     // The service's own client adopts a new key, so the port would become a way around that key.
     if (isInsecure && currentKey().auth === "key") {
       isInsecure = false;
-      log(insecureEnded(target));
+      log(tlsRequiredWarning(target));
     }
     return isInsecure ? null : await issued();
   };

@@ -2,7 +2,7 @@
 
 import { decode, encode } from "../../base/schema.ts";
 import { isRaftError } from "../../index.ts";
-import { decodeCommand, EMPTY_RANGE, isStoreCommand } from "../../protocol/kv/commands.ts";
+import { decodeCommand, EMPTY_RANGE, isOriginalCommand } from "../../protocol/kv/commands.ts";
 import {
   etcdError,
   type EtcdErrorName,
@@ -158,7 +158,7 @@ export class NativeQueries {
   }
 
   #readTxn(encoded: Uint8Array): StoreReply {
-    const command = isStoreCommand(encoded) ? decodeCommand(encoded) : null;
+    const command = isOriginalCommand(encoded) ? decodeCommand(encoded) : null;
     if (command?.type !== "txn" || !isReadOnlyTxn(command.request))
       return this.#error("invalidQuery");
     const { request } = command;

@@ -385,7 +385,7 @@ export class EtcdServer implements EtcdApi {
 
   async hashKv({ revision }: HashKvRequest, call: EtcdCall): Promise<HashKvResponse> {
     // Catch up if that is possible, so that a server that merely lags does not look diverged.
-    await this.#read(() => ({ header: this.#header() }), call, !this.hasLeader);
+    await this.#catchUp(call, !this.hasLeader);
     const steps = hashHistory(this.#store, revision);
     const bytes = this.#store.usage().keys * READ_BYTES_PER_KEY;
     return this.#respond(await (call.runLarge?.(bytes, steps) ?? runToCompletion(steps)));
@@ -421,7 +421,7 @@ export class EtcdServer implements EtcdApi {
 
   async snapshot(_request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>> {
     // As in etcd, a server without a leader sends its own copy, which may be the last one left.
-    await this.#read(() => ({ header: this.#header() }), call, !this.hasLeader);
+    await this.#catchUp(call, !this.hasLeader);
     return this.#downloads.download(call.signal);
   }
 
@@ -459,6 +459,11 @@ export class EtcdServer implements EtcdApi {
     }
   }
 
+  /** Waits until the store reflects all acknowledged writes. If `stale`, only checks the call. */
+  #catchUp(call: EtcdCall, stale: boolean): Promise<EmptyResponse> {
+    return this.#read(() => ({ header: this.#header() }), call, stale);
+  }
+
   /** Serves a read that examines about `keys` keys, in turns with other requests. */
   async #readLarge<Response extends EmptyResponse>(
     keys: number,
@@ -467,7 +472,7 @@ export class EtcdServer implements EtcdApi {
     stale: boolean,
   ): Promise<Response> {
     // Once the replica has caught up, every later state of the store is recent enough.
-    await this.#read(() => ({ header: this.#header() }), call, stale);
+    await this.#catchUp(call, stale);
     const result = await (call.runLarge?.(keys * READ_BYTES_PER_KEY, steps) ??
       runToCompletion(steps));
     if (this.#isStopped) throw etcdError("stopped");

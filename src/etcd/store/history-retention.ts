@@ -47,7 +47,7 @@ export class HistoryRetention {
   }
 
   /** Treats an imported history as if the next write created it, and exempts it from the budget. */
-  protect(importedBytes: number): void {
+  handleImport(importedBytes: number): void {
     this.#state = { ...INITIAL_STATE, importedBytes };
   }
 

@@ -1,7 +1,7 @@
 /** Joins the two parts of a command that protocol/command-parts.ts has split. */
 
 import type { WallMs } from "../../base/types.ts";
-import { decodeCommand, isStoreCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
+import { decodeCommand, isOriginalCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
 
 /** The most first parts that a store holds. A sender has about one of them pending at a time. */
 export const MAX_PENDING_PARTS = 64;
@@ -53,7 +53,7 @@ export class PendingParts {
     encoded.set(first.bytes);
     encoded.set(rest, first.bytes.length);
     // No node has seen the whole command, so it must not be one that needs the cluster key.
-    // `isStoreCommand` accepts none of those.
-    return isStoreCommand(encoded) ? decodeCommand(encoded) : "requestTooLarge";
+    // `isOriginalCommand` accepts none of those.
+    return isOriginalCommand(encoded) ? decodeCommand(encoded) : "requestTooLarge";
   }
 }

@@ -190,7 +190,7 @@ export class Store {
 
   /** The limit on `dataBytes`. */
   get quotaBytes(): number {
-    return this.#quotaBytes ?? this.#limits.maxDataBytes;
+    return this.#quotaBytes ?? this.#limits.legacyQuotaBytes;
   }
 
   /** The size of the current versions and the leases, in bytes. */
@@ -351,7 +351,7 @@ export class Store {
       const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
       if (target !== null) this.#keys.compact(target);
     } else if (historyBytes > this.#limits.maxHistoryBytes) {
-      const excessBytes = historyBytes - this.#limits.retainedHistoryBytes;
+      const excessBytes = historyBytes - this.#limits.legacyRetainedBytes;
       this.#keys.compact(this.#keys.revisionThatFrees(excessBytes));
     }
   }
@@ -494,7 +494,7 @@ export class Store {
     const outcome = this.#imports.apply(request, this.#keys, this.#freeBytes, context.index);
     if (typeof outcome === "boolean") return { header: this.#header(), succeeded: outcome };
     this.#keys = outcome.keys;
-    this.#history.protect(this.historyBytes);
+    this.#history.handleImport(this.historyBytes);
     for (const { id, ttl } of outcome.leases)
       this.#setLease(id, Math.max(ttl, MIN_LEASE_TTL_SECONDS), context);
     return { header: this.#header(), succeeded: true };

@@ -12,9 +12,9 @@ const RESETS_PER_SECOND = 500;
 /** The number of resets beyond that rate at which the log names the client. */
 const REPORTED_RESETS = 1_000;
 /** The number of resets beyond that rate that an address may send per connection after a flood. */
-const SUSPECT_RESETS = 100;
+const MAX_RESETS_AFTER_FLOOD = 100;
 /** The time after its last flood for which an address has that lower limit. */
-const SUSPICION_MS = 60_000;
+const PENALTY_DURATION_MS = 60_000;
 
 /** Counts the resets of a listener's connections. */
 export class ResetGuard {
@@ -40,7 +40,8 @@ export class ResetGuard {
       const previous = Math.max(0, excess - ((nowMs - lastMs) * RESETS_PER_SECOND) / 1_000);
       excess = previous + 1;
       lastMs = nowMs;
-      const isFlood = excess > (this.#floodMs.has(client) ? SUSPECT_RESETS : this.#maxResets);
+      const isFlood =
+        excess > (this.#floodMs.has(client) ? MAX_RESETS_AFTER_FLOOD : this.#maxResets);
       if (isFlood) this.#floodMs.set(client, nowMs);
       if (isFlood || (previous < REPORTED_RESETS && excess >= REPORTED_RESETS))
         this.#report("resets", client);
@@ -51,6 +52,6 @@ export class ResetGuard {
   /** Forgets the addresses that have stopped flooding. Call it periodically. */
   expire(): void {
     for (const [client, floodMs] of this.#floodMs)
-      if (this.#clock.monotonicMs() - floodMs >= SUSPICION_MS) this.#floodMs.delete(client);
+      if (this.#clock.monotonicMs() - floodMs >= PENALTY_DURATION_MS) this.#floodMs.delete(client);
   }
 }

@@ -2,7 +2,7 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { isAdminCommand, isStoreCommand, requiresUpgrade } from "../../protocol/kv/commands.ts";
+import { isAdminCommand, isOriginalCommand, requiresUpgrade } from "../../protocol/kv/commands.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
 import {
   checkPayloads,
@@ -62,7 +62,7 @@ export function mayMisuseReservedName(
   const prefix = readPrefix(payload, 0, payload.length);
   if (prefix?.version !== 0 || prefix.id !== reservedIdOf(summary.stateMachines)) return false;
   const bytes = request.kind === "command" ? byteArrayIn(payload.subarray(PREFIX_BYTES)) : null;
-  return bytes === null || !isStoreCommand(bytes);
+  return bytes === null || !isOriginalCommand(bytes);
 }
 
 /** Reports whether a request would stop the store's servers of release 1.1.0 during an upgrade. */

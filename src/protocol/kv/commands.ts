@@ -114,8 +114,8 @@ const CODE = {
 const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota, CODE.import]);
 
 /**
- * The limit on the integers that `isStoreCommand` decodes. It allows 16 for each item in the three
- * lists of a transaction: the comparisons, and the operations on success and on failure.
+ * The limit on the integers that `isOriginalCommand` decodes. It allows 16 for each item in the
+ * three lists of a transaction: the comparisons, and the operations on success and on failure.
  */
 const MAX_COMMAND_INTEGERS = 3 * MAX_TXN_OPERATIONS * 16;
 
@@ -308,7 +308,7 @@ function codeOf(encoded: Uint8Array): number {
 }
 
 /** Reports whether untrusted bytes are exactly one of the commands that release 1.1.0 knows. */
-export function isStoreCommand(encoded: Uint8Array): boolean {
+export function isOriginalCommand(encoded: Uint8Array): boolean {
   if (requiresUpgrade(encoded)) return false;
   try {
     const reader = new BinaryReader(encoded, MAX_COMMAND_INTEGERS);

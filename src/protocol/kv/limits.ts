@@ -47,23 +47,23 @@ export const OVERHEAD_BYTES = 100;
 
 /** The limits on the size of a store, in bytes. */
 export interface SizeLimits {
-  /** The limit on the current versions and the leases until the store is upgraded. */
-  readonly maxDataBytes: number;
-  /** The limit on the current versions and the leases from the upgrade until `setQuota`. */
+  /** The quota of release 1.1.0, which applies until the store is upgraded. */
+  readonly legacyQuotaBytes: number;
+  /** The quota of an upgraded store, until a `setQuota` command changes it. */
   readonly defaultQuotaBytes: number;
   /** The size of the superseded versions and tombstones up to which no write compacts them. */
   readonly maxHistoryBytes: number;
   /** The most history that an automatic compaction retains until the store is upgraded. */
-  readonly retainedHistoryBytes: number;
+  readonly legacyRetainedBytes: number;
   /** The size beyond which an upgraded store compacts recent history, as a share of the quota. */
   readonly historyShare: number;
 }
 
 /** The limits of the state machine `etcd`. Only tests use other values. */
 export const SIZE_LIMITS: SizeLimits = {
-  maxDataBytes: 48_000_000,
+  legacyQuotaBytes: 48_000_000,
   defaultQuotaBytes: 512_000_000,
   maxHistoryBytes: 16_000_000,
-  retainedHistoryBytes: 8_000_000,
+  legacyRetainedBytes: 8_000_000,
   historyShare: 0.25,
 };

@@ -91,11 +91,11 @@ export class StoreModel {
     this.#nextRevision = revision + 1;
     try {
       const response = this.#execute(command, index);
-      if (this.dataBytes > Math.max(dataBytes, this.#limits.maxDataBytes)) reject("noSpace");
-      const { maxHistoryBytes, retainedHistoryBytes } = this.#limits;
+      if (this.dataBytes > Math.max(dataBytes, this.#limits.legacyQuotaBytes)) reject("noSpace");
+      const { maxHistoryBytes, legacyRetainedBytes } = this.#limits;
       const before = () => this.historyBytes(this.compactRevision, revision);
       if (this.#writes.length > writes.length && before() > maxHistoryBytes)
-        while (before() > retainedHistoryBytes) this.compactRevision++;
+        while (before() > legacyRetainedBytes) this.compactRevision++;
       return { ...response, header: header(this.revision) };
     } catch (error) {
       if (!(error instanceof Rejection)) throw error;

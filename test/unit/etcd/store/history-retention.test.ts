@@ -5,7 +5,7 @@ import { HistoryRetention } from "../../../../src/etcd/store/history-retention.t
 import { SIZE_LIMITS } from "../../../../src/protocol/kv/limits.ts";
 import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
 
-const LIMITS = { defaultQuotaBytes: 512_000, maxHistoryBytes: 16_000, retainedHistoryBytes: 8_000 };
+const LIMITS = { defaultQuotaBytes: 512_000, maxHistoryBytes: 16_000, legacyRetainedBytes: 8_000 };
 const YEAR_MS = 365 * 86_400_000;
 
 function upgraded(): StoreFixture {
@@ -78,7 +78,7 @@ describe("HistoryRetention", () => {
   it("retains an imported history beyond the budget until it is old", () => {
     const retention = new HistoryRetention(SIZE_LIMITS);
     const keys = { compactRevision: -1, historyBytes: 300e6, revisionThatFrees: () => 7 };
-    retention.protect(300e6);
+    retention.handleImport(300e6);
     const targets = Array.from({ length: 720 }, (_, second) => {
       retention.handleWrite(100 + second, YEAR_MS + second * 1_000);
       return retention.nextCompaction(keys, 300e6, 512e6);

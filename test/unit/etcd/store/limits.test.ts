@@ -7,7 +7,7 @@ import { putRequest, StoreFixture } from "../../../support/etcd/store-fixture.ts
 
 describe("the quota", () => {
   it("changes only at the upgrade command, so that an old log replays as before", () => {
-    const fixture = new StoreFixture({ maxDataBytes: 100 });
+    const fixture = new StoreFixture({ legacyQuotaBytes: 100 });
     fixture.reload();
     expect(fixture.put("a")).toBe("noSpace");
     fixture.apply({ type: "upgrade" });

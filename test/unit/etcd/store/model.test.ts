@@ -11,9 +11,9 @@ import { StoreModel } from "../../../support/etcd/store-model.ts";
 /** Limits that a few commands reach. */
 const SMALL_LIMITS = {
   ...SIZE_LIMITS,
-  maxDataBytes: 900,
+  legacyQuotaBytes: 900,
   maxHistoryBytes: 1_000,
-  retainedHistoryBytes: 500,
+  legacyRetainedBytes: 500,
 };
 const randomLimits = fc.constantFrom(SMALL_LIMITS, SIZE_LIMITS);
 const randomSteps = fc.array(fc.tuple(randomCommand, randomRange), { maxLength: 60, size: "max" });

@@ -202,7 +202,7 @@ describe("a compaction", () => {
   });
 
   it("lets an up-to-date watch see all of a deletion that exceeds the history", () => {
-    const fixture = new StoreFixture({ maxHistoryBytes: 400, retainedHistoryBytes: 200 });
+    const fixture = new StoreFixture({ maxHistoryBytes: 400, legacyRetainedBytes: 200 });
     for (const key of "abcde") fixture.put(key, "v");
     const { revision } = fixture.delete("a", "z").header;
     const events = [...fixture.change.events];
