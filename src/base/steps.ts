@@ -1,10 +1,12 @@
-/** Lets pure code divide long work into steps, between which its caller can serve other
- *  requests. */
+/** Divides long work into steps, between which the caller can serve other requests. */
 
 /** A computation that yields after each step of at most a few milliseconds. */
 export type Steps<Result> = Generator<void, Result, void>;
 
-/** Executes all steps without a pause and returns the result. A running node must not call this. */
+/**
+ * Executes all steps without a pause and returns the result. This blocks the event loop, so a
+ * running node must not call it.
+ */
 export function runToCompletion<Result>(steps: Generator<unknown, Result, void>): Result {
   for (;;) {
     const step = steps.next();

@@ -68,7 +68,7 @@ export interface StoreServiceOptions {
    * with a port creates the store.
    */
   readonly endpoint: ServiceEndpoint | null;
-  /** The terminator of that port, which the service closes, or null if the port is plain. */
+  /** The TLS layer of the etcd port, or null if the port is plain. The service closes it. */
   readonly tls: TlsTerminator | null;
   /**
    * True for `raft etcd`, which ends if it cannot open its port or the store is deleted. A service
@@ -160,7 +160,8 @@ export class StoreService implements Service {
     this.#closing.abort();
     this.#options.tls?.close();
     await Promise.allSettled([this.#listening, this.#serving]);
-    // A waiting lock would otherwise take the end of its connection for a cancellation.
+    // End the waiting Lock calls before their connections close. They would otherwise count as
+    // canceled by their clients, and lose their positions in the queue.
     this.#server?.concurrency.interrupt(etcdError("stopped"));
     // The listener waits for the pending calls, so the server must run until it has closed.
     await this.#listener?.close();

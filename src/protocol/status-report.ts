@@ -180,7 +180,7 @@ const storeUsage = struct({
   leases: uint,
   /** The number of watches that this service serves. */
   watches: uint,
-  /** The memory of the service's machine, or the limit of its control group if that is lower. */
+  /** The memory of the service's machine in bytes, or its control group's limit if lower. */
   memoryLimitBytes: uint,
 });
 /** The size of the key-value store, according to one node's replica of it. */

@@ -55,7 +55,10 @@ export function allowOnlyPrograms(host: string): AccessCheck {
 
 /**
  * Checks a request over mutual TLS. A browser presents its certificate for any page, so pages on
- * other sites must still be rejected. DNS rebinding fails on the names in the server's certificate.
+ * other sites must still be rejected. The Host header needs no check against DNS rebinding, because
+ * the attacker's host name is not in the server's certificate.
+ *
+ * @returns The text with which to reject the request, or null if the request is allowed.
  */
 export function checkTlsRequest(headers: RequestHeaders): string | null {
   return isFromAnotherSite(headers, "https") ? CROSS_SITE_DENIAL : null;

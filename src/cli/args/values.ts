@@ -10,6 +10,7 @@ import { validateClusterName } from "../../transport/key.ts";
 import { DEFAULT_ETCD_PORT, OFF } from "./options.ts";
 
 const MAX_ADVERTISED_URLS = 8;
+/** Matches a lowercase HTTP or HTTPS URL that has a host and a port, and nothing else. */
 const ADVERTISED_URL = /^https?:\/\/(?=.{1,240}$)([\w-]+(\.[\w-]+)*|\[[\da-f:]+\]):[1-9]\d*$/;
 
 /** Parses a node ID, which is an integer from 1 to 999. */

@@ -67,7 +67,10 @@ const REPLACEMENT_CHARACTER = "\ufffd";
 /** The validated command line of `raft kv`. */
 export interface KvRequest {
   readonly action: Action;
-  /** The key, the prefix or the file. Empty for `defrag`, and for the prefix of all keys. */
+  /**
+   * The first argument: a key, a prefix or the file to import. Empty if there is none, and for the
+   * prefix of all keys.
+   */
   readonly key: string;
   /** The value for `put`. Null if it comes from standard input. */
   readonly value: string | null;

@@ -65,7 +65,8 @@ export function resolveOptions(
   const { args, settings, values } = resolved;
   if (settings.keyPath === null) return resolved;
   const [{ id, key, dataDir: directory }] = settings.nodes;
-  // A unit remembers options too. It has --key-file if the cluster had a key when it was printed.
+  // A systemd unit repeats its options at every start. If it lacks --key-file, it was generated
+  // before the cluster had a key, so its --etcd-insecure counts as remembered.
   const isUnitWithoutKey =
     belongsToUnit({ cluster: key.cluster, id, directory }, context.machine) &&
     given.text("key-file") === null &&

@@ -21,7 +21,8 @@ import { isChildService } from "./service-command.ts";
 const MAX_LISTED_AUTHORITIES = 4;
 
 /**
- * Starts the terminator of a port, or resolves with null if the port is always plain.
+ * Loads the certificates of a port and keeps them up to date. Resolves with null if the port never
+ * uses TLS.
  *
  * @throws {CommandError} If a standalone service has no credentials. A service of `raft up` reports
  *   the problem and keeps running, because its node may still need it.

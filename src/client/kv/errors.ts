@@ -23,6 +23,7 @@ const REFUSALS: ReadonlySet<RaftErrorCode> = new Set([
   "TOO_LARGE",
 ]);
 
+/** The summary of the only `BUSY` error that proves that a committed write had no effect. */
 const PART_MISSING = "a large write was not applied, because its two parts did not arrive in time";
 
 /** Returns the error that a store service has reported. */

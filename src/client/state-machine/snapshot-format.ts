@@ -59,7 +59,10 @@ export class SnapshotReader<State extends object> {
   readonly #version: number;
   /** The receiver of the values, or null until the layout has been read. */
   #loader: SnapshotLoader<State> | null = null;
-  /** Starts with the undecoded bytes. Only from a `Buffer` is a `Buffer` decoded as a `Buffer`. */
+  /**
+   * The bytes that are not decoded yet, followed by free space. It must be a `Buffer`, or else a
+   * `Buffer` in the state would be decoded as a plain `Uint8Array`.
+   */
   #pending = Buffer.alloc(0);
   #pendingBytes = 0;
   #failure: { readonly error: unknown } | null = null;

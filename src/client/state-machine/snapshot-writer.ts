@@ -43,10 +43,15 @@ const MAX_REQUEST_TIMEOUT_MS = 15_000;
  * due. It is below 2, because the log continues to grow until the snapshot is complete.
  */
 const MAX_STARTUP_FACTOR = 1.75;
-/** The number of chunks that are sent one by one, so that a replica that yields has wasted
- *  little. */
+/**
+ * The number of chunks at the start of a snapshot that are sent one at a time. A replica thus
+ * wastes little if it abandons its snapshot because another replica has begun one first.
+ */
 const SINGLE_CHUNKS = 64;
-/** The number of later chunks that are sent together, so that a snapshot keeps up with commands. */
+/**
+ * The number of chunks that are sent together after the first `SINGLE_CHUNKS`, so that a large
+ * snapshot keeps up with the commands.
+ */
 const CHUNKS_IN_FLIGHT = 4;
 
 /** The dependencies of `SnapshotWriter`. */

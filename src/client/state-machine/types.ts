@@ -127,8 +127,7 @@ export interface StateMachine<State extends object, Command, Result> {
 export interface SnapshotLoader<State> {
   /** Receives a copy of the next value that `snapshot` returned. */
   add(value: unknown): void;
-  /** Returns the state after the last value. It is not called if the replica's start fails
-   *  before. */
+  /** Returns the state after the last value. It is not called if loading fails earlier. */
   finish(): State;
 }
 

@@ -45,7 +45,7 @@ export interface StoreSizeDiagnostic<Type> extends Pick<StoreUsage, "dataBytes" 
 export interface StoreMemoryDiagnostic {
   readonly type: "store memory low";
   readonly ids: readonly NodeId[];
-  /** The memory of the smallest of these nodes. */
+  /** The lowest memory limit among the nodes in `ids`, in bytes. */
   readonly memoryBytes: number;
   readonly neededBytes: number;
   readonly quotaBytes: number;
@@ -110,7 +110,7 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
     ),
 };
 
-/** Formats the size of the store, such as "39 MB of 48 MB (81%)". */
+/** Formats the size of the store, such as "415 MB of 512 MB (81%)". */
 export function formatStoreSize(usage: Pick<StoreUsage, "dataBytes" | "quotaBytes">): string {
   const percent = Math.floor((100 * usage.dataBytes) / usage.quotaBytes);
   return `${formatSize(usage.dataBytes)} of ${formatSize(usage.quotaBytes)} (${percent}%)`;

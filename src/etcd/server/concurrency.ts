@@ -67,7 +67,7 @@ interface Subscription extends KeyInterval {
   readonly onChange: () => void;
 }
 
-/** A call that may wait without a limit. */
+/** A pending call of Lock, Campaign or Observe, which has no timeout but the client's. */
 interface Waiter {
   readonly call: EtcdCall;
   /** The error with which the call must end, or null. */
@@ -169,8 +169,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
     for (const { onChange } of this.#subscriptions.concernedBy(events)) onChange();
   }
 
-  /** Fails the selected calls that are waiting. Their keys stay, so that their clients can
-   *  retry. */
+  /** Fails the selected waiting calls. Their keys stay, so that a retry keeps its position. */
   interrupt(error: EtcdError, isSelected: (call: EtcdCall) => boolean = () => true): void {
     for (const waiter of this.#waiters) if (isSelected(waiter.call)) fail(waiter, error, false);
   }
@@ -302,8 +301,10 @@ export class ConcurrencyServices implements ConcurrencyApi {
     return this.#find(oneKey(key))?.createRevision === rev;
   }
 
-  /** Runs operations if a key was created at `rev`, where 0 means never. Otherwise reads the
-   *  key. */
+  /**
+   * Runs `success` if the key has the create revision `rev`, and otherwise reads the key. A `rev`
+   * of 0 requires that the key does not exist.
+   */
   #ifCreatedAt(
     { key, rev }: Pick<LeaderKey, "key" | "rev">,
     success: RequestOp[],
@@ -330,8 +331,10 @@ function untilWoken(waiter: Waiter): Promise<void> {
   return new Promise((resolve) => (waiter.wake = resolve));
 }
 
-/** Throws the error of an invalid request with the status "unknown", as these services do in
- *  etcd. */
+/**
+ * Rethrows an error. An invalid request gets the gRPC status "unknown", as in etcd's Lock and
+ * Election services.
+ */
 function rethrowLikeEtcd(error: unknown): never {
   const isInvalid =
     error instanceof EtcdError &&

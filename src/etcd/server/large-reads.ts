@@ -38,7 +38,10 @@ export function estimateTxnKeys(store: Store, { compare, success, failure }: Txn
   return keys;
 }
 
-/** Returns what `Store.range` would return during the first step, or else during the last. */
+/**
+ * Evaluates a range at the revision of the first step. If that revision is compacted meanwhile, it
+ * evaluates the request again without pausing.
+ */
 export function* rangeInSteps(
   store: Store,
   request: RangeRequest,
@@ -48,7 +51,7 @@ export function* rangeInSteps(
   return (yield* completeRange(store, request, counted)) ?? store.range(request);
 }
 
-/** Evaluates a read-only transaction at the revision of the first step, or else of the last. */
+/** Evaluates a read-only transaction at one revision, in the same way as {@link rangeInSteps}. */
 export function* txnInSteps(store: Store, request: TxnRequest): Steps<TxnResponse | EtcdErrorName> {
   if (estimateTxnKeys(store, request) > MAX_STORE_SCANS * store.usage().keys)
     return store.readTxn(request);

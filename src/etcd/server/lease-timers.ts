@@ -30,7 +30,7 @@ export const MAX_EXPIRY_BATCH = 500;
 const MIN_GRACE_MS = 3_000;
 /** The number of deleted or compacted keys from which a command may stall a server noticeably. */
 export const LARGE_COMMAND_KEYS = 10_000;
-/** The time per key that such a command may take on a slow server, including its watch events. */
+/** The estimated time for a slow server to delete one key and send its watch events. */
 const STALL_MS_PER_KEY = 0.01;
 /** The longest grace period. gRPC waits for up to 120 s plus 20% between two attempts. */
 const MAX_GRACE_MS = 150_000;

@@ -3,8 +3,9 @@
  * the nodes of the cluster, so each server registers itself in the store.
  *
  * The server of a node stays listed while its machine is down, as a member of etcd does. It leaves
- * when its node leaves the configuration, or runs without the port. A separate server has no node
- * that an operator could remove, so it stays listed only while it repeats its registration.
+ * when its node leaves the configuration, or runs without the port. A separate server, which
+ * `raft etcd` starts, has no node that an operator could remove. It therefore stays listed only
+ * while it repeats its registration.
  */
 
 import { createHash } from "node:crypto";
@@ -20,8 +21,7 @@ import type { Store } from "../store/store.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
 import { type StoreReplica, tryPropose } from "./replica.ts";
 
-/** The interval at which a server compares the list with its own URLs and with the
- *  configuration. */
+/** The interval at which a server checks whether the member list is up to date. */
 const CHECK_INTERVAL_MS = 2_000;
 /** The age at which a separate server repeats its registration. */
 const RENEWAL_AGE_MS = 10_000;
@@ -29,7 +29,10 @@ const RENEWAL_AGE_MS = 10_000;
 export const MEMBER_EXPIRY_AGE_MS = 30_000;
 /** The time for which a server waits for the nodes to name their leader or their configuration. */
 const QUERY_TIMEOUT_MS = 2_000;
-/** The longest delay of a start by the registration. A cluster with full disks accepts none. */
+/**
+ * The longest time for which a starting server waits for its registration. The wait is limited
+ * because a cluster with full disks accepts no command, but must still serve reads.
+ */
 const START_WAIT_MS = 1_000;
 /** The time for which a separate server that stops tries to remove its registration. */
 const UNREGISTER_TIMEOUT_MS = 500;
@@ -77,8 +80,7 @@ export class Membership {
     void firstUpdate.then(() => this.#run(clock));
   }
 
-  /** Returns this server and all registered ones, with the URLs that this server's clients can
-   *  use. */
+  /** Returns all members, including this server, with the URLs that its clients can use. */
   list(): EtcdMember[] {
     const own = this.#describeSelf();
     const hasOnlyLocalClients = own.clientUrls.every(isLoopbackUrl);
@@ -116,8 +118,7 @@ export class Membership {
     this.#closed.abort();
   }
 
-  /** Removes the registration of a separate server after `close`, if the cluster responds in
-   *  time. */
+  /** Tries briefly to unregister a separate `raft etcd`. Call it after `close`. */
   async leave(): Promise<void> {
     const registered = this.#registered;
     if (registered?.incarnation !== null) return;

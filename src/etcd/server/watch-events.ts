@@ -18,7 +18,7 @@ export const RESPONSE_BYTES = 1_000_000;
 /** The events of consecutive responses. There are several only if the client allows fragments. */
 export type Fragments = readonly (readonly WatchEvent[])[];
 
-/** The results for each long list of events, by the options of the watch. */
+/** The cached results of `toFragments`, by the list of events and the options of the watch. */
 const sharedFragments = new WeakMap<readonly WatchEvent[], Map<string, Fragments>>();
 
 /**

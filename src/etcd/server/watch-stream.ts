@@ -247,8 +247,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       this.#send(watch.id, { events, fragment: events !== fragments.at(-1) }, revision);
   }
 
-  /** Moves a watch from a compacted revision to the history, or cancels it if events may be
-   *  lost. */
+  /** Advances a watch to the oldest retained revision, or cancels it if it may miss events. */
   #skipOrCancel(watch: Watch, from: Revision): void {
     const { history } = this.#hub;
     const { request } = watch;

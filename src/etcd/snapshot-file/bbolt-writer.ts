@@ -108,7 +108,7 @@ class TreeBuilder {
   }
 }
 
-/** Yields at least one group, because even an empty bucket has a leaf. */
+/** Yields the entries of each leaf. Even an empty bucket has one leaf. */
 function* groupIntoLeaves(entries: Iterable<LeafEntry>): Generator<LeafEntry[]> {
   let group: LeafEntry[] = [];
   let bytes: number = HEADER.end;
@@ -124,8 +124,10 @@ function* groupIntoLeaves(entries: Iterable<LeafEntry>): Generator<LeafEntry[]> 
   yield group;
 }
 
-/** Divides the children evenly, because bbolt panics when it deletes below a branch with one
- *  child. */
+/**
+ * Divides nodes evenly among their parents. No parent may have only one child, because bbolt would
+ * panic when it deletes a key below that parent.
+ */
 function groupIntoBranches(children: readonly Child[]): Child[][] {
   const length = Math.ceil(children.length / MAX_CHILDREN);
   const startOf = (group: number): number => Math.floor((group * children.length) / length);

@@ -15,8 +15,7 @@ export const CHECKSUM_BYTES = 32;
 /** The keys in the bucket "meta" for the last compaction that etcd has finished and has begun. */
 export const COMPACTION_KEYS = ["finishedCompactRev", "scheduledCompactRev"];
 
-/** The size of a revision: 8 bytes, "_", and 8 bytes that number the changes within the
- *  revision. */
+/** The size of an encoded revision: 8 bytes, "_", and 8 bytes for the position of a change. */
 const REVISION_BYTES = 17;
 const SEPARATOR = "_".charCodeAt(0);
 /** The byte that follows the revision in the key of a tombstone. */

@@ -1,4 +1,4 @@
-/** Sends the contents of a snapshot file to the store. README.md describes the steps. */
+/** Sends a snapshot file to the store. "Imports" in ../store/README.md describes the steps. */
 
 import { isRaftError, type KvClient, type RaftErrorCode } from "../../index.ts";
 import type { Clock } from "../../os/clock.ts";
@@ -27,7 +27,7 @@ const MAX_BATCH_CHUNKS = 16;
  * timeout, so its size starts at one chunk and follows the speed of the network and the disks.
  */
 const TARGET_BATCH_MS = 1_000;
-/** The number of timeouts of one step after which the import fails. */
+/** The number of times that a step is sent before a temporary error fails the import. */
 const MAX_ATTEMPTS = 3;
 /** The time for which a failed import tries to free the servers' memory. */
 const CANCEL_TIMEOUT_MS = 700;
@@ -49,7 +49,7 @@ export type ImportPhase = "checksum" | "check" | "send" | "commit";
 export interface ImporterOptions {
   readonly kv: Pick<KvClient, "list" | "quota" | "importStep">;
   readonly clock: Pick<Clock, "defer" | "monotonicMs">;
-  /** A random safe integer. */
+  /** The ID that distinguishes this import from others. It must be a random safe integer. */
   readonly id: number;
   readonly signal: AbortSignal;
   /** Receives the progress within a phase, from 0 to 1. */
@@ -108,7 +108,7 @@ export class Importer {
       throw new ImportError("STORE_FULL", "it is too large for the store's quota");
   }
 
-  /** Returns the number of chunks. */
+  /** Sends all records of the file, and returns the number of chunks that they took. */
   async #sendChunks({ dataBytes, historyBytes }: SnapshotSummary): Promise<number> {
     let readBytes = 0;
     function* counted(records: Iterable<ImportRecord>): Generator<ImportRecord> {

@@ -26,7 +26,10 @@ import { corruptFileError, ImportError } from "./errors.ts";
 
 /** The number of bytes that a check examines before it yields. */
 const STEP_BYTES = 1 << 20;
-/** The unit of the size of a bbolt file. etcd detects the checksum by the remainder. */
+/**
+ * A divisor of the size of every bbolt file. As in etcd, a file whose size is a multiple of it has
+ * no checksum at its end.
+ */
 const SECTOR_BYTES = 512;
 /** The number of bytes of a key that an error message repeats. */
 const MAX_SHOWN_KEY_BYTES = 200;
@@ -60,7 +63,7 @@ export class SnapshotFile {
     this.#checksum = readExactly(file, this.#databaseBytes, CHECKSUM_BYTES);
   }
 
-  /** Compares the file with the checksum that it had at first. Yields the progress, from 0 to 1. */
+  /** Verifies the checksum that the constructor has read. Yields the progress, from 0 to 1. */
   *verifyChecksum(): Generator<number, void> {
     const hash = createHash("sha256");
     const buffer = new Uint8Array(Math.min(STEP_BYTES, this.#databaseBytes));
@@ -145,7 +148,10 @@ export class SnapshotFile {
       );
   }
 
-  /** Includes an unfinished compaction, because it may already have discarded versions. */
+  /**
+   * Returns the revision of etcd's last compaction, or -1 if there was none. An unfinished
+   * compaction counts, because it may already have discarded versions.
+   */
   #compactRevision(): Revision {
     const values = COMPACTION_KEYS.map((key) => this.#database.get("meta", key));
     return Math.max(...values.map((value) => (value === null ? -1 : decodeRevision(value))));

@@ -29,8 +29,8 @@ export interface FilePart {
 }
 
 /**
- * Yields the parts of a snapshot file. Before the first part, it yields nothing after each short
- * step of the preparation, so that the caller can do other work.
+ * Yields the parts of a snapshot file. Before the first part, it yields `undefined` after each
+ * short step of the preparation, so that the caller can do other work.
  */
 export function* writeSnapshotFile(
   contents: KeySpaceContents & { readonly leases: readonly ImportedLease[] },

@@ -17,8 +17,10 @@ import { keysOf, type Write } from "./writes.ts";
 export const MAX_DELETED_RANGES = 1_024;
 /** The number of keys above which the deletions of one revision are recorded as one range. */
 const MAX_SEPARATE_KEYS = 128;
-/** The number of ranges that one compaction adds, which bounds its time. One more covers the
- *  rest. */
+/**
+ * The number of ranges after which a compaction records all its remaining deletions as one range.
+ * This bounds the duration of the compaction.
+ */
 export const MAX_ADDED_RANGES = 20_000;
 /** The length at which a key is cut. The result stands for all keys with that prefix. */
 const MAX_KEY_LENGTH = 128;
@@ -91,8 +93,7 @@ export class DeletedRanges {
     this.#add(lowest, highest, deletions.at(-1)!.revision);
   }
 
-  /** Adds a range, and merges it with those that it overlaps, none of which has a later
-   *  revision. */
+  /** Adds a range and merges it with those that it overlaps. `revision` must not decrease. */
   #add(lowest: KeyString, highest: KeyString, revision: Revision): void {
     const ranges = this.#ranges;
     let start = cut(lowest);
@@ -131,8 +132,7 @@ function mergeClosest(ranges: readonly DeletedRange[]): DeletedRange[] {
   return merged;
 }
 
-/** Shortens a long key. The result is a copy, because a slice would keep the whole key in
- *  memory. */
+/** Shortens a long key. It returns a copy, because a slice would retain the whole key. */
 function cut(name: KeyString): KeyString {
   return name.length <= MAX_KEY_LENGTH ? name : name.split("", MAX_KEY_LENGTH).join("");
 }

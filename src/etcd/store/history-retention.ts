@@ -13,7 +13,10 @@ import type { Revision } from "../../protocol/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 
 const MARK_INTERVAL_MS = 10_000;
-/** The marks after which a revision is old: ten minutes, and six more to allow for clock jumps. */
+/**
+ * The number of marks, at least 10 s apart, after which a revision may be compacted for its age.
+ * Sixty cover ten minutes, and the other six allow for jumps of the clock.
+ */
 const RETAINED_MARKS = 66;
 /** The least and the most that a small write compacts, as shares of `maxHistoryBytes`. */
 const MIN_STEP_SHARE = 1 / 64;

@@ -95,7 +95,10 @@ export class ImportTracker {
     return staged;
   }
 
-  /** Replaces any other import, because its importer may have been killed. */
+  /**
+   * Begins an import, or returns false if the store has keys or the revision is too high. It
+   * replaces any other import, because the process that began that one may have been killed.
+   */
   #begin(request: ImportRequest, keys: Pick<KeySpace, "size" | "revision">): boolean {
     const { id, revision, compactRevision } = request;
     if (keys.size > 0 || Math.max(revision, compactRevision) > MAX_IMPORTED_REVISION) return false;

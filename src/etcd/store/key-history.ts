@@ -15,7 +15,7 @@ export interface Leaf {
    * these arrays, which is many times faster than visiting each key.
    */
   oldest: (KeyValue | null)[];
-  /** The number of those keys that exist now. */
+  /** The number of keys in this leaf that are not deleted. */
   existingCount: number;
 }
 

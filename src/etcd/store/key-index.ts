@@ -47,8 +47,7 @@ export class KeyIndex {
     return history;
   }
 
-  /** Removes the empty histories from the given leaves, and merges leaves that have become
-   *  small. */
+  /** Removes the empty histories from the given leaves, and merges small neighboring leaves. */
   removeEmpty(leaves: ReadonlySet<Leaf>): void {
     if (leaves.size === 0) return;
     for (const leaf of leaves) {
@@ -97,8 +96,7 @@ export class KeyIndex {
     return count;
   }
 
-  /** Returns the oldest retained version of each key, in key order and in one array for each
-   *  leaf. */
+  /** Returns the oldest retained version of each key, in key order and in one array per leaf. */
   oldestVersions(): KeyValue[][] {
     return this.#leaves.map(({ oldest }) => oldest.slice() as KeyValue[]);
   }

@@ -218,7 +218,10 @@ export class KeySpace {
     return target.length;
   }
 
-  /** Adds the next of the `versions` of some contents. It does not change the revision. */
+  /**
+   * Adds a version or tombstone from a snapshot or an import, without changing the revision. The
+   * calls must have the order of `KeySpaceContents.versions`.
+   */
   load(kv: KeyValue): void {
     const name = toKeyString(kv.key);
     const revision = kv.modRevision;

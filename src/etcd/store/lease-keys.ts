@@ -5,7 +5,10 @@ import type { LeaseId } from "../../protocol/kv/messages.ts";
 import type { KeyHistory } from "./key-history.ts";
 import type { KeyIndex } from "./key-index.ts";
 
-/** The most keys that are sorted. For a larger lease, it is faster to pass over the whole index. */
+/**
+ * The number of keys up to which the keys of a lease are put in order by sorting. For a larger
+ * lease, it is faster to filter the whole index.
+ */
 const MAX_SORTED_KEYS = 20_000;
 
 /**

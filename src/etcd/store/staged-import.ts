@@ -33,7 +33,7 @@ export class StagedImport {
   readonly keys: KeySpace;
   readonly leases: ImportedLease[] = [];
   #state: StagedImportState;
-  /** The revision of the last event. The versions from before the compaction are no events. */
+  /** The revision of the last record that is not older than the compaction revision, or 0. */
   #eventRevision: Revision = 0;
 
   constructor(state: StagedImportState) {

@@ -87,8 +87,10 @@ export interface StoreChange {
   readonly renewedLease: StoreLease | null;
   /** The ID of the lease that was revoked or has expired, or null. */
   readonly removedLeaseId: LeaseId | null;
-  /** After the commit of an import, which has no `events`, the previous revision. Otherwise
-   *  null. */
+  /**
+   * The store's previous revision if the command has committed an import, and otherwise null. An
+   * import has no `events`.
+   */
   readonly revisionBeforeImport: Revision | null;
 }
 
@@ -102,7 +104,7 @@ export interface StoreChange {
 export class Store {
   readonly #limits: SizeLimits;
   readonly #imports: ImportTracker;
-  /** The commit of an import replaces this object. */
+  /** The keys and their history. The commit of an import replaces this object. */
   #keys: KeySpace;
   readonly #leases = new LeaseRegistry();
   readonly #history: HistoryRetention;
@@ -253,8 +255,10 @@ export class Store {
     return this.#keys.eventsAt(revision);
   }
 
-  /** Returns a range's events from a compacted revision on, as {@link compactedEvents}
-   *  describes. */
+  /**
+   * Returns the events of a range from revision `from` up to the compaction revision, or null if
+   * any may be lost. See {@link compactedEvents}.
+   */
   compactedEvents(range: KeyRange, from: Revision): WatchEvent[] | null {
     return compactedEvents(this.#keys, range, from);
   }

@@ -155,8 +155,11 @@ function normalizeJson(schema: DescMessage, json: unknown, tally: Tally): JsonOb
   return result as JsonObject;
 }
 
-/** Rejects a value that the library would silently change, such as plain text in place of
- *  base64. */
+/**
+ * Returns a field's value in a form that `fromJson` decodes exactly.
+ *
+ * @throws {Error} If `fromJson` would silently change it, as with plain text in place of base64.
+ */
 function normalizeValue(field: DescField, value: unknown, tally: Tally): unknown {
   if (field.message) return normalizeJson(field.message, value, tally);
   if (field.scalar === ScalarType.BYTES && !(typeof value === "string" && isBase64(value)))

@@ -112,8 +112,10 @@ function withOnly({ property, isList }: FieldMapping, values: unknown[]): object
   return { [property]: isList ? values : values[0] };
 }
 
-/** Returns the size of a value and its tag. No response has a packed list or a fixed-size
- *  number. */
+/**
+ * Returns the encoded size of a value and its tag, in bytes. It does not support packed lists or
+ * fixed-size numbers, because no response has them.
+ */
 function measureField(field: FieldMapping, value: unknown): number {
   const tagBytes = sizeOfTag(field);
   if (field.child !== null) return tagBytes + withLength(measure(field.child, value as object));

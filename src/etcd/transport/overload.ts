@@ -17,16 +17,16 @@ export type OverloadReason = keyof typeof EXPLANATIONS;
 /** Records that the client with an IP address has exceeded a limit. */
 export type ReportOverload = (reason: OverloadReason, client: string) => void;
 
-/** One or more events with the same reason. */
+/** A log message about one or more violations of the same limit. */
 export interface Overload {
   readonly reason: OverloadReason;
-  /** The IP address of the client in the last of those events. */
+  /** The IP address of the client that exceeded the limit most recently. */
   readonly client: string;
   readonly count: number;
   readonly message: string;
 }
 
-/** Returns the report for the log. */
+/** Returns the log message for `count` violations of a limit, of which `client` caused the last. */
 export function describeOverload(reason: OverloadReason, client: string, count: number): Overload {
   const repeats = count === 1 ? "" : ` (the last of ${count} such events)`;
   const message = `an etcd client at ${client}${repeats} ${EXPLANATIONS[reason]}`;

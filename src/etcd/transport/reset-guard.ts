@@ -9,11 +9,11 @@ import type { ReportOverload } from "./overload.ts";
 
 /** The rate at which a connection may reset streams indefinitely. */
 const RESETS_PER_SECOND = 500;
-/** The number of resets beyond that rate at which the log names the client. */
+/** The number of resets in excess of `RESETS_PER_SECOND` at which the client is logged. */
 const REPORTED_RESETS = 1_000;
-/** The number of resets beyond that rate that an address may send per connection after a flood. */
+/** The burst of resets that a connection may send if its address has recently sent a flood. */
 const MAX_RESETS_AFTER_FLOOD = 100;
-/** The time after its last flood for which an address has that lower limit. */
+/** The time after its last flood for which `MAX_RESETS_AFTER_FLOOD` applies to an address. */
 const PENALTY_DURATION_MS = 60_000;
 
 /** Counts the resets of a listener's connections. */
@@ -30,8 +30,12 @@ export class ResetGuard {
     this.#report = report;
   }
 
-  /** Returns a function that counts a reset of one connection, and returns true if it must
-   *  close. */
+  /**
+   * Returns a function to call for each reset on one connection. That function returns true if the
+   * caller must close the connection.
+   *
+   * @param client - The IP address of the client.
+   */
   createCounter(client: string): () => boolean {
     let excess = 0;
     let lastMs = this.#clock.monotonicMs();

@@ -16,9 +16,9 @@ const SETTINGS_ACK = Buffer.from([0, 0, 0, SETTINGS_TYPE, 1, 0, 0, 0, 0]);
 const EMPTY_SETTINGS = Buffer.from([0, 0, 0, SETTINGS_TYPE, 0, 0, 0, 0, 0]);
 /** Everything that a Go client sends before it waits for the server's settings. */
 const GO_PREFACE = Buffer.concat([Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), EMPTY_SETTINGS]);
-/** The limits on the wait for the first request, after which the connection is passed on as it
- *  is. */
+/** The longest wait for the first request, after which `node:http2` gets the connection anyway. */
 const MAX_WAIT_MS = 2_000;
+/** The number of buffered bytes at which the wait for the first request ends early. */
 const MAX_HELD_BYTES = 128 << 10;
 
 /** The first byte of a literal `:authority` field (RFC 7541 §6.2.1). Its length follows. */

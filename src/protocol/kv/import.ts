@@ -24,6 +24,7 @@ export interface RevisionRange {
 
 /** One step of an import. Only `begin` sets the revisions. Repeating a step has no effect. */
 export interface ImportRequest extends RevisionRange {
+  /** One of the values of {@link IMPORT_STEP}. */
   readonly step: number;
   /** A random number that all steps of one import share. */
   readonly id: number;

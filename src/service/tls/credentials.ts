@@ -10,7 +10,7 @@ export const SERVER_LIFETIME_MS = 90 * DAY_MS;
 /** The time by which a certificate's validity starts early, because clocks differ. */
 export const BACKDATE_MS = DAY_MS;
 
-/** What a client or a server needs for mutual TLS, as PEM text with the names of `node:tls`. */
+/** The PEM texts that one party needs for mutual TLS, named like the options of `node:tls`. */
 export interface Credentials {
   /** The party's own certificate, followed by any intermediate certificates. */
   readonly cert: string;

@@ -45,7 +45,7 @@ export function reasonOf(code: string): RejectionReason {
 /** One or more connections that were closed for the same reason. */
 export interface TlsRejection {
   readonly reason: RejectionReason;
-  /** The IP address of the last of those clients. */
+  /** The IP address of the client that was rejected most recently. */
   readonly client: string;
   readonly count: number;
   readonly message: string;

@@ -34,7 +34,10 @@ interface Loaded {
   readonly handshakes: Handshakes;
 }
 
-/** Decides which connections of a port on the network reach its server. */
+/**
+ * Terminates mutual TLS for one port. It authenticates each client, passes the decrypted connection
+ * to the server, and checks for new credentials once a second.
+ */
 export class TlsTerminator {
   readonly #source: CredentialSource;
   readonly #clock: Clock;
