@@ -376,8 +376,8 @@ export const BUGS: readonly Bug[] = [
     name: "native-committed-write-refused",
     description: "A committed write whose result does not arrive is reported as safe to retry.",
     file: "src/client/kv/errors.ts",
-    find: "if (REFUSALS.has(cause.code))",
-    replace: "if (REFUSALS.has(cause.code) || cause.isRetryable)",
+    find: "if (REFUSALS.has(cause.code) ||",
+    replace: "if (REFUSALS.has(cause.code) || cause.isRetryable ||",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
