@@ -48,6 +48,7 @@ import {
   hasHadStateMachine,
   isSnapshotOverdue,
   oldestStateMachine,
+  snapshotGraceMs,
   snapshotHeadroomBytes,
   wouldSnapshotsShrinkLog,
 } from "./state-machine-space.ts";
@@ -69,7 +70,7 @@ interface SnapshotDemand {
   /** The term in which this leader made the request. */
   readonly term: Term;
   readonly sinceMs: MonotonicMs;
-  /** Whether the request has been open for `SNAPSHOT_GRACE_MS`. */
+  /** Whether the request has been open for `snapshotGraceMs`. */
   readonly isIgnored: boolean;
 }
 
@@ -182,7 +183,7 @@ export class LogTrimmer {
     this.#demand = null;
     if (row === undefined || firstByPolicy <= this.#firstNeededBy(row)) return;
     if (!this.#isSnapshotUrgent(row, wallMs)) return;
-    const isIgnored = nowMs - sinceMs >= SNAPSHOT_GRACE_MS;
+    const isIgnored = nowMs - sinceMs >= snapshotGraceMs(log.recordBytes);
     const lastIncludedIndex = lastIncludedIndexOf(row);
     this.#demand = { id: row.id, lastIncludedIndex, term: core.term, sinceMs, isIgnored };
   }
@@ -360,11 +361,6 @@ export class LogTrimmer {
 
 /** The interval between two steps of a search for expired entries. */
 const STEP_INTERVAL_MS = 2;
-/**
- * The time for which the leader waits for a snapshot before it warns the operator. A running
- * replica begins to write one within about 20 s.
- */
-const SNAPSHOT_GRACE_MS = 60_000;
 /** The minimum size of expired internal records that justifies a trim by itself. */
 const MIN_INTERNAL_TRIM_BYTES = 65_536;
 const NO_COMMIT_IN_TERM_TEXT = "the new leader has not yet committed an entry in its term";

@@ -41,6 +41,11 @@ const OVERDUE_MARGIN_BYTES = 32e6;
 const CHUNK_OVERHEAD_FACTOR = 1.1;
 /** The smallest amount of log whose release justifies a snapshot on a nearly full disk. */
 const MIN_GAIN_BYTES = 65_536;
+/** The bounds of the wait for a snapshot. A running replica begins to write within about 20 s. */
+const MIN_GRACE_MS = 60_000;
+const MAX_GRACE_MS = 600_000;
+/** The speed at which a slow replica writes a snapshot, which is 5 MB/s. */
+const SLOW_BYTES_PER_MS = 5_000;
 
 type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "firstReadableIndex">;
 
@@ -116,6 +121,14 @@ export function findRetentionUnset(log: Log, availableBytes: number): RetentionU
 export function defaultLimitBytes(log: Log, availableBytes: number): number {
   const shareBytes = DEFAULT_LIMIT_FRACTION * (log.recordBytes + availableBytes);
   return Math.min(DEFAULT_LIMIT_BYTES, Math.ceil(shareBytes));
+}
+
+/**
+ * Returns the time for which the leader waits for a snapshot before it warns the operator. The
+ * state may be as large as the log, and a snapshot of gigabytes takes minutes.
+ */
+export function snapshotGraceMs(logBytes: number): number {
+  return Math.min(Math.max(logBytes / SLOW_BYTES_PER_MS, MIN_GRACE_MS), MAX_GRACE_MS);
 }
 
 /** Reports whether a state machine retains so much log that a running replica would have acted. */

@@ -8,6 +8,7 @@ import {
 } from "../../../../src/node/replica/log-trimmer.ts";
 import {
   findRetentionUnset,
+  snapshotGraceMs,
   snapshotHeadroomBytes,
 } from "../../../../src/node/replica/state-machine-space.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
@@ -135,7 +136,7 @@ describe("LogTrimmer with a state machine that keeps the log above its policy", 
     expect(trimmer.snapshotNeededId).toBeNull();
   });
 
-  it("asks the oldest state machine, and warns only if no snapshot arrives for a minute", () => {
+  it("asks the oldest state machine, and warns only if no snapshot arrives in time", () => {
     const { trimmer, summary } = createLeader(50, [rowOf(1, 20), rowOf(2, 10)], 1e6);
     const check = (nowMs: number) => {
       trimmer.applyRetentionPolicy(nowMs);
@@ -145,8 +146,8 @@ describe("LogTrimmer with a state machine that keeps the log above its policy", 
     summary.stateMachines = { rows: [rowOf(1, 20), rowOf(2, 15)], lastDeleteIndex: 0 };
     expect(trimmer.snapshotNeededId).toBeNull();
     expect(check(50_000)).toEqual([2, []]);
-    expect(check(100_000)).toEqual([2, []]);
-    expect(check(110_000)).toEqual([2, ["retention blocked"]]);
+    expect(check(140_000)).toEqual([2, []]);
+    expect(check(150_000)).toEqual([2, ["retention blocked"]]);
   });
 
   it("trims nothing and warns immediately if the state machine is incomplete", () => {
@@ -160,5 +161,11 @@ describe("LogTrimmer with a state machine that keeps the log above its policy", 
       text: expect.stringContaining("cannot be trimmed until the state machine is deleted"),
     });
     expect(appended).toEqual([]);
+  });
+});
+
+describe("snapshotGraceMs", () => {
+  it("allows for the time that a large snapshot takes, but for no more than ten minutes", () => {
+    expect([256e6, 2e9, 1e12].map(snapshotGraceMs)).toEqual([60_000, 400_000, 600_000]);
   });
 });
