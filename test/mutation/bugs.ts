@@ -285,8 +285,8 @@ export const BUGS: readonly Bug[] = [
     description:
       "A new replica skips the commands that were appended while the snapshot was written.",
     file: "src/client/state-machine/applier.ts",
-    find: "of this.#deferred.splice(0))",
-    replace: "of this.#deferred.splice(0, 0))",
+    find: "this.#deferred.reverse();",
+    replace: "this.#deferred.length = 0;",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {

@@ -203,7 +203,9 @@ export class Applier<State extends object, Command, Result> {
     }
     this.#version = change.version;
     this.bytesSinceSnapshot = 0;
-    for (const command of this.#deferred.splice(0)) this.#apply(command);
+    // Release each command once it is applied, because together they can be as large as the state.
+    this.#deferred.reverse();
+    while (this.#deferred.length > 0) this.#apply(this.#deferred.pop()!);
   }
 
   /** Returns the state in a snapshot that a replica of `version` wrote. */
