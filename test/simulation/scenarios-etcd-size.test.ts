@@ -1,7 +1,8 @@
 /** Tests what a large store costs: the log that a server writes and reads, and no client's
  *  lease. */
 
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { KeySpace } from "../../src/etcd/store/key-space.ts";
 import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
 import { LARGE_COMMAND_KEYS } from "../../src/etcd/server/lease-timers.ts";
 import type { LeaseId } from "../../src/protocol/kv/messages.ts";
@@ -74,6 +75,12 @@ describe("a lease with a TTL of 2 s, whose server is slower than another", () =>
       await expectSurvival(await prepare(largeLease));
     },
   );
+
+  it("survives a pause that no command announces, if the store has a million keys", async () => {
+    const size = vi.spyOn(KeySpace.prototype, "size", "get").mockReturnValue(1e6);
+    onTestFinished(() => size.mockRestore());
+    await expectSurvival(async () => {});
+  });
 
   it("survives a snapshot that takes longer than the TTL", async () => {
     for (const machine of etcd.sim.scenario.cluster.machines.values())

@@ -32,6 +32,11 @@ const MIN_GRACE_MS = 3_000;
 export const LARGE_COMMAND_KEYS = 10_000;
 /** The estimated time for a slow server to delete one key and send its watch events. */
 const STALL_MS_PER_KEY = 0.01;
+/**
+ * The number of keys in the store for which every lease gets one tick of grace. The pauses for
+ * starting a snapshot and for garbage collection grow with the keys, and affect only one server.
+ */
+const KEYS_PER_GRACE_TICK = 100_000;
 /** The longest grace period. gRPC waits for up to 120 s plus 20% between two attempts. */
 const MAX_GRACE_MS = 150_000;
 /**
@@ -92,8 +97,9 @@ export class LeaseTimers {
   /** Starts the timer of a lease with its full TTL, and discards the lease's previous timer. */
   restart(lease: StoreLease): void {
     const nowMs = this.#leaseClock.nowMs();
+    const pauseMs = TICK_MS * Math.floor(this.#store.usage().keys / KEYS_PER_GRACE_TICK);
     // A server may have sent this renewal just before it stalled.
-    this.#set(lease, nowMs + lease.ttl * 1_000, Math.max(0, this.#stallEndMs - nowMs));
+    this.#set(lease, nowMs + lease.ttl * 1_000, Math.max(pauseMs, this.#stallEndMs - nowMs));
   }
 
   /**
