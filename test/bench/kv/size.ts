@@ -85,7 +85,6 @@ async function measure(
   const peakMbOf = (member: number) =>
     store.pidsOf(member).reduce((sum, pid) => sum + processUse(pid).rssPeakBytes, 0) / 1e6;
   let peakMb = 0;
-  let lostLeases = 0;
   const phase = async (name: string, expectedKeys: number, work: () => Promise<unknown>) => {
     const { seconds, pauseMs, lost } = await probeDuring(store.ports, async () => {
       await work();
@@ -93,7 +92,7 @@ async function measure(
     });
     add(name, seconds, "s");
     add(`longest pause in ${name}`, pauseMs, "ms", { atMost: 300 });
-    lostLeases += lost;
+    add(`leases lost in ${name}`, lost, "leases", { atMost: 0 });
     peakMb = Math.max(peakMb, ...clients.map((_, member) => peakMbOf(member)));
   };
   const restart = async (name: string) => {
@@ -123,7 +122,6 @@ async function measure(
   );
   const { revision } = (await client.call("KV/Range", ALL_KEYS, TIMEOUT_MS)).header;
   await phase("compaction", 0, () => client.call("KV/Compact", { revision }, TIMEOUT_MS));
-  add("leases lost", lostLeases, "leases", { atMost: 0 });
   await store.stop();
   return results;
 }
