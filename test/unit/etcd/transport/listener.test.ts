@@ -219,7 +219,7 @@ describe("the limits of the etcd listener", () => {
 
   it("of one slow connection neither delay another client nor end each other", async () => {
     const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
-    const kvs = Array(10).fill({ value: new Uint8Array(100_000) });
+    const kvs = Array.from({ length: 10 }, () => ({ value: new Uint8Array(100_000) }));
     fixture.api.respond = () => ({ kvs });
     for (let count = 0; count < 8; count++) fixture.openGrpc("KV/Range").end(grpcMessage()).pause();
     await vi.waitUntil(() => fixture.api.calls.length === 8, WAIT);
