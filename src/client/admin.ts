@@ -102,6 +102,8 @@ const MAX_RELAY_CONTACT_AGE_MS = 1_000;
 const STATUS_POLL_INTERVAL_MS = 20;
 /** The time for which the client waits for one node to say which node is the leader. */
 const LEADER_QUERY_TIMEOUT_MS = 300;
+/** The limit up to which a waiting call doubles `LEADER_QUERY_TIMEOUT_MS` if no node responds. */
+const MAX_LEADER_QUERY_TIMEOUT_MS = 2_400;
 const MAX_LEADER_POLL_INTERVAL_MS = 50;
 /**
  * The first delay between leader queries if the caller waits for a leader. The delay is short
@@ -210,9 +212,12 @@ export class AdminClient extends LeaseClientBase {
     const { rpc: calls } = this;
     const startedMs = this.nowMs;
     let pollMs = shouldWait ? MIN_LEADER_POLL_INTERVAL_MS : MAX_LEADER_POLL_INTERVAL_MS;
+    let queryMs = LEADER_QUERY_TIMEOUT_MS;
     for (let leaderlessRounds = 0; this.nowMs < deadlineMs;) {
-      const hint = await this.#queryLeader(deadlineMs);
-      if (hint !== null) {
+      const hint = await this.#queryLeader(Math.min(deadlineMs, this.nowMs + queryMs));
+      if (hint === "no response") {
+        if (shouldWait) queryMs = Math.min(MAX_LEADER_QUERY_TIMEOUT_MS, 2 * queryMs);
+      } else if (hint !== null) {
         const { id, term, address } = hint;
         const node = calls.tracker.connection(id);
         return {
@@ -244,27 +249,29 @@ export class AdminClient extends LeaseClientBase {
   /**
    * Asks every connected node which node is the leader. Resolves as soon as two nodes agree.
    * Otherwise, resolves with the hint that has the highest term, or with null if no node knows a
-   * leader.
+   * leader. If nodes are connected but none responds by `untilMs`, resolves with "no response".
    */
-  #queryLeader(deadlineMs: MonotonicMs): Promise<LeaderHint | null> {
+  #queryLeader(untilMs: MonotonicMs): Promise<LeaderHint | "no response" | null> {
     const { tracker } = this.rpc;
     tracker.discover(this.nowMs);
-    const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
     return new Promise((resolve) => {
       const suggestions: LeaderHint[] = [];
+      let hasResponse = false;
       const queries = tracker.nodes().map(async ({ remote: { identity } }) => {
         const response = await this.rpc
           .request({ type: "leader" }, identity.id, untilMs)
           .catch(() => null);
+        hasResponse ||= response !== null;
         const leader = response?.leader ?? null;
         if (leader === null) return;
         if (suggestions.some(({ id, term }) => id === leader.id && term === leader.term))
           resolve(leader);
         suggestions.push(leader);
       });
-      void Promise.all(queries).then(() =>
-        resolve(suggestions.toSorted((a, b) => b.term - a.term)[0] ?? null),
-      );
+      void Promise.all(queries).then(() => {
+        if (queries.length > 0 && !hasResponse) resolve("no response");
+        else resolve(suggestions.toSorted((a, b) => b.term - a.term)[0] ?? null);
+      });
     });
   }
 

@@ -362,6 +362,13 @@ describe("RaftClient.leader", () => {
     expect(await succeed((client) => client.leader())).toEqual({ id: 3, term: 3, address });
   });
 
+  it("finds the leader while waiting, even if every response takes a second", async () => {
+    const { cluster, succeed } = await setUp();
+    cluster.latencyMs = 400;
+    const leader = await succeed((client) => client.leader({ wait: true, timeoutMs: 20_000 }));
+    expect(leader.id).toBe(1);
+  });
+
   it("fails quickly with NO_LEADER and an explanation if there is no leader", async () => {
     const { cluster, fail } = await setUp();
     cluster.kill(1);
