@@ -248,7 +248,7 @@ describe.runIf(canTrace)("raft kv on a node whose disk is stuck", () => {
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     const release = await injectSyscallFault(fixture.node(1), "fdatasync", "delay_enter=60000000");
     onTestFinished(release);
-    const put = ["kv", "put", "color", "--timeout", "4s"];
+    const put = ["kv", "put", "color", "--timeout", "10s"];
     await Promise.all([
       expectFailure(fixture, [...put, "red"], 5, /may have been applied[^]*raft kv get.* color\n/),
       expectFailure(fixture, [...put, "green", "--ttl", "1h"], 4, "safe to retry"),
