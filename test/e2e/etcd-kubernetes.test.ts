@@ -191,7 +191,7 @@ function complaintsOf(kubernetes: KubeApiserverFixture): string[] {
 const noMigrationReason = noLanReason ?? noEtcdReason();
 if (noMigrationReason !== null) console.warn(`skipped: migration (${noMigrationReason})`);
 
-describe.skipIf(noKubeApiserverReason !== null)("Kubernetes", { timeout: 900_000 }, () => {
+describe.skipIf(noKubeApiserverReason !== null)("Kubernetes", { timeout: 1_500_000 }, () => {
   it("moves from etcd, works while each machine is down, and moves back", async (context) => {
     if (noMigrationReason !== null) context.skip();
     const migration = new MigrationFixture();

@@ -102,6 +102,7 @@ export class KubeApiserverFixture {
    * Starts `kube-controller-manager` with the controllers that turn Deployments into Pods.
    *
    * @param electsLeader - Whether it holds a lease, and exits if it cannot renew that for 10 s.
+   *   The fixture then restarts it, as a kubelet would.
    */
   startControllers(electsLeader = false): void {
     const path = join(this.#fixture.directory, "kubeconfig.json");
@@ -122,7 +123,13 @@ export class KubeApiserverFixture {
       "--kube-api-qps=1000",
       "--kube-api-burst=1000",
     ];
-    this.#controllers = this.#fixture.start(args, { program: "kube-controller-manager" });
+    const running = this.#fixture.start(args, { program: "kube-controller-manager" });
+    this.#controllers = running;
+    void running.exited.then(({ signal }) => {
+      if (signal !== null || !running.lines.some((line) => line.includes("election lost"))) return;
+      console.warn("kube-controller-manager has lost its lease, and is restarted");
+      this.startControllers(electsLeader);
+    });
   }
 
   /** Sends a request, and returns the HTTP status of the response. */
