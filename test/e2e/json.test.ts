@@ -20,6 +20,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   once: [],
   "state-machine": [],
   kv: ["get", "color"],
+  key: ["cert", "app", "--key-file", "other.key"],
   ui: ["--no-open", "--port", "0"],
   stop: ["1"],
 };
@@ -48,6 +49,7 @@ describe("--json output", () => {
     const client = await fixture.client();
     await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
     await fixture.mustRun(["kv", "put", "color", "blue", "--timeout", "20s"]);
+    await fixture.mustRun(["key", "new", "--key-file", "other.key"]);
     for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
       const command = [name, "--json", ...args];
       // `raft ui` keeps running after it has printed its result.

@@ -82,6 +82,15 @@ export const keyCommand: RaftCommand = {
       "the key file in use, which `key show` prints",
     ),
   },
+  json: {
+    shape: "{name, ca, cert, key, expires, caFingerprint}",
+    fields: [
+      ["name", "The client's name in the certificate"],
+      ["ca, cert, key", "Absolute paths of the three files"],
+      ["expires", "End of the certificate's validity, in ISO 8601 format"],
+      ["caFingerprint", "Fingerprint of the CA's public key"],
+    ],
+  },
   examples: [
     [
       "key new",
