@@ -1,6 +1,6 @@
 /**
  * Tests Patroni and PostgreSQL with the recipe of the etcd guide. Each test has its own
- * cluster. The tests run concurrently, because they mostly wait for a lease to expire.
+ * cluster. Most tests run concurrently, because they mostly wait for a lease to expire.
  */
 import { semver } from "bun";
 import { describe, expect, it } from "vitest";
@@ -39,7 +39,9 @@ async function snapshotAndTrim({ host }: DatabaseMachine): Promise<void> {
   expect(JSON.parse(trimmed)).toMatchObject({ first: before });
 }
 
-describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_000 }, () => {
+describe.skipIf(noPatroniReason !== null)("Patroni", { timeout: 400_000 }, () => {
+  // This test runs alone. Starting four clusters at once can stall the nodes, which then lengthen
+  // their election timeouts until a failover takes as long as Patroni's `retry_timeout`.
   it("keeps its primary while any one raft machine stays down", async (context) => {
     const cluster = new PatroniFixture(context, 6);
     const { raft } = cluster;
@@ -68,7 +70,9 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
     }
     expect(cluster.primaryHistory).toEqual([primary.name]);
   });
+});
 
+describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_000 }, () => {
   it("promotes a replica if the primary's machine fails after a snapshot and trim", async (context) => {
     const cluster = new PatroniFixture(context);
     const primary = await cluster.start();
