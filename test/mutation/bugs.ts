@@ -295,7 +295,7 @@ export const BUGS: readonly Bug[] = [
     file: "src/client/state-machine/applier.ts",
     find: "else if (attemptId === this.row.snapshot?.attemptId) ",
     replace: "else ",
-    detectedBy: [SIMULATOR_WITH_REPLICAS],
+    detectedBy: ["test/simulation/scenarios-replica-snapshots.test.ts"],
   },
   {
     name: "other-state-machine-applied",
