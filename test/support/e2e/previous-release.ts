@@ -28,6 +28,8 @@ export const noPreviousReleaseReason: string | null =
 /**
  * Returns a temporary directory with the sources of a release and the installed dependencies. The
  * library of that release is `src/index.ts` in the directory.
+ *
+ * package.json must therefore keep the dependencies of these releases, such as `sorted-btree`.
  */
 export function extractRelease(release: Release): string {
   const directory = temporaryDirectory("previous");
