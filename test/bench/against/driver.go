@@ -1,0 +1,184 @@
+// The client process for etcd and for raft's etcd API. It uses etcd's Go client with its default
+// settings, and speaks the protocol that driver-process.ts defines:
+//
+//	echo '{"call":"put","outstanding":64,"connections":1,"seconds":2}' |
+//	  driver '{"host":"127.0.0.1","port":2379,"keys":1000,"size":100}'
+//
+// The program panics if a call fails.
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"math/rand"
+	"os"
+	"sort"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/clientv3"
+)
+
+const (
+	// A fill stays below etcd's limits of 128 operations and 1.5 MiB per transaction.
+	maxTxnPuts  = 100
+	maxTxnBytes = 200_000
+)
+
+type request struct {
+	Call                     string
+	Outstanding, Connections int
+	Seconds                  float64
+}
+
+type result struct {
+	Operations int     `json:"operations"`
+	Seconds    float64 `json:"seconds"`
+	P50Ms      float64 `json:"p50Ms"`
+	P99Ms      float64 `json:"p99Ms"`
+}
+
+var (
+	ctx     = context.Background()
+	options struct {
+		Host                       string
+		Port, Keys, Size, Watchers int
+	}
+	clients []*clientv3.Client
+	// The number of watchers of each key.
+	watcherCounts = map[string]int{}
+	// For each worker, the events of its current put that have not arrived yet.
+	pendingEvents []sync.WaitGroup
+)
+
+func main() {
+	check(json.Unmarshal([]byte(os.Args[1]), &options))
+	for input := json.NewDecoder(os.Stdin); input.More(); {
+		var next request
+		check(input.Decode(&next))
+		connect(next.Connections)
+		handle := map[string]func(request) result{"fill": fill, "put": runLoad, "get": runLoad}
+		check(json.NewEncoder(os.Stdout).Encode(handle[next.Call](next)))
+	}
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func connect(connections int) {
+	endpoint := fmt.Sprintf("%s:%d", options.Host, options.Port)
+	for len(clients) < connections {
+		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
+		check(err)
+		clients = append(clients, client)
+	}
+}
+
+func keyOf(number int) string {
+	return fmt.Sprintf("/key/%07d", number)
+}
+
+// Returns a value that starts with the number of the worker, so that a watcher can notify it.
+func valueOf(worker int) string {
+	value := make([]byte, options.Size)
+	rand.Read(value)
+	binary.BigEndian.PutUint32(value, uint32(worker))
+	return string(value)
+}
+
+// Creates all keys, and then starts the watchers. Each transaction counts as one operation.
+func fill(load request) result {
+	putsPerTxn := 1 + maxTxnBytes/options.Size
+	if putsPerTxn > maxTxnPuts {
+		putsPerTxn = maxTxnPuts
+	}
+	filled := runWorkers(load.Outstanding, func(worker, step int) bool {
+		var puts []clientv3.Op
+		first := (step*load.Outstanding + worker) * putsPerTxn
+		for i := first; i < first+putsPerTxn && i < options.Keys; i++ {
+			puts = append(puts, clientv3.OpPut(keyOf(i), valueOf(worker)))
+		}
+		if len(puts) == 0 {
+			return false
+		}
+		_, err := clients[0].Txn(ctx).Then(puts...).Commit()
+		check(err)
+		return true
+	})
+	for i := 0; i < options.Watchers; i++ {
+		watch(keyOf(i % options.Keys))
+	}
+	return filled
+}
+
+func watch(key string) {
+	responses := clients[0].Watch(ctx, key, clientv3.WithCreatedNotify())
+	created := <-responses
+	check(created.Err())
+	watcherCounts[key]++
+	go func() {
+		for response := range responses {
+			check(response.Err())
+			for _, event := range response.Events {
+				pendingEvents[binary.BigEndian.Uint32(event.Kv.Value)].Done()
+			}
+		}
+		panic("the server has ended a watch")
+	}()
+}
+
+// Puts or gets random keys. A put lasts until every watcher of its key has received the event.
+func runLoad(load request) result {
+	pendingEvents = make([]sync.WaitGroup, load.Outstanding)
+	values := make([]string, load.Outstanding)
+	for worker := range values {
+		values[worker] = valueOf(worker)
+	}
+	end := time.Now().Add(time.Duration(load.Seconds * float64(time.Second)))
+	return runWorkers(load.Outstanding, func(worker, step int) bool {
+		if step > 0 && time.Now().After(end) {
+			return false
+		}
+		client, key := clients[worker%load.Connections], keyOf(rand.Intn(options.Keys))
+		if load.Call == "put" {
+			pendingEvents[worker].Add(watcherCounts[key])
+			_, err := client.Put(ctx, key, values[worker])
+			check(err)
+			pendingEvents[worker].Wait()
+			return true
+		}
+		response, err := client.Get(ctx, key)
+		check(err)
+		if len(response.Kvs) != 1 || len(response.Kvs[0].Value) != options.Size {
+			panic(key + " is missing or has the wrong size")
+		}
+		return true
+	})
+}
+
+// Calls `operate` in a loop in each worker, until it returns false because no work is left.
+func runWorkers(workers int, operate func(worker, step int) bool) result {
+	started := time.Now()
+	finished := make(chan []float64)
+	for worker := 0; worker < workers; worker++ {
+		go func(worker int) {
+			var latenciesMs []float64
+			for sent := time.Now(); operate(worker, len(latenciesMs)); sent = time.Now() {
+				latenciesMs = append(latenciesMs, 1000*time.Since(sent).Seconds())
+			}
+			finished <- latenciesMs
+		}(worker)
+	}
+	var all []float64
+	for worker := 0; worker < workers; worker++ {
+		all = append(all, <-finished...)
+	}
+	seconds := time.Since(started).Seconds()
+	sort.Float64s(all)
+	return result{len(all), seconds, all[len(all)/2], all[len(all)*99/100]}
+}
