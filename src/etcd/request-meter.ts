@@ -31,15 +31,15 @@ export class RequestMeter {
   }
 
   /**
-   * Starts to time a request, which counts only if the returned function is called.
+   * Starts to time requests that have arrived together. Each call of the result counts one.
    *
    * @param method - A label, which must not contain text that a client has chosen.
    */
   start(api: StoreRequestStats["api"], method: string): RecordResult {
     const startedMs = this.#clock.monotonicMs();
+    const key = `${api} ${method}`;
     return (failure) => {
       const result = failure === null ? "ok" : RESULT_LABELS.get(failure)!;
-      const key = `${api} ${method}`;
       let stats = this.#stats.get(key);
       if (stats === undefined) {
         stats = { api, method, results: {}, latency: new Histogram(LATENCY_BOUNDS_MS) };

@@ -1,10 +1,9 @@
 /** Tests the methods, limits and errors of `client.kv` on a healthy simulated cluster. */
 
 import { describe, expect, it } from "vitest";
-import { decode, encode } from "../../src/base/schema.ts";
 import { toCommand, toTxn } from "../../src/client/kv/conversions.ts";
 import type { KvCondition } from "../../src/client/kv/types.ts";
-import { queryBatch, reply, replyBatch } from "../../src/protocol/kv/queries.ts";
+import { decodeReplies, encodeQueries } from "../../src/protocol/kv/query-codec.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { JournalFixture } from "../support/simulator/journal-fixture.ts";
 
@@ -241,10 +240,10 @@ describe("EtcdServer.handleNative", () => {
     expect(await api.handleNative(Uint8Array.of(0x91, 0x91, 99))).toBeNull();
     const write = toCommand({ type: "txn", request: toTxn({ success: [{ delete: "a" }] }) });
     for (const command of [write, write.subarray(0, 3)]) {
-      const body = encode(queryBatch, [{ type: "txn", storeId: 0, command }]);
-      const batch = decode(replyBatch, (await sim.wait(api.handleNative(body)))!);
+      const body = encodeQueries([{ type: "txn", storeId: 0, command }]);
+      const batch = decodeReplies((await sim.wait(api.handleNative(body)))!);
       if (typeof batch === "string") throw new Error(batch);
-      expect(decode(reply, batch.replies[0]!)).toMatchObject({ name: "invalidQuery" });
+      expect(batch.replies[0]).toMatchObject({ name: "invalidQuery" });
     }
   });
 });

@@ -1,17 +1,14 @@
 /** Sends queries to the store service of any node. Queries that begin together share a request. */
 
-import { decode, encode } from "../../base/schema.ts";
 import type { LogIndex } from "../../base/types.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
   MAX_BATCH_QUERIES,
   type StoreQuery,
-  queryBatch,
   type StoreReply,
-  reply as replySchema,
-  replyBatch,
 } from "../../protocol/kv/queries.ts";
+import { decodeReplies, encodeQueries } from "../../protocol/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import { invalidReplyError, replyError, storeReplacedError } from "./errors.ts";
@@ -92,7 +89,7 @@ export class QueryBatcher {
     for (const call of batch) call.abandon = abandon;
     const deadlineMs = Math.max(...batch.map(({ limits }) => limits.deadlineMs));
     const queries = batch.map(({ query }) => query);
-    const request = { type: "store", waitMs, body: encode(queryBatch, queries) } as const;
+    const request = { type: "store", waitMs, body: encodeQueries(queries) } as const;
     try {
       const { signal } = abandoned;
       const { body } = await this.#rpc.request(request, "any", deadlineMs, { signal });
@@ -115,14 +112,13 @@ export class QueryBatcher {
   }
 
   #handleReplies(batch: readonly PendingQuery[], body: Uint8Array): void {
-    const response = decode(replyBatch, body);
+    const response = decodeReplies(body);
     if (typeof response === "string") throw invalidReplyError(response);
-    for (const [position, call] of batch.entries()) {
-      const encoded = response.replies[position] ?? null;
-      if (encoded === null || !this.#pending.delete(call)) continue;
-      const reply = decode(replySchema, encoded);
-      if (typeof reply === "string") call.reject(invalidReplyError(reply));
-      else if (reply.type === "error") call.reject(replyError(reply));
+    let position = 0;
+    for (const call of batch) {
+      const reply = response.replies[position++] ?? null;
+      if (reply === null || !this.#pending.delete(call)) continue;
+      if (reply.type === "error") call.reject(replyError(reply));
       else if (reply.type !== call.replyType) call.reject(invalidReplyError("unexpected type"));
       else call.resolve({ reply, storeId: response.storeId });
     }

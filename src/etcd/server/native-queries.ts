@@ -1,6 +1,5 @@
 /** Replies to the queries of `client.kv`, from the same store that serves etcd's API. */
 
-import { decode, encode } from "../../base/schema.ts";
 import { isRaftError } from "../../index.ts";
 import { decodeCommand, EMPTY_RANGE, isOriginalCommand } from "../../protocol/kv/commands.ts";
 import {
@@ -15,11 +14,9 @@ import {
   ANY_STORE,
   BATCH_BYTES,
   type StoreQuery,
-  queryBatch,
   type StoreReply,
-  reply as replySchema,
-  replyBatch,
 } from "../../protocol/kv/queries.ts";
+import { decodeQueries, encodeReplies } from "../../protocol/kv/query-codec.ts";
 import { isReadOnlyTxn, validateRange, validateTxn } from "../../protocol/kv/validation.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { sizeOf } from "../store/key-space.ts";
@@ -68,36 +65,39 @@ export class NativeQueries {
 
   /** Returns the body of the response to the untrusted body of a request. */
   async handleBatch(body: Uint8Array): Promise<Uint8Array | null> {
-    const queries = decode(queryBatch, body);
+    const queries = decodeQueries(body);
     if (typeof queries === "string") return null;
-    const records = queries.map((query) => this.#startTiming(query));
+    const record = this.#startTiming(queries);
     try {
       const evaluate = await this.#prepare(queries.filter((query) => this.#isForThisStore(query)));
       const storeId = this.#deps.replica.id;
-      let bytes = 0;
-      const replies = queries.map((query, position) => {
+      return encodeReplies(storeId, queries, (query) => {
         // If the client knows a newer store, this server has yet to notice the deletion of its own.
-        if (bytes >= BATCH_BYTES || query.storeId > storeId) return null;
+        if (query.storeId > storeId) return null;
         const reply = this.#isForThisStore(query) ? evaluate(query) : this.#error("storeReplaced");
         this.#deps.onProgress?.();
-        records[position]?.(failureOf(reply));
-        if (reply === null) return null;
-        const encoded = encode(replySchema, reply);
-        bytes += encoded.length;
-        return encoded;
+        record(query, failureOf(reply));
+        return reply;
       });
-      return bytes === 0 ? null : encode(replyBatch, { storeId, replies });
     } catch (error) {
       if (!isRaftError(error)) throw error;
-      for (const record of records) record?.(GRPC_STATUS.unavailable);
+      for (const query of queries) record(query, GRPC_STATUS.unavailable);
       return null;
     }
   }
 
-  /** Returns null for the poll of a watch and a further page of a result, which are no requests. */
-  #startTiming(query: StoreQuery): RecordResult | null {
-    if (query.type === "watch" || (query.type === "result" && query.skip > 0)) return null;
-    return this.#deps.meter.start("native", METHOD_LABELS[query.type]);
+  /** Starts to time a batch, and returns the function that records the end of each query. */
+  #startTiming(
+    queries: readonly StoreQuery[],
+  ): (query: StoreQuery, failure: GrpcStatus | null) => void {
+    const records = new Map<StoreQuery["type"], RecordResult>();
+    // The poll of a watch and a further page of a result do not count as requests.
+    for (const { type } of queries)
+      if (type !== "watch" && !records.has(type))
+        records.set(type, this.#deps.meter.start("native", METHOD_LABELS[type]));
+    return (query, failure) => {
+      if (query.type !== "result" || query.skip === 0) records.get(query.type)?.(failure);
+    };
   }
 
   #isForThisStore({ storeId }: StoreQuery): boolean {

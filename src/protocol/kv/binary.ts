@@ -1,5 +1,5 @@
 /**
- * Writes and reads the integers and byte arrays of which commands and snapshots consist.
+ * Writes and reads the integers and byte arrays of which commands, queries and snapshots consist.
  * etcd/store/README.md describes the encoding.
  */
 
@@ -32,6 +32,11 @@ export class BinaryWriter {
       byte = rest & 0x7f;
     }
     this.#buffer[this.#length++] = byte;
+  }
+
+  /** Writes 1 for true and 0 for false. */
+  boolean(value: boolean): void {
+    this.integer(value ? 1 : 0);
   }
 
   /** Writes a signed 64-bit integer. */
@@ -116,6 +121,25 @@ export class BinaryReader {
     }
     if (!Number.isSafeInteger(magnitude)) throw new RangeError("an integer is too large");
     return first & NEGATIVE ? -magnitude : magnitude;
+  }
+
+  /** Reads a safe integer that must not be negative. */
+  unsigned(): number {
+    const value = this.integer();
+    if (value < 0) throw new RangeError("an integer is negative");
+    return value;
+  }
+
+  /** Reads an integer, and reports whether it differs from 0. */
+  boolean(): boolean {
+    return this.integer() !== 0;
+  }
+
+  /** Reads a count, and then that many items. */
+  list<Item>(readItem: (reader: BinaryReader) => Item): Item[] {
+    const items: Item[] = [];
+    for (let count = this.integer(); count > 0; count--) items.push(readItem(this));
+    return items;
   }
 
   /** Reads a signed 64-bit integer. */

@@ -381,16 +381,10 @@ function writeTxn(writer: BinaryWriter, { compare, success, failure }: TxnReques
 
 function readTxn(reader: BinaryReader): TxnRequest {
   return {
-    compare: readList(reader, () => COMPARE.read(reader)),
-    success: readList(reader, readOperation),
-    failure: readList(reader, readOperation),
+    compare: reader.list(() => COMPARE.read(reader)),
+    success: reader.list(readOperation),
+    failure: reader.list(readOperation),
   };
-}
-
-function readList<Item>(reader: BinaryReader, readItem: (reader: BinaryReader) => Item): Item[] {
-  const items: Item[] = [];
-  for (let count = reader.integer(); count > 0; count--) items.push(readItem(reader));
-  return items;
 }
 
 function writeOperation(writer: BinaryWriter, operation: RequestOp): void {

@@ -11,7 +11,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
-import { decode, encode, list, type Schema } from "../../../src/base/schema.ts";
+import { decode, encode, type Schema } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import {
@@ -23,7 +23,13 @@ import {
 } from "../../../src/protocol/control-command.ts";
 import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
 import type { WireFrame } from "../../../src/protocol/frames.ts";
-import { queryBatch, reply, replyBatch } from "../../../src/protocol/kv/queries.ts";
+import type { StoreQuery, StoreReply } from "../../../src/protocol/kv/queries.ts";
+import {
+  decodeQueries,
+  decodeReplies,
+  encodeQueries,
+  encodeReplies,
+} from "../../../src/protocol/kv/query-codec.ts";
 import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
 import {
   encodePayloads,
@@ -319,6 +325,15 @@ function schemaSample<T>(name: string, schema: Schema<T>, value: NoInfer<T>): Sa
   return { name, value, written: encode(schema, value), read: (input) => decode(schema, input) };
 }
 
+function queriesSample(value: readonly StoreQuery[]): Sample {
+  return { name: "store queries", value, written: encodeQueries(value), read: decodeQueries };
+}
+
+function repliesSample(storeId: number, replies: readonly (StoreReply | null)[]): Sample {
+  const written = encodeReplies(storeId, replies, (reply) => reply)!;
+  return { name: "store replies", value: { storeId, replies }, written, read: decodeReplies };
+}
+
 function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample {
   const written = encodeSegmentHeader(header);
   const value = { ...header, headerBytes: written.length };
@@ -418,21 +433,23 @@ const samples: readonly Sample[] = [
   }),
   ...versionRequests.map(requestSample),
   ...responses.filter(({ type }) => type === "store").map(responseSample),
-  schemaSample("store queries", queryBatch, [
+  queriesSample([
     { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
     { type: "txn", storeId: 9, command: bytes },
     { type: "lease", storeId: 9, id: -(2n ** 62n) },
     { type: "result", storeId: 9, index, skip: 3 },
     { type: "watch", ...keyRange, from: 4, skip: 3 },
     { type: "snapshot", storeId: 9 },
+    { type: "quota", storeId: 0 },
   ]),
-  schemaSample("store reply batch", replyBatch, { storeId: 9, replies: [bytes, null] }),
-  schemaSample("store replies", list(reply, 5), [
+  repliesSample(9, [
+    null,
     { type: "error", name: "compacted", revision: 5, oldestRevision: 4 },
     { type: "range", revision: 5, count: 300, kvs },
     { type: "result", revision: 5, succeeded: true, operations: [{ count: 2, kvCount: 1 }], kvs },
     { type: "lease", id: 7n, ttl: 2, remainingMs: 300 },
     { type: "events", kvs, from: 4, skip: 3 },
+    { type: "quota", isUpgraded: true, quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
   ]),
 ];
 

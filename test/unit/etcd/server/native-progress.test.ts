@@ -1,14 +1,13 @@
 /** Tests that a store service which is busy with the reads of `client.kv` does not look hung. */
 
 import { describe, expect, it, vi } from "vitest";
-import { encode } from "../../../../src/base/schema.ts";
 import {
   NativeQueries,
   type NativeQueriesDependencies,
 } from "../../../../src/etcd/server/native-queries.ts";
 import type { StoreReplica } from "../../../../src/etcd/server/replica.ts";
 import type { Store } from "../../../../src/etcd/store/store.ts";
-import { queryBatch } from "../../../../src/protocol/kv/queries.ts";
+import { encodeQueries } from "../../../../src/protocol/kv/query-codec.ts";
 import { stub } from "../../../support/stub.ts";
 
 describe("NativeQueries", () => {
@@ -23,7 +22,7 @@ describe("NativeQueries", () => {
       onProgress,
     });
     const query = { type: "lease", storeId: 2, id: 1n } as const;
-    await new NativeQueries(deps).handleBatch(encode(queryBatch, [query, query]));
+    await new NativeQueries(deps).handleBatch(encodeQueries([query, query]));
     expect(onProgress).toHaveBeenCalledTimes(2);
   });
 });
