@@ -297,19 +297,41 @@ export function readPrefix(bytes: Uint8Array, from: number, to: number): Payload
   };
 }
 
-/** The offset of the type in MessagePack's ext 8, ext 16 and ext 32, by their first byte. */
-const EXTENSION_TYPE_OFFSETS = new Map([
-  [0xc7, 2],
-  [0xc8, 3],
-  [0xc9, 5],
-]);
+/** The first byte of MessagePack's ext 8. The next two values are ext 16 and ext 32. */
+const EXT_8 = 0xc7;
 /** The extension type of msgpackr for typed arrays, and the code that follows it. */
 const TYPED_ARRAY = 0x74;
 const UINT8_ARRAY = 1;
 
+/** Encodes a `Uint8Array` exactly as msgpackr does, in a new buffer. */
+export function encodeByteArray(content: Uint8Array): Uint8Array {
+  const length = content.length + 1;
+  const width = length < 0x100 ? 1 : length < 0x1_0000 ? 2 : 4;
+  const bytes = Buffer.allocUnsafe(2 + width + length);
+  bytes[0] = EXT_8 + (width >> 1);
+  for (let i = 1; i <= width; i++) bytes[i] = length >>> (8 * (width - i));
+  bytes[width + 1] = TYPED_ARRAY;
+  bytes[width + 2] = UINT8_ARRAY;
+  bytes.set(content, width + 3);
+  return bytes;
+}
+
 /** Returns the content of a `Uint8Array` that the library has encoded, or null for other values. */
 export function byteArrayIn(value: Uint8Array): Uint8Array | null {
-  const at = EXTENSION_TYPE_OFFSETS.get(value[0] ?? 0);
-  if (at === undefined || value[at] !== TYPED_ARRAY || value[at + 1] !== UINT8_ARRAY) return null;
-  return value.subarray(at + 2);
+  const start = byteArrayStart(value, 0, value.length);
+  return start === null ? null : value.subarray(start);
+}
+
+/**
+ * Returns the offset of the content of the `Uint8Array` that is encoded between the offsets `from`
+ * and `to`, or null if these bytes are anything else.
+ */
+export function byteArrayStart(bytes: Uint8Array, from: number, to: number): number | null {
+  const first = bytes[from] ?? 0;
+  if (first < EXT_8 || first > EXT_8 + 2) return null;
+  const typeOffset = from + 1 + (1 << (first - EXT_8));
+  if (bytes[typeOffset] !== TYPED_ARRAY || bytes[typeOffset + 1] !== UINT8_ARRAY) return null;
+  let length = 0;
+  for (let i = from + 1; i < typeOffset; i++) length = length * 0x100 + bytes[i]!;
+  return length > 0 && typeOffset + 1 + length === to ? typeOffset + 2 : null;
 }

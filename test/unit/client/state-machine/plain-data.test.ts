@@ -208,3 +208,21 @@ describe("the encoder's memory", () => {
     await expect.poll(countSurvivors, { timeout: 30_000 }).toBeLessThan(100);
   });
 });
+
+describe("a value that is just a Uint8Array", () => {
+  it.each([0, 1, 254, 255, 65_534, 65_535])("has msgpackr's encoding with %i bytes", (length) => {
+    const value = Uint8Array.from({ length }, (_, at) => at);
+    // An item of an array goes through msgpackr, and follows a header of one byte.
+    const bytes = new Uint8Array(encodeValue("value", [value]));
+    expect(Buffer.compare(encodeValue("value", value), bytes.subarray(1))).toBe(0);
+    const decoded = decodeValue(bytes, 1) as Uint8Array;
+    bytes.fill(0xff);
+    expect(Buffer.compare(decoded, value)).toBe(0);
+  });
+
+  it("is rejected if a byte is missing or extra", () => {
+    const bytes = Uint8Array.of(...encodeValue("value", new Uint8Array(3)), 0);
+    for (const end of [bytes.length - 2, bytes.length])
+      expect(() => decodeValue(bytes, 0, end)).toThrow(/end of/i);
+  });
+});
