@@ -3,6 +3,7 @@
  * asks any server for its result. Every server computes the same results.
  */
 
+import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { StoreResult } from "../../protocol/kv/commands.ts";
@@ -37,7 +38,7 @@ export class RecentResults {
     this.#clock = clock;
   }
 
-  /** Records the result of the command at `index`. */
+  /** Records the result of the command at `index`, which must exceed all earlier indexes. */
   add(index: LogIndex, result: StoreResult): void {
     const recent = toRecentResult(result);
     const hasKeys = typeof recent === "object" && recent.type === "result" && recent.kvs.length > 0;
@@ -68,8 +69,8 @@ export class RecentResults {
 
 /** Two generations of results. When the newer one is full, the older one is dropped. */
 class Generations {
-  #newer = new Map<LogIndex, RecentResult>();
-  #older = new Map<LogIndex, RecentResult>();
+  #newer = new Generation();
+  #older = new Generation();
   #newerBytes = 0;
   /** The versions that `#newerBytes` includes. Results share a version, so it counts only once. */
   readonly #counted = new Set<KeyValue>();
@@ -77,11 +78,11 @@ class Generations {
   add(index: LogIndex, result: RecentResult): void {
     if (this.#newer.size >= GENERATION_RESULTS || this.#newerBytes >= GENERATION_BYTES) {
       this.#older = this.#newer;
-      this.#newer = new Map();
+      this.#newer = new Generation();
       this.#newerBytes = 0;
       this.#counted.clear();
     }
-    this.#newer.set(index, result);
+    this.#newer.add(index, result);
     if (typeof result !== "object") return;
     this.#newerBytes += REPLY_BYTES;
     if (result.type === "lease") return;
@@ -94,6 +95,26 @@ class Generations {
 
   get(index: LogIndex): RecentResult | undefined {
     return this.#newer.get(index) ?? this.#older.get(index);
+  }
+}
+
+/** Results in log order. Every server adds every result, and lists do that faster than a `Map`. */
+class Generation {
+  readonly #indexes: LogIndex[] = [];
+  readonly #results: RecentResult[] = [];
+
+  get size(): number {
+    return this.#indexes.length;
+  }
+
+  add(index: LogIndex, result: RecentResult): void {
+    this.#indexes.push(index);
+    this.#results.push(result);
+  }
+
+  get(index: LogIndex): RecentResult | undefined {
+    const position = partitionPoint(this.#indexes, (other) => other < index);
+    return this.#indexes[position] === index ? this.#results[position] : undefined;
   }
 }
 

@@ -100,15 +100,15 @@ export class KeySpace {
     return this.#historyBytes;
   }
 
-  /** Returns the current version of a key, or null if the key does not exist. */
-  get(name: KeyString): KeyValue | null {
-    return this.#index.get(name)?.current ?? null;
+  /** Returns a key's version now or at a retained revision, or null if the key does not exist. */
+  get(name: KeyString, revision = Infinity): KeyValue | null {
+    return this.#index.get(name)?.at(revision) ?? null;
   }
 
   /** Iterates over the keys in a range as they were at a retained revision, in key order. */
   *scan(range: KeyRange, revision = this.#revision, isDescending = false): Generator<KeyValue> {
     if (range.rangeEnd.length === 0) {
-      const kv = this.#index.get(toKeyString(range.key))?.at(revision) ?? null;
+      const kv = this.get(toKeyString(range.key), revision);
       if (kv !== null) yield kv;
       return;
     }

@@ -10,7 +10,7 @@ import {
   SORT_TARGET,
 } from "../../protocol/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
-import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
+import { compareBytes, NO_BYTES, toKeyString } from "../../protocol/kv/keys.ts";
 
 /** The number of keys that one step of a range examines. */
 export const STEP_KEYS = 2_048;
@@ -35,6 +35,11 @@ const COMPARATORS: Readonly<Record<number, (a: KeyValue, b: KeyValue) => number>
 export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResponse, "header"> {
   const revision = request.revision > 0 ? request.revision : keys.revision;
   if (request.countOnly) return { kvs: [], more: false, count: keys.count(request, revision) };
+  // Most requests read one key, which needs no order, no limit and no steps.
+  if (request.rangeEnd.length === 0 && !request.keysOnly && !hasFilter(request)) {
+    const kv = keys.get(toKeyString(request.key), revision);
+    return { kvs: kv === null ? [] : [kv], more: false, count: kv === null ? 0 : 1 };
+  }
   const { kvs, more } = runToCompletion(selectKeys(keys, request, revision))!;
   return {
     kvs,

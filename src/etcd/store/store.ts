@@ -452,7 +452,8 @@ export class Store {
   }
 
   #range(request: RangeRequest): RangeResponse {
-    return { header: this.#header(), ...readRange(this.#keys, request) };
+    const { kvs, more, count } = readRange(this.#keys, request);
+    return { header: this.#header(), kvs, more, count };
   }
 
   #put(request: PutRequest): PutResponse {

@@ -134,11 +134,12 @@ class MessageCodec<Message extends Record<keyof Message, FieldValue>> {
 
   write(writer: BinaryWriter, message: Message): void {
     let mask = 0;
-    for (const [bit, name] of this.#names.entries()) if (isSet(message[name])) mask |= 1 << bit;
+    for (let bit = 0; bit < this.#names.length; bit++)
+      if (isSet(message[this.#names[bit]!])) mask |= 1 << bit;
     writer.integer(mask);
-    for (const name of this.#names) {
-      const value: FieldValue = message[name];
-      if (!isSet(value)) continue;
+    for (let bit = 0; 1 << bit <= mask; bit++) {
+      if ((mask & (1 << bit)) === 0) continue;
+      const value: FieldValue = message[this.#names[bit]!];
       if (typeof value === "object") writer.bytes(value);
       else if (typeof value === "number") writer.integer(value);
       else if (typeof value === "bigint") writer.leaseId(value);
@@ -149,8 +150,9 @@ class MessageCodec<Message extends Record<keyof Message, FieldValue>> {
     const mask = reader.integer();
     if (mask < 0 || mask >= 1 << this.#names.length) throw new RangeError("a field is unknown");
     const message: Record<keyof Message, FieldValue> = { ...this.#zero };
-    for (const [bit, name] of this.#names.entries()) {
+    for (let bit = 0; 1 << bit <= mask; bit++) {
       if ((mask & (1 << bit)) === 0) continue;
+      const name = this.#names[bit]!;
       const zero = message[name];
       if (typeof zero === "object") message[name] = reader.bytes();
       else if (typeof zero === "number") message[name] = reader.integer();
