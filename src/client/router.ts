@@ -12,6 +12,8 @@ import type { LeaderTracker, NodeFilter } from "./leader-tracker.ts";
 /** After this many attempts without a response, a call alternates between sending to the leader
  *  directly and asking another node to forward the request. */
 const MAX_DIRECT_ATTEMPTS = 3;
+/** The time for which reads of the store start at another node after the leader has failed one. */
+const AVOID_LEADER_MS = 5_000;
 
 /** The next hop of a request. */
 export interface RequestRoute {
@@ -27,6 +29,8 @@ export class Router {
   preferredNode: NodeConnection | null = null;
   readonly #tracker: LeaderTracker;
   readonly #detector: FailureDetector;
+  /** The time at which a read of the store last had to move on from the leader. */
+  #leaderFailedMs: MonotonicMs = -Infinity;
 
   constructor(tracker: LeaderTracker, detector: FailureDetector) {
     this.#tracker = tracker;
@@ -40,17 +44,40 @@ export class Router {
     const isEligible = this.#eligibleNodes(call, nowMs);
     const to =
       target === "any"
-        ? this.#chooseAnyNode(call, isEligible)
+        ? this.#chooseAnyNode(call, isEligible, nowMs)
         : this.#tracker.connection(target, isEligible);
     return to === undefined ? null : { to, hops: 0 };
   }
 
-  /** Starts with the preferred node, and moves to the next node after each failed attempt. */
-  #chooseAnyNode(call: Call, isEligible: NodeFilter | undefined): NodeConnection | undefined {
+  /**
+   * Starts with the preferred node, and moves to the next node after each failed attempt. A read of
+   * the store starts with the leader instead, which needs no round trip to obtain a read index.
+   */
+  #chooseAnyNode(
+    call: Call,
+    isEligible: NodeFilter | undefined,
+    nowMs: MonotonicMs,
+  ): NodeConnection | undefined {
     const nodes = this.#tracker.nodes(isEligible);
-    const preferredPosition = nodes.findIndex((node) => node === this.preferredNode);
-    const position = Math.max(0, preferredPosition) + call.rejections + call.unansweredAttempts;
+    const failures = call.rejections + call.unansweredAttempts;
+    let first = -1;
+    if (this.#prefersLeader(call)) {
+      const leaderId = this.#tracker.leader?.id;
+      first = nodes.findIndex(
+        (node) =>
+          node.remote.identity.id === leaderId && this.#detector.isAvailable(node, call.startedMs),
+      );
+      if (failures > 0 && call.startedMs > this.#leaderFailedMs) this.#leaderFailedMs = nowMs;
+    }
+    if (first < 0) first = nodes.findIndex((node) => node === this.preferredNode);
+    const position = Math.max(0, first) + failures;
     return nodes[position % Math.max(1, nodes.length)];
+  }
+
+  #prefersLeader({ request, startedMs }: Call): boolean {
+    if (request.type !== "store" || !request.needsReadIndex) return false;
+    // A call from before the failure keeps its order of nodes, so that it tries each in turn.
+    return startedMs <= this.#leaderFailedMs || startedMs > this.#leaderFailedMs + AVOID_LEADER_MS;
   }
 
   /** Routes directly to the leader if it responds, and otherwise through a node that forwards. */

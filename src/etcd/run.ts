@@ -8,6 +8,7 @@
  *                                stops)                     restore or recovery)
  */
 
+import type { LogIndex } from "../base/types.ts";
 import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { memoryLimitBytes } from "../os/memory.ts";
@@ -145,12 +146,12 @@ export class StoreService implements Service {
     return { ...common, state: server.hasLeader ? "serving" : "waiting", problem: null };
   }
 
-  async call(body: Uint8Array): Promise<Uint8Array | null> {
+  async call(body: Uint8Array, readIndex: LogIndex | null = null): Promise<Uint8Array | null> {
     this.#nodeClusterId ??= await this.#options.clusterIdOfNode();
     // The node's clients must not get the keys of another cluster. This service may have moved to a
     // successor, or may have found a cluster of the same name before its node joined one.
     if (this.#server === null || this.#client?.clusterId !== this.#nodeClusterId) return null;
-    return this.#server.handleNative(body).catch((error: unknown) => {
+    return this.#server.handleNative(body, readIndex).catch((error: unknown) => {
       this.#options.onEvent({ type: "internal error", error });
       return null;
     });

@@ -219,7 +219,7 @@ export class RequestRouter {
     if (request.type === "sessions")
       return replica.reads.handleSessionsRequest(respond, nowMs, from);
     if (request.type === "store")
-      return this.#deps.storeRelay.handleRequest(replica, request.body, respond, nowMs, from);
+      return this.#deps.storeRelay.handleRequest(replica, request, respond, nowMs, from);
     const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
     if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     const refusal =

@@ -1,6 +1,7 @@
 /** Relays the queries of `client.kv` to this node's store service, without decoding them. */
 
-import type { MonotonicMs } from "../base/types.ts";
+import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import type { Request } from "../protocol/requests.ts";
 import { reservedIdOf } from "../protocol/state-machines.ts";
 import type { Connection } from "../transport/types.ts";
 import type { Replica } from "./replica/replica.ts";
@@ -10,6 +11,8 @@ import type { NodeServices } from "./types.ts";
 
 const NO_SERVICES = "a node that a program has started with startNode does not serve the store";
 const NOT_SERVING = "the store service is starting, loading, overloaded or down";
+/** The limit on the total size of the requests that wait for a read index. */
+const MAX_HELD_BYTES = 4 << 20;
 
 /** Reports whether the table of state machines has the store, as far as it is committed here. */
 export function hasStore({ core, log }: Pick<Replica, "core" | "log">): boolean {
@@ -20,6 +23,7 @@ export function hasStore({ core, log }: Pick<Replica, "core" | "log">): boolean 
 export class StoreRelay {
   readonly #services: Pick<NodeServices, "callStore"> | undefined;
   readonly #scheduler: Pick<LoopScheduler, "schedule">;
+  #heldBytes = 0;
 
   constructor(
     services: Pick<NodeServices, "callStore"> | undefined,
@@ -32,12 +36,13 @@ export class StoreRelay {
   /** Calls `respond` at most once. `body` needs to be valid only during this call. */
   handleRequest(
     replica: Pick<Replica, "core" | "log" | "reads">,
-    body: Uint8Array,
+    { body, needsReadIndex }: Extract<Request, { type: "store" }>,
     respond: Respond,
     nowMs: MonotonicMs,
     from: Connection,
   ): void {
-    if (this.#services === undefined) return respond(rejection("busy", NO_SERVICES));
+    const services = this.#services;
+    if (services === undefined) return respond(rejection("busy", NO_SERVICES));
     if (!hasStore(replica)) {
       // A missing store reads as empty, so this node must first prove that it does not merely lag.
       const confirm = () =>
@@ -46,9 +51,22 @@ export class StoreRelay {
           : ({ type: "store", body: null } as const);
       return replica.reads.respondWhenCurrent(confirm, respond, nowMs, from);
     }
-    this.#services.callStore(new Uint8Array(body), (replies) => {
-      respond(replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies });
-      this.#scheduler.schedule();
-    });
+    const queries = new Uint8Array(body);
+    const relay = (readIndex: LogIndex | null): void =>
+      services.callStore(queries, readIndex, (replies) => {
+        respond(
+          replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies },
+        );
+        this.#scheduler.schedule();
+      });
+    const canHold = this.#heldBytes + queries.length <= MAX_HELD_BYTES;
+    if (!needsReadIndex || replica.core.role !== "leader" || !canHold) return relay(null);
+    // Confirm the read index first (thesis §6.4), or else the service would ask this node for it.
+    this.#heldBytes += queries.length;
+    const onConfirmed: Respond = (response) => {
+      this.#heldBytes -= queries.length;
+      relay(response.type === "readIndex" ? response.index : null);
+    };
+    replica.reads.handleRequest(null, onConfirmed, nowMs, from);
   }
 }

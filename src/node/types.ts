@@ -79,8 +79,14 @@ export interface NodeServices {
    * Passes the body of a `store` request to the store service, and calls `respond` at most once:
    * with the body of the response, or with null if the service cannot serve it. The response to a
    * watch or a snapshot can take seconds.
+   *
+   * @param readIndex - A commit index that a quorum confirmed after the request arrived, or null.
    */
-  callStore(body: Uint8Array, respond: (body: Uint8Array | null) => void): void;
+  callStore(
+    body: Uint8Array,
+    readIndex: LogIndex | null,
+    respond: (body: Uint8Array | null) => void,
+  ): void;
 }
 
 /**

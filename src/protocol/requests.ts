@@ -194,9 +194,10 @@ export const requests = variants({
   upgradeStateMachine: [22, { id: stateMachineId, version: stateMachineVersion }],
   /**
    * Carries queries (kv/queries.ts) to the receiving node's store service. `waitMs` is the time for
-   * which the client expects the service to hold them.
+   * which the client expects the service to hold them. `needsReadIndex` says that they include a
+   * linearizable read. It only saves time, because a service that gets no read index asks for one.
    */
-  store: [23, { waitMs: uint, body: bytes(MAX_STORE_BODY_BYTES) }],
+  store: [23, { waitMs: uint, body: bytes(MAX_STORE_BODY_BYTES), needsReadIndex: bool }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

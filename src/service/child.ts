@@ -65,7 +65,7 @@ export class ParentLink implements ParentInfo {
     this.#clock = clock;
     this.#pipe = new Pipe<ServiceMethods, ParentMethods>(process.stdin, process.stdout, {
       probe: () => this.#service?.status() ?? null,
-      call: (body) => this.#service?.call?.(body) ?? null,
+      call: (body, readIndex) => this.#service?.call?.(body, readIndex) ?? null,
     });
     this.closed = this.#pipe.closed;
   }

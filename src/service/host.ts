@@ -1,6 +1,7 @@
 /** Keeps one service of `raft up` running for as long as it is needed, and reports its state. */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
+import type { LogIndex } from "../base/types.ts";
 import { messageOf } from "../base/text.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { ServiceReport } from "../protocol/status-report.ts";
@@ -79,9 +80,9 @@ export class ServiceHost {
   }
 
   /** See {@link ServiceProcess.call}. */
-  call(body: Uint8Array): Promise<Uint8Array | null> {
+  call(body: Uint8Array, readIndex: LogIndex | null = null): Promise<Uint8Array | null> {
     if (this.#period === null) this.#checkDemand();
-    return this.#process?.call(body) ?? Promise.resolve(null);
+    return this.#process?.call(body, readIndex) ?? Promise.resolve(null);
   }
 
   /** Returns the statistics of the current process as of its last probe, if it keeps any. */

@@ -6,6 +6,7 @@
 
 import type { Readable, Writable } from "node:stream";
 import { deserialize, serialize } from "node:v8";
+import type { LogIndex } from "../base/types.ts";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;
@@ -15,7 +16,10 @@ const MAX_UNSENT_BYTES = 64 << 20;
 /** The requests that a service handles. */
 export type ServiceMethods = {
   readonly probe: () => ServiceStatus | null;
-  readonly call: (body: Uint8Array) => Promise<Uint8Array | null> | null;
+  readonly call: (
+    body: Uint8Array,
+    readIndex: LogIndex | null,
+  ) => Promise<Uint8Array | null> | null;
 };
 
 /** The requests that `raft up` handles. */
@@ -30,10 +34,10 @@ export type ParentMethods = {
   readonly describeNode: (withMetrics: boolean) => unknown;
 };
 
-type Methods = Readonly<Record<string, (argument: never) => unknown>>;
+type Methods = Readonly<Record<string, (...args: never[]) => unknown>>;
 
 /** A request, or the response to the request with the same ID if the method is null. */
-type Message = readonly [id: number, method: string | null, value: unknown];
+type Message = readonly [id: number, method: string | null, ...values: unknown[]];
 
 /** One end of a pipe. It never blocks. The caller must limit its pending requests. */
 export class Pipe<Local extends Methods, Remote extends Methods> {
@@ -69,24 +73,22 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   /** Calls a method of the other process. Resolves with null if the pipe closes first. */
   request<Name extends keyof Remote & string>(
     method: Name,
-    ...[argument]: Parameters<Remote[Name]>
+    ...args: Parameters<Remote[Name]>
   ): Promise<Awaited<ReturnType<Remote[Name]>> | null> {
     if (this.#isClosed || this.#output.writableEnded) return Promise.resolve(null);
     return new Promise((resolve) => {
       const id = this.#nextId++;
       this.#pending.set(id, resolve);
-      this.#send([id, method, argument]);
+      this.#send([id, method, ...args]);
     });
   }
 
-  #send([id, method, value]: Message): void {
+  #send(message: Message): void {
     if (this.#output.writableEnded) return;
     // The clone of a view would include the whole buffer behind it.
-    const body = serialize([
-      id,
-      method,
-      value instanceof Uint8Array ? new Uint8Array(value) : value,
-    ]);
+    const body = serialize(
+      message.map((item) => (item instanceof Uint8Array ? new Uint8Array(item) : item)),
+    );
     const length = Buffer.alloc(LENGTH_BYTES);
     length.writeUInt32LE(body.length);
     this.#unsentBytes += body.length;
@@ -110,13 +112,13 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     for (const message of messages) void this.#handleMessage(message);
   }
 
-  async #handleMessage([id, method, value]: Message): Promise<void> {
+  async #handleMessage([id, method, ...values]: Message): Promise<void> {
     if (method === null) {
-      this.#pending.get(id)?.(value as never);
+      this.#pending.get(id)?.(values[0] as never);
       this.#pending.delete(id);
       return;
     }
-    const result = await this.#methods[method]!(value as never);
+    const result = await this.#methods[method]!(...(values as never[]));
     const isFull = result instanceof Uint8Array && this.#unsentBytes >= MAX_UNSENT_BYTES;
     this.#send([id, null, isFull ? null : result]);
   }

@@ -2,6 +2,7 @@
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { createInterface } from "node:readline";
+import type { LogIndex } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { processActivity } from "../os/process.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
@@ -80,14 +81,14 @@ export class ServiceProcess {
    * Relays a request. Resolves with null if the service cannot take it, or exits before it
    * responds. `body` is borrowed only until this method returns.
    */
-  async call(body: Uint8Array): Promise<Uint8Array | null> {
+  async call(body: Uint8Array, readIndex: LogIndex | null): Promise<Uint8Array | null> {
     const { length } = body;
     const isFull =
       this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES;
     if (isFull || this.#status === null || this.isUnresponsive) return null;
     this.#pendingCalls++;
     this.#pendingBytes += length;
-    const response = await this.#pipe.request("call", body);
+    const response = await this.#pipe.request("call", body, readIndex);
     this.#pendingCalls--;
     this.#pendingBytes -= length;
     return response;

@@ -1,5 +1,6 @@
 /** Defines the interface that the store, the HTTP gateway and the server of the page implement. */
 
+import type { LogIndex } from "../base/types.ts";
 import type { ServiceReport, StoreRequestStats } from "../protocol/status-report.ts";
 
 /** The part of its report that a service knows itself. */
@@ -14,8 +15,12 @@ export interface Service {
   readonly ended: Promise<unknown>;
   /** Returns the current status. It must be cheap, because every probe calls it. */
   status(): ServiceStatus;
-  /** Handles a request that the node relays. Resolves with null if it cannot be served now. */
-  call?(body: Uint8Array): Promise<Uint8Array | null>;
+  /**
+   * Handles a request that the node relays. Resolves with null if it cannot be served now.
+   *
+   * @param readIndex - A commit index that a quorum confirmed after the request arrived, or null.
+   */
+  call?(body: Uint8Array, readIndex: LogIndex | null): Promise<Uint8Array | null>;
   /** Stops listening, and gives the pending requests up to 1.25 s to finish. */
   close(): Promise<void>;
 }

@@ -368,8 +368,8 @@ export const BUGS: readonly Bug[] = [
     name: "native-read-is-stale",
     description: "A store service replies to a read of client.kv without asking the leader.",
     file: "src/etcd/server/native-queries.ts",
-    find: "await catchUp(replica, CATCH_UP_TIMEOUT_MS);",
-    replace: "void catchUp;",
+    find: "stale: isCurrent,",
+    replace: "stale: true,",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {

@@ -60,6 +60,42 @@ describe("a write of client.kv", () => {
 });
 
 describe("a read of client.kv", () => {
+  it("sees a write that the leader's service has missed", async () => {
+    const { sim, kv, services, relayedBy } = await SimulatedKvFixture.start();
+    const leader = sim.scenario.leader()!;
+    await sim.wait(kv.put("a", "old"));
+    sim.isolate(services.get(leader.id)!);
+    await sim.wait(kv.put("a", "new"));
+    relayedBy.length = 0;
+    expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "new" });
+    expect(relayedBy[0]).toBe(leader.id);
+  });
+
+  it("is not served by a leader that cannot confirm its leadership", async () => {
+    const { sim, kv, program, services } = await SimulatedKvFixture.start();
+    const { cluster } = sim.scenario;
+    const leader = sim.scenario.leader()!;
+    await sim.wait(kv.put("a", "1"));
+    const others = [...cluster.machines.values()].filter((machine) => machine !== leader);
+    cluster.partition([leader, services.get(leader.id)!.simClient, program.simClient], others);
+    expect((await sim.failure(kv.get("a"))).isRetryable).toBe(true);
+  });
+
+  it("avoids the leader for a while after its service has failed, and then returns", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv, services, relayedBy } = fixture;
+    const { id } = sim.scenario.leader()!;
+    await sim.wait(kv.put("a", "1"));
+    services.get(id)!.simClient.process.pause();
+    relayedBy.length = 0;
+    for (let i = 0; i < 3; i++) await sim.wait(kv.get("a"));
+    expect(relayedBy.map((each) => each === id)).toEqual([true, false, false, false]);
+    await fixture.startServices([id]);
+    await sim.runFor(5_000);
+    await sim.wait(kv.get("a"));
+    expect(fixture.servingId).toBe(id);
+  });
+
   it("does not report a missing store from a node that lags", async () => {
     const fixture = await SimulatedKvFixture.withoutStore();
     const { sim, kv, program, etcd } = fixture;

@@ -5,6 +5,7 @@
  */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
+import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
@@ -92,8 +93,12 @@ export class Services implements NodeServices {
     return [...own, ...this.shared];
   }
 
-  callStore(body: Uint8Array, respond: (body: Uint8Array | null) => void): void {
-    void Promise.resolve(this.#hosts.get("store")?.call(body) ?? null).then(respond);
+  callStore(
+    body: Uint8Array,
+    readIndex: LogIndex | null,
+    respond: (body: Uint8Array | null) => void,
+  ): void {
+    void Promise.resolve(this.#hosts.get("store")?.call(body, readIndex) ?? null).then(respond);
   }
 
   /** Lets the services respond to their pending requests, and resolves when they have exited. */

@@ -4,6 +4,7 @@ import type { LogIndex } from "../../base/types.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
+  isLinearizableRead,
   MAX_BATCH_QUERIES,
   type StoreQuery,
   type StoreReply,
@@ -89,7 +90,13 @@ export class QueryBatcher {
     for (const call of batch) call.abandon = abandon;
     const deadlineMs = Math.max(...batch.map(({ limits }) => limits.deadlineMs));
     const queries = batch.map(({ query }) => query);
-    const request = { type: "store", waitMs, body: encodeQueries(queries) } as const;
+    const needsReadIndex = queries.some(isLinearizableRead);
+    const request = {
+      type: "store",
+      waitMs,
+      body: encodeQueries(queries),
+      needsReadIndex,
+    } as const;
     try {
       const { signal } = abandoned;
       const { body } = await this.#rpc.request(request, "any", deadlineMs, { signal });

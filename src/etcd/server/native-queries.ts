@@ -1,5 +1,6 @@
 /** Replies to the queries of `client.kv`, from the same store that serves etcd's API. */
 
+import type { LogIndex } from "../../base/types.ts";
 import { isRaftError } from "../../index.ts";
 import { decodeCommand, EMPTY_RANGE, isOriginalCommand } from "../../protocol/kv/commands.ts";
 import {
@@ -13,6 +14,7 @@ import type { KeyValue } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
+  isLinearizableRead,
   type StoreQuery,
   type StoreReply,
 } from "../../protocol/kv/queries.ts";
@@ -24,7 +26,7 @@ import type { Store } from "../store/store.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
 import type { LeaseTimers } from "./lease-timers.ts";
 import { type RecentResult, type RecentResults, toRecentResult } from "./recent-results.ts";
-import { catchUp, type StoreReplica } from "./replica.ts";
+import type { StoreReplica } from "./replica.ts";
 import type { WatchPolls } from "./watch-polls.ts";
 
 /** The time for which a batch waits for the replica. Its client tries other nodes meanwhile. */
@@ -63,13 +65,21 @@ export class NativeQueries {
     this.#deps = deps;
   }
 
-  /** Returns the body of the response to the untrusted body of a request. */
-  async handleBatch(body: Uint8Array): Promise<Uint8Array | null> {
+  /**
+   * Returns the body of the response to the untrusted body of a request.
+   *
+   * @param readIndex - A commit index that a quorum confirmed after the request arrived, or null.
+   */
+  async handleBatch(
+    body: Uint8Array,
+    readIndex: LogIndex | null = null,
+  ): Promise<Uint8Array | null> {
     const queries = decodeQueries(body);
     if (typeof queries === "string") return null;
     const record = this.#startTiming(queries);
     try {
-      const evaluate = await this.#prepare(queries.filter((query) => this.#isForThisStore(query)));
+      const own = queries.filter((query) => this.#isForThisStore(query));
+      const evaluate = await this.#prepare(own, readIndex);
       const storeId = this.#deps.replica.id;
       return encodeReplies(storeId, queries, (query) => {
         // If the client knows a newer store, this server has yet to notice the deletion of its own.
@@ -107,6 +117,7 @@ export class NativeQueries {
   /** Does all the waiting for a batch, and returns the function that replies to its queries. */
   async #prepare(
     queries: readonly StoreQuery[],
+    readIndex: LogIndex | null,
   ): Promise<(query: StoreQuery) => StoreReply | null> {
     const { replica, results } = this.#deps;
     const only = queries.length === 1 ? queries[0] : undefined;
@@ -115,10 +126,18 @@ export class NativeQueries {
       return () => reply;
     }
     const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
-    if (queries.some(({ type }) => type !== "result")) await catchUp(replica, CATCH_UP_TIMEOUT_MS);
+    if (queries.some(isLinearizableRead)) await this.#catchUp(readIndex);
     else if (lastIndex > replica.appliedIndex)
       await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
     return (query) => this.#evaluate(query);
+  }
+
+  /** Resolves once the replica has every command that was committed before the batch arrived. */
+  #catchUp(readIndex: LogIndex | null): Promise<void> {
+    const { replica } = this.#deps;
+    const isCurrent = readIndex !== null && readIndex <= replica.appliedIndex;
+    // A stale read sends nothing, but still fails if the replica has stopped.
+    return replica.read(() => {}, { stale: isCurrent, timeoutMs: CATCH_UP_TIMEOUT_MS });
   }
 
   #evaluate(query: StoreQuery): StoreReply | null {

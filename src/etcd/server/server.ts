@@ -255,8 +255,11 @@ export class EtcdServer implements EtcdApi {
    *
    * @returns The body of the response, or null if the client must ask another server.
    */
-  async handleNative(body: Uint8Array): Promise<Uint8Array | null> {
-    return this.#isStopped ? null : this.#native.handleBatch(body);
+  async handleNative(
+    body: Uint8Array,
+    readIndex: LogIndex | null = null,
+  ): Promise<Uint8Array | null> {
+    return this.#isStopped ? null : this.#native.handleBatch(body, readIndex);
   }
 
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {

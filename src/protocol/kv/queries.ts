@@ -50,6 +50,11 @@ export type StoreQuery<Type = string> = Extract<
   { type: Type }
 >;
 
+/** Reports whether a query must see every command that was committed before it was sent. */
+export function isLinearizableRead({ type }: StoreQuery): boolean {
+  return type !== "result" && type !== "watch" && type !== "snapshot";
+}
+
 type Reply =
   /** `name` is an `EtcdErrorName`, "storeReplaced", "diskFull" or "invalidQuery". */
   | { type: "error"; name: string; revision: Revision; oldestRevision: Revision }

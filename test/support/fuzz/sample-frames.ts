@@ -199,7 +199,7 @@ export const stateMachineRequests: readonly Request[] = [
 export const versionRequests: readonly Request[] = [
   { type: "upgradeStateMachine", id: 9, version: 300 },
   { type: "deleteStateMachine", id: 9, name: "etcd", isReserved: true },
-  { type: "store", waitMs: 1_000, body: Uint8Array.of(0x91, 0x92, 5, 9) },
+  { type: "store", waitMs: 1_000, body: Uint8Array.of(0x91, 0x92, 5, 9), needsReadIndex: true },
 ];
 
 /** A sample of the list of state machines. */

@@ -16,12 +16,14 @@ export function attachStoreService(
 ): void {
   machine.overrides.services = {
     reports: () => [],
-    callStore(body, respond) {
+    callStore(body, readIndex, respond) {
       const service = findService();
       if (service?.process.alive !== true) return respond(null);
       const { clock } = machine.process!;
       service.process.clock.defer(() => {
-        void service.api.handleNative(body).then((replies) => clock.defer(() => respond(replies)));
+        void service.api
+          .handleNative(body, readIndex)
+          .then((replies) => clock.defer(() => respond(replies)));
       });
     },
   };
