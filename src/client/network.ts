@@ -94,6 +94,7 @@ async function openNetwork(
     // buffer.
     receiveWindowBytes: Math.floor(socket.receiveBufferBytes / 2),
     transmit: (datagram, to, plaintext) => socket.send(datagram, to, plaintext),
+    transmitBatch: socket.sendBatch,
     onHello: (connection, hello) => {
       if (filter.examine(hello)) listener.onConnected(connection);
     },

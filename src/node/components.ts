@@ -113,6 +113,7 @@ function createFoundation(
     pendingRequestBytes: () =>
       receivers().requests.queuedBytes + (replica()?.appends.pendingRequestBytes ?? 0),
     transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
+    transmitBatch: socket.sendBatch,
     onHello: (connection, hello, isNew) =>
       receivers().dispatcher.handleHello(connection, hello, isNew),
     onFrame: (connection, frame, nowMs) =>

@@ -111,6 +111,7 @@ async function openDeferredSocket(
     receiveBufferBytes: socket.receiveBufferBytes,
     queueDrops: () => socket.queueDrops?.() ?? 0,
     send: (datagram, to) => socket.send(datagram, to),
+    sendBatch: (batch, to) => socket.sendBatch?.(batch, to) ?? false,
     close: () => socket.close(),
   };
   return { socket: proxy, unavailablePort: null, listen };

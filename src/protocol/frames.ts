@@ -46,6 +46,7 @@ const linkFrames = {
   peerInfoAck: [10, { sequence: uint }],
   /**
    * Chunk number `index` of a frame of `totalBytes` bytes that was split every `chunkBytes` bytes.
+   * In a run, `bytes` also contains the following chunks.
    */
   chunk: [
     11,

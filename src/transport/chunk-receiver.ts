@@ -5,10 +5,13 @@ import type { MonotonicMs } from "../base/types.ts";
 import { MAX_FRAME_BYTES } from "../protocol/frames.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
 import {
+  ACCEPTS_RUNS_BIT,
+  ALL_CHUNKS,
   type Chunk,
   type ChunkAck,
   FINISHED_STREAM_WINDOW,
   hasBit,
+  isRun,
   MIN_PROBE_WINDOW_BYTES,
   STREAM_TIMEOUT_MS,
   MAX_UNFINISHED_BYTES,
@@ -16,12 +19,8 @@ import {
 } from "./chunks.ts";
 import type { FlowControl, InboundStream } from "./flow-control.ts";
 
-/**
- * The `base` value that acknowledges an entire stream. The receiver uses it for finished streams,
- * whose chunk count it no longer stores.
- */
-const ALL_CHUNKS = 0xffff_ffff;
-
+/** The flags in the acknowledgment of a finished stream. */
+const FLAGS = Uint8Array.of(1 << ACCEPTS_RUNS_BIT);
 const EMPTY = new Uint8Array(0);
 
 /** The state of a frame whose chunks are still arriving. */
@@ -77,7 +76,7 @@ export class ChunkReceiver {
   }
 
   /**
-   * Stores a received chunk.
+   * Stores a received chunk, or a run of chunks.
    *
    * @returns The complete frame if this was its last missing chunk, null if there is nothing to
    *   deliver, or the reason for dropping the chunk. The caller may pass a complete frame to
@@ -91,23 +90,21 @@ export class ChunkReceiver {
     const stream = this.#streams.get(chunk.stream) ?? this.#openStream(chunk, nowMs);
     if (typeof stream === "string") return stream;
     const offset = chunk.index * stream.chunkBytes;
+    const count = Math.max(1, Math.ceil(chunk.bytes.length / stream.chunkBytes));
     if (
       chunk.totalBytes !== stream.totalBytes ||
       chunk.chunkBytes !== stream.chunkBytes ||
       chunk.index >= stream.chunkCount ||
-      chunk.bytes.length !== Math.min(stream.chunkBytes, stream.totalBytes - offset)
+      chunk.bytes.length !== Math.min(count * stream.chunkBytes, stream.totalBytes - offset)
     ) {
       return "chunk inconsistent with its stream";
     }
-    if (!this.#canSkipAck(chunk, stream)) this.#toAcknowledge.add(chunk.stream);
+    if (isRun(chunk) || !this.#canSkipAck(chunk, stream)) this.#toAcknowledge.add(chunk.stream);
     this.#flowControl.handleChunk(stream, nowMs);
     if (stream.bytes.length === 0) return "stream not admitted yet";
-    if (hasBit(stream.received, chunk.index)) return null;
+    if (!markReceived(stream, chunk.index, count)) return null;
     stream.bytes.set(chunk.bytes, offset);
-    stream.received[chunk.index >> 3]! |= 1 << (chunk.index & 7);
-    stream.end = Math.max(stream.end, chunk.index + 1);
-    while (stream.base < stream.end && hasBit(stream.received, stream.base)) stream.base++;
-    if (++stream.receivedCount < stream.chunkCount) return null;
+    if (stream.receivedCount < stream.chunkCount) return null;
     // A missing chunk would expose the previous content of the pooled buffer.
     assert(stream.base === stream.chunkCount, "a reassembled frame lacks a chunk");
     this.#remove(chunk.stream, stream);
@@ -138,7 +135,7 @@ export class ChunkReceiver {
           bits: ackBitmap(stream),
         });
       else if (this.#isFinished(id))
-        emit({ type: "chunkAck", stream: id, base: ALL_CHUNKS, windowBytes: 0, bits: EMPTY });
+        emit({ type: "chunkAck", stream: id, base: ALL_CHUNKS, windowBytes: 0, bits: FLAGS });
     }
     this.#toAcknowledge.clear();
   }
@@ -218,6 +215,19 @@ export class ChunkReceiver {
     for (const old of this.#finished)
       if (old <= this.#highestFinished - FINISHED_STREAM_WINDOW) this.#finished.delete(old);
   }
+}
+
+/** Records the arrival of `count` chunks from index `first` on. Returns true if any is new. */
+function markReceived(stream: Reassembly, first: number, count: number): boolean {
+  const previousCount = stream.receivedCount;
+  for (let index = first; index < first + count; index++) {
+    if (hasBit(stream.received, index)) continue;
+    stream.received[index >> 3]! |= 1 << (index & 7);
+    stream.receivedCount++;
+  }
+  stream.end = Math.max(stream.end, first + count);
+  while (stream.base < stream.end && hasBit(stream.received, stream.base)) stream.base++;
+  return stream.receivedCount > previousCount;
 }
 
 /**

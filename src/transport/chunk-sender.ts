@@ -13,6 +13,8 @@ import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { releaseBuffer } from "./buffer-pool.ts";
 import {
+  ACCEPTS_RUNS_BIT,
+  ALL_CHUNKS,
   type Chunk,
   type ChunkAck,
   FINISHED_STREAM_WINDOW,
@@ -22,6 +24,7 @@ import {
   MAX_UNFINISHED_BYTES,
   MAX_UNFINISHED_STREAMS,
 } from "./chunks.ts";
+import { MAX_FRAGMENTS } from "./fragments.ts";
 
 /**
  * The extra time, as a fraction of the round-trip time, that a chunk may be reordered before it
@@ -55,6 +58,24 @@ const TAIL_PROBE_CHUNKS = 2;
  * because the acknowledgment that grants the window can be lost.
  */
 const WINDOW_PROBE_INTERVAL_MS = 250;
+/**
+ * The fewest chunks in a run. It exceeds the tail probe, so that the acknowledgment of the probe
+ * reveals whether the run was lost.
+ */
+const MIN_RUN_CHUNKS = TAIL_PROBE_CHUNKS + 1;
+/** The size limit of a run. With the headers of its fragments, it must fit into one send. */
+const MAX_RUN_BYTES = 60_000;
+/**
+ * The number of chunks that are sent singly after a loss. A network that loses more than about one
+ * datagram in this many is thus rarely sent a run.
+ */
+const SINGLE_CHUNKS_AFTER_LOSS = 512;
+/**
+ * The lower bound of the retransmission timeout while runs are in use. Nothing has been lost
+ * recently then, so a late acknowledgment most likely means that the receiver is busy, or that the
+ * end of a run is still on its way.
+ */
+const MIN_RUN_TIMEOUT_MS = 10;
 
 const UNSENT = 0;
 /** The state of a chunk that is presumed lost and is waiting for retransmission. */
@@ -136,6 +157,10 @@ export class ChunkSender {
   #sendCount = 0;
   /** The transmission number up to which the chunks of small frames are sent twice. */
   #duplicateUntilSend = 0;
+  /** Whether the receiver has said that it accepts runs. */
+  #acceptsRuns = false;
+  /** The transmission number up to which chunks are sent singly because of a loss. */
+  #singlyUntilSend = 0;
   /** The round-trip time of the most recently sent chunk that has been acknowledged. */
   #rttMs = 0;
 
@@ -283,37 +308,61 @@ export class ChunkSender {
         const index = stream.nextUnsent;
         const state = stream.states[index]!;
         if (state < IN_FLIGHT) {
-          const bytes = chunkAt(stream, index);
+          const bytes = chunkLength(stream, index);
           if (!fitsWindow(bytes, this.#inFlightBytes, this.#congestionWindowBytes)) return;
           if (!fitsWindow(bytes, stream.inFlightBytes, stream.windowBytes)) return;
           // Later streams wait for a low-priority stream, because a follower must receive older
           // records before newer ones.
-          if (stream.isBackground && background++ === backgroundChunks) {
+          if (stream.isBackground && background >= backgroundChunks) {
             this.#hasBackground = true;
             return;
           }
-          this.#setState(stream, index, IN_FLIGHT);
-          stream.sentAtMs[index] = nowMs;
-          stream.sendNumbers[index] = ++this.#sendCount;
+          const count = this.#runLength(stream, index);
+          if (stream.isBackground) background += count;
+          const chunk = this.#takeChunks(stream, index, count, nowMs);
           this.#retransmitAtMs = Math.min(this.#retransmitAtMs, nowMs + timeoutMs);
-          const { id, chunkBytes } = stream;
-          const totalBytes = stream.bytes.length;
-          const chunk = {
-            type: "chunk",
-            stream: id,
-            totalBytes,
-            chunkBytes,
-            index,
-            bytes,
-          } as const;
           emit(chunk);
           const isDuplicated =
-            totalBytes <= MAX_DUPLICATED_FRAME_BYTES && this.#sendCount <= this.#duplicateUntilSend;
+            chunk.totalBytes <= MAX_DUPLICATED_FRAME_BYTES &&
+            this.#sendCount <= this.#duplicateUntilSend;
           if (isDuplicated || state === LOST) duplicates.push(chunk);
         }
         stream.nextUnsent++;
       }
     }
+  }
+
+  /** Whether new chunks are currently sent in runs. */
+  get #usesRuns(): boolean {
+    return this.#acceptsRuns && this.#sendCount >= this.#singlyUntilSend;
+  }
+
+  /** Returns the number of chunks from index `first` on to send as a run, or 1 for no run. */
+  #runLength(stream: OutboundStream, first: number): number {
+    if (!this.#usesRuns) return 1;
+    const maxBytes = Math.min(
+      MAX_RUN_BYTES,
+      this.#congestionWindowBytes - this.#inFlightBytes,
+      stream.windowBytes - stream.inFlightBytes,
+    );
+    const maxCount = Math.min(MAX_FRAGMENTS, Math.floor(maxBytes / stream.chunkBytes));
+    let count = 0;
+    while (count < maxCount && stream.states[first + count] === UNSENT) count++;
+    return count >= MIN_RUN_CHUNKS ? count : 1;
+  }
+
+  /** Marks `count` chunks from index `first` on as sent, and returns the frame that carries
+   *  them. */
+  #takeChunks(stream: OutboundStream, first: number, count: number, nowMs: MonotonicMs): Chunk {
+    for (let index = first; index < first + count; index++) {
+      this.#setState(stream, index, IN_FLIGHT);
+      stream.sentAtMs[index] = nowMs;
+      stream.sendNumbers[index] = ++this.#sendCount;
+    }
+    const { id, chunkBytes } = stream;
+    const totalBytes = stream.bytes.length;
+    const bytes = stream.bytes.subarray(first * chunkBytes, (first + count) * chunkBytes);
+    return { type: "chunk", stream: id, totalBytes, chunkBytes, index: first, bytes };
   }
 
   /**
@@ -324,6 +373,7 @@ export class ChunkSender {
   handleAck(ack: ChunkAck, nowMs: MonotonicMs, rttMs: number): void {
     const stream = this.#streams.get(ack.stream);
     if (stream === undefined) return;
+    if (ack.base === ALL_CHUNKS) this.#acceptsRuns = hasBit(ack.bits, ACCEPTS_RUNS_BIT);
     let newlyAcked = 0;
     const bitsEnd = Math.min(stream.chunkCount, ack.base + ack.bits.length * 8);
     for (let index = stream.base; index < bitsEnd; index++) {
@@ -414,6 +464,7 @@ export class ChunkSender {
     if (lost === 0) return;
     this.#shrinkWindow(stream.chunkBytes, nowMs);
     this.#duplicateUntilSend = this.#sendCount + DUPLICATED_CHUNKS_AFTER_LOSS;
+    this.#singlyUntilSend = this.#sendCount + SINGLE_CHUNKS_AFTER_LOSS;
   }
 
   #handleTimeouts(nowMs: MonotonicMs, timeoutMs: number): void {
@@ -435,10 +486,8 @@ export class ChunkSender {
   }
 
   #backedOffTimeoutMs(baseTimeoutMs: number): number {
-    return Math.min(
-      MAX_BACKOFF_MS,
-      baseTimeoutMs * 2 ** Math.max(0, this.#consecutiveTimeouts - 1),
-    );
+    const timeoutMs = Math.max(baseTimeoutMs, this.#usesRuns ? MIN_RUN_TIMEOUT_MS : 0);
+    return Math.min(MAX_BACKOFF_MS, timeoutMs * 2 ** Math.max(0, this.#consecutiveTimeouts - 1));
   }
 
   /**
@@ -488,15 +537,10 @@ export class ChunkSender {
 }
 
 /** Reports whether a chunk fits into a window. If nothing is in flight, one chunk always fits. */
-function fitsWindow(bytes: Uint8Array, inFlightBytes: number, windowBytes: number): boolean {
-  return inFlightBytes === 0 || inFlightBytes + bytes.length <= windowBytes;
+function fitsWindow(bytes: number, inFlightBytes: number, windowBytes: number): boolean {
+  return inFlightBytes === 0 || inFlightBytes + bytes <= windowBytes;
 }
 
 function chunkLength(stream: OutboundStream, index: number): number {
   return Math.min(stream.chunkBytes, stream.bytes.length - index * stream.chunkBytes);
-}
-
-function chunkAt(stream: OutboundStream, index: number): Uint8Array {
-  const offset = index * stream.chunkBytes;
-  return stream.bytes.subarray(offset, offset + chunkLength(stream, index));
 }

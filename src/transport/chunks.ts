@@ -3,6 +3,10 @@
  *
  * A frame that is larger than a datagram is split into chunks, which form a numbered *stream*. The
  * receiver acknowledges the chunks individually and delivers the frame when it has all of them.
+ *
+ * While the network loses nothing, consecutive chunks are sent as a *run*: one chunk frame, which
+ * is encrypted once and split into fragments (fragments.ts). A run is much cheaper than its single
+ * chunks, but one lost fragment loses all of them. Retransmissions are therefore always single.
  */
 
 import type { LinkFrame } from "../protocol/frames.ts";
@@ -25,13 +29,29 @@ export const FINISHED_STREAM_WINDOW = 64;
  */
 export const MIN_PROBE_WINDOW_BYTES = 9_600;
 
-/** A frame that carries one piece of a larger frame. */
+/**
+ * The `base` value that acknowledges an entire stream. The receiver uses it for finished streams,
+ * whose chunk count it no longer stores. The bitmap of such an acknowledgment holds flags.
+ */
+export const ALL_CHUNKS = 0xffff_ffff;
+/**
+ * The flag by which a receiver says that it accepts runs, as the index of a bit. Release 1.1.0
+ * neither sets nor reads it.
+ */
+export const ACCEPTS_RUNS_BIT = 0;
+
+/** A frame that carries one chunk of a larger frame, or a run of consecutive chunks. */
 export type Chunk = Extract<LinkFrame, { type: "chunk" }>;
 /**
  * A frame that reports which chunks of a stream have arrived: all below `base`, and those marked in
  * a bitmap that starts at `base`.
  */
 export type ChunkAck = Extract<LinkFrame, { type: "chunkAck" }>;
+
+/** Reports whether a chunk frame carries more than one chunk. */
+export function isRun({ bytes, chunkBytes }: Chunk): boolean {
+  return bytes.length > chunkBytes;
+}
 
 /** Reports whether bit `index` of a bitmap is set. Bit 0 is the lowest bit of the first byte. */
 export function hasBit(bits: Uint8Array, index: number): boolean {

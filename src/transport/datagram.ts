@@ -1,4 +1,4 @@
-/** Encodes, encrypts and decrypts the five message types that WIRE.md specifies. */
+/** Encodes, encrypts and decrypts the message types that WIRE.md specifies. */
 
 import { createCipheriv, createDecipheriv, type KeyObject, timingSafeEqual } from "node:crypto";
 import { freeMemory, acquireBuffer } from "./buffer-pool.ts";
@@ -34,13 +34,17 @@ const MAGIC_0 = 0x72;
 const MAGIC_1 = 0x46;
 const CIPHER = "aes-256-gcm";
 
-/** The values of the message type, which is the fourth byte of every datagram. */
+/** The offset of the message type in every datagram. */
+export const TYPE_OFFSET = 3;
+/** The values of the message type. */
 export const MESSAGE_TYPE = {
   cookieRequest: 1,
   cookieReply: 2,
   initiation: 3,
   response: 4,
   data: 5,
+  /** A piece of a data message. fragments.ts has its layout. */
+  fragment: 6,
 } as const;
 
 /** The unencrypted fields at the start of a datagram. */
@@ -196,8 +200,9 @@ export function readHeader(datagram: Uint8Array): DatagramHeader | string {
   if (datagram.length < HEADER_BYTES + TAG_BYTES) return "too short";
   if (datagram[0] !== MAGIC_0 || datagram[1] !== MAGIC_1) return "wrong magic number";
   if (datagram[2] !== WIRE_VERSION) return "wrong version";
-  const type = datagram[3]!;
-  if (type < MESSAGE_TYPE.cookieRequest || type > MESSAGE_TYPE.data) return "unknown message type";
+  const type = datagram[TYPE_OFFSET]!;
+  if (type < MESSAGE_TYPE.cookieRequest || type > MESSAGE_TYPE.fragment)
+    return "unknown message type";
   const sessionIndex = readUint32(datagram, 4);
   if (type === MESSAGE_TYPE.cookieRequest || type === MESSAGE_TYPE.cookieReply)
     return datagram.length === COOKIE_MESSAGE_BYTES
@@ -241,7 +246,7 @@ function writePrefix(datagram: Uint8Array, type: number, sessionIndex: number): 
   datagram[0] = MAGIC_0;
   datagram[1] = MAGIC_1;
   datagram[2] = WIRE_VERSION;
-  datagram[3] = type;
+  datagram[TYPE_OFFSET] = type;
   writeUint32(datagram, 4, sessionIndex);
 }
 

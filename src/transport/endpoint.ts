@@ -11,7 +11,7 @@ import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import { randomId } from "../os/entropy.ts";
 import type { Frame, OutgoingFrame, WireFrame } from "../protocol/frames.ts";
 import { type PeerInfo, isSameHello } from "../protocol/hello.ts";
-import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
+import { acquireBuffer, freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import { decodeBody, decodeLargeFrame } from "./codec.ts";
 import { ConnectionTable, type NodePredicate, MAX_NODE_CONNECTIONS } from "./connection-table.ts";
 import { FlowControl } from "./flow-control.ts";
@@ -21,6 +21,7 @@ import { bulkWindowBytes, Peer, type PeerOptions } from "./peer.ts";
 import type { SecureSession } from "./secure-session.ts";
 import type {
   Connection,
+  DatagramBatch,
   EndpointOptions,
   NodeConnection,
   EndpointContext,
@@ -38,7 +39,8 @@ const RECENT_CONTACT_MS = 500;
 const SWEEP_INTERVAL_MS = 1_000;
 /**
  * The number of low-priority chunks that one `flushBackground` call sends to each peer. With
- * 1,200-byte datagrams, this takes about a third of a millisecond.
+ * 1,200-byte datagrams, this takes about a third of a millisecond. A run is cheaper per chunk, and
+ * may exceed the number.
  */
 const BACKGROUND_CHUNKS_PER_FLUSH = 16;
 /**
@@ -102,6 +104,7 @@ export class Endpoint {
       ...context,
       selfId: self.kind === "node" ? self.identity.id : null,
       maxDatagramBytes: (address) => this.maxDatagramBytes(address),
+      transmitBatch: (batch, address, plaintext) => this.#transmitBatch(batch, address, plaintext),
       flowControls: {
         node: new FlowControl({ ...common, pendingRequestBytes: null }),
         client: new FlowControl({ ...common, pendingRequestBytes }),
@@ -495,6 +498,20 @@ export class Endpoint {
     this.counters.datagramsOut++;
     this.counters.bytesOut += datagram.length;
     this.#options.transmit(datagram, address, plaintext);
+  }
+
+  #transmitBatch(batch: DatagramBatch, address: Address, plaintext: Uint8Array): void {
+    const { bytes, datagramBytes } = batch;
+    this.counters.datagramsOut += Math.ceil(bytes.length / datagramBytes);
+    this.counters.bytesOut += bytes.length;
+    if (this.#options.transmitBatch?.(batch, address) === true) return;
+    for (let start = 0; start < bytes.length; start += datagramBytes) {
+      // Each datagram needs its own buffer, because the socket releases the buffer after sending.
+      const datagram = acquireBuffer(Math.min(datagramBytes, bytes.length - start));
+      datagram.set(bytes.subarray(start, start + datagramBytes));
+      this.#options.transmit(datagram, address, plaintext);
+    }
+    releaseBuffer(bytes);
   }
 
   #countDrop(reason: string, count = 1): void {

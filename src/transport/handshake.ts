@@ -42,6 +42,8 @@ import {
   writeInitiationCleartext,
   writeCookieMessage,
 } from "./datagram.ts";
+import { FragmentAssembler } from "./fragments.ts";
+import { releaseBuffer } from "./buffer-pool.ts";
 import { type ClusterKey, acceptedKeys } from "./key.ts";
 import type { Peer } from "./peer.ts";
 import { SecureSession } from "./secure-session.ts";
@@ -165,6 +167,7 @@ interface KeyEpoch {
 export class Handshake {
   /** All established sessions, by their local session index. */
   readonly #sessions = new Map<number, SecureSession<Peer>>();
+  readonly #fragments = new FragmentAssembler();
   readonly #options: HandshakeOptions;
   #keys: readonly ClusterKey[];
   readonly #pending = new Map<number, PendingHandshake>();
@@ -253,6 +256,8 @@ export class Handshake {
     if (header.type === MESSAGE_TYPE.cookieReply)
       return this.#handleCookieReply(datagram, header, from, nowMs);
     if (header.type === MESSAGE_TYPE.response) return this.#handleResponse(datagram, header, nowMs);
+    if (header.type === MESSAGE_TYPE.fragment)
+      return this.#handleFragment(datagram, header, from, nowMs);
     const session = this.#sessions.get(header.sessionIndex);
     const peer = session?.peer ?? null;
     if (session === undefined || peer === null || peer.closed) {
@@ -270,6 +275,24 @@ export class Handshake {
     if (header.type === MESSAGE_TYPE.initiation) return this.sendResponse(session);
     session.lastDataMs = nowMs;
     onData(peer, session, header.counter, body, nowMs);
+  }
+
+  /** Stores a fragment, and receives its data message if that is now complete (rule 14). */
+  #handleFragment(
+    datagram: Uint8Array,
+    header: DatagramHeader,
+    from: Address,
+    nowMs: MonotonicMs,
+  ): void {
+    const { countDrop } = this.#options;
+    const session = this.#sessions.get(header.sessionIndex);
+    if (session === undefined) return countDrop("unknown session");
+    if (!session.isFresh(header.counter)) return countDrop("replayed");
+    const message = this.#fragments.add(datagram, header, nowMs);
+    if (message === null) return;
+    if (typeof message === "string") return countDrop(message);
+    this.receive(message, from, nowMs);
+    releaseBuffer(message);
   }
 
   /** Sends a handshake response with this process's current peer info. */
@@ -290,6 +313,7 @@ export class Handshake {
    * ones that received data most recently are retained.
    */
   sweep(nowMs: MonotonicMs): void {
+    this.#fragments.sweep(nowMs);
     const spares = new Map<Peer, number>();
     for (const session of [...this.#sessions.values()].toSorted(
       (a, b) => b.lastDataMs - a.lastDataMs,

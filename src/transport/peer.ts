@@ -12,11 +12,13 @@ import type { PeerInfo, NodeHello } from "../protocol/hello.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
 import { ChunkReceiver } from "./chunk-receiver.ts";
 import { ChunkSender } from "./chunk-sender.ts";
+import { type Chunk, isRun } from "./chunks.ts";
 import { encodeFrame } from "./codec.ts";
 import { HEADER_BYTES, MESSAGE_TYPE, TAG_BYTES } from "./datagram.ts";
 import { type FlowControl, MAX_INITIAL_WINDOW_BYTES } from "./flow-control.ts";
+import { splitMessage } from "./fragments.ts";
 import type { SecureSession } from "./secure-session.ts";
-import type { Connection, EndpointContext, Remote } from "./types.ts";
+import type { Connection, DatagramBatch, EndpointContext, Remote } from "./types.ts";
 
 /**
  * The maximum size of a datagram body without its frames: an array header of 3 bytes and two
@@ -33,6 +35,9 @@ const EARLY_FLUSH_BYTES = 16_384;
  * + 3 + 5 for its four numbers, and 3 for the length of its data.
  */
 const CHUNK_HEADER_BYTES = 27;
+/** The most by which a datagram with one chunk is larger than that chunk. */
+const CHUNK_DATAGRAM_OVERHEAD_BYTES =
+  HEADER_BYTES + BODY_HEADER_BYTES + CHUNK_HEADER_BYTES + TAG_BYTES;
 /**
  * The ratio of a peer's receive buffer to the chunk bytes that may be in flight to it. The kernel
  * charges up to 2.3 times the size of a small datagram, and acknowledgments need space too.
@@ -100,6 +105,8 @@ export interface PeerOptions extends EndpointContext {
   /** The ID of the local node, or null if the local process is a client. */
   readonly selfId: NodeId | null;
   readonly maxDatagramBytes: (address: Address) => number;
+  /** Sends the fragments of the data message whose body is `plaintext`. */
+  readonly transmitBatch: (batch: DatagramBatch, to: Address, plaintext: Uint8Array) => void;
   /** The flow control for streams from nodes, and the flow control for streams from clients. */
   readonly flowControls: Readonly<Record<Remote["kind"], FlowControl>>;
   /**
@@ -398,7 +405,7 @@ export class Peer implements Connection {
         nowMs,
         this.retransmitTimeoutMs(),
         windowBytes,
-        (chunk) => this.enqueueLink(chunk),
+        (chunk) => (isRun(chunk) ? this.#transmitRun(chunk, nowMs) : this.enqueueLink(chunk)),
         backgroundChunks,
       );
       if (abandoned > 0) this.#options.countDrop("outbound stream timed out", abandoned);
@@ -445,6 +452,19 @@ export class Peer implements Connection {
       session.address,
       plaintext,
     );
+  }
+
+  /**
+   * Sends a run of chunks as one data message in several fragments. Other frames never share such a
+   * message, because it is more likely to be lost, and the transport would not retransmit them.
+   */
+  #transmitRun(run: Chunk, nowMs: MonotonicMs): void {
+    if (this.#queue.length > 0) this.#flushQueue(nowMs);
+    this.unansweredSinceMs = Math.min(this.unansweredSinceMs, nowMs);
+    const plaintext = packBody([...this.#timestamps(nowMs), encodeFrame(run)]);
+    const message = this.current.encrypt(MESSAGE_TYPE.data, plaintext);
+    const batch = splitMessage(message, run.chunkBytes + CHUNK_DATAGRAM_OVERHEAD_BYTES);
+    this.#options.transmitBatch(batch, this.current.address, plaintext);
   }
 
   /**

@@ -94,6 +94,11 @@ export class SecureSession<Peer = unknown> {
     return encryptDatagram(this.#sendKey, header, body, initiation);
   }
 
+  /** Reports whether the session would still accept a message with the given counter. */
+  isFresh(counter: number): boolean {
+    return this.#replayWindow.isFresh(counter);
+  }
+
   /**
    * Decrypts a datagram and records its counter. Returns the plaintext, or the reason for dropping
    * the datagram if it is replayed or fails authentication.

@@ -63,6 +63,8 @@ export interface EndpointOptions {
    */
   readonly pendingRequestBytes?: () => number;
   readonly transmit: UdpSocket["send"];
+  /** Sends several datagrams at once. If it is absent or declines, `transmit` gets each of them. */
+  readonly transmitBatch?: UdpSocket["sendBatch"];
   /**
    * Called when a connection to a node is established (`isFirst` is true), and when that node's
    * hello changes. On a client, it is also called when the connection moves to another session.
@@ -89,6 +91,14 @@ export interface TransportCounters {
   dropped: Record<string, number>;
 }
 
+/** Several datagrams for one destination, back to back in one buffer. */
+export interface DatagramBatch {
+  /** At most 64 datagrams and 65,507 bytes, which are the limits of Linux for one send. */
+  readonly bytes: Uint8Array;
+  /** The size of each datagram. The last one may be shorter. */
+  readonly datagramBytes: number;
+}
+
 /** A bound UDP socket. udp-socket.ts has the real implementation; the simulator has another. */
 export interface UdpSocket {
   readonly address: Address;
@@ -105,6 +115,11 @@ export interface UdpSocket {
    *   is never sent. The simulated network uses it to name the messages that it drops.
    */
   send(datagram: Uint8Array, to: Address, plaintext?: Uint8Array): void;
+  /**
+   * Sends a batch with one system call, and takes ownership of its buffer. Returns false and does
+   * neither if offload is unavailable. A simulated socket has no offload.
+   */
+  readonly sendBatch?: (batch: DatagramBatch, to: Address) => boolean;
   close(): Promise<void>;
 }
 

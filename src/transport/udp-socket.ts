@@ -14,14 +14,18 @@
  *   delay heartbeats. After a time limit, we queue further datagrams until the timers have run.
  * - If the kernel has no buffer space, we drop outgoing datagrams briefly. The layers above
  *   retransmit.
+ * - A batch of datagrams takes one system call where Linux can split it (UDP segmentation offload).
+ *   Some drivers and routes reject that. The batch is then lost, and we decline batches for a
+ *   while.
  */
 
 import { type Socket, type SocketOptions, createSocket } from "node:dgram";
 import { type Address, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "../os/clock.ts";
+import { setSegmentSize } from "../os/udp-offload.ts";
 import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
-import type { UdpSocket } from "./types.ts";
+import type { DatagramBatch, UdpSocket } from "./types.ts";
 
 /** The size that we request for both the send buffer and the receive buffer of the socket. */
 const REQUESTED_BUFFER_BYTES = 4 * 1_048_576;
@@ -34,6 +38,11 @@ const FALLBACK_BUFFER_BYTES = 65_536;
 const MAX_RESENDS = 3;
 /** The time for which outgoing datagrams are dropped after the kernel reports a full buffer. */
 const SEND_PAUSE_MS = 2;
+/**
+ * The time without offload after the kernel has rejected a batch. It is limited, because the cause
+ * may be the route to one client.
+ */
+const OFFLOAD_PAUSE_MS = 60_000;
 /** The longest time for which we process received datagrams without letting timers run. */
 const MAX_RECEIVE_BURST_MS = 25;
 /**
@@ -59,6 +68,8 @@ const DEFERRED_ICMP_ERRORS = new Set([
   "EHOSTDOWN",
 ]);
 const BUFFER_FULL_ERRORS = new Set(["EAGAIN", "EWOULDBLOCK", "ENOBUFS", "ENOMEM"]);
+/** The errors by which Linux says that it cannot split a batch on this route. */
+const OFFLOAD_ERRORS = new Set(["EIO", "EINVAL", "EMSGSIZE"]);
 
 /** The address and the receive callback of a socket. */
 export interface UdpSocketOptions {
@@ -178,6 +189,9 @@ class DgramSocket implements UdpSocket {
   readonly receiveBufferBytes: number;
   readonly queueDrops: () => number;
   readonly #socket: Socket;
+  /** The size into which the kernel currently splits each send, or 0 if it does not. */
+  #segmentBytes = 0;
+  #offloadPausedUntilMs: MonotonicMs = -Infinity;
   #paused = false;
   #closed = false;
 
@@ -190,17 +204,51 @@ class DgramSocket implements UdpSocket {
   }
 
   send(datagram: Uint8Array, to: Address): void {
-    if (this.#closed || this.#paused) return releaseBuffer(datagram);
-    sendDatagram(this.#socket, datagram, to, (code) => {
-      releaseBuffer(datagram);
-      if (code !== null && BUFFER_FULL_ERRORS.has(code)) this.#pause();
-    });
+    if (!this.#trySend(datagram, 0, to)) releaseBuffer(datagram);
   }
+
+  readonly sendBatch = ({ bytes, datagramBytes }: DatagramBatch, to: Address): boolean =>
+    systemClock.monotonicMs() >= this.#offloadPausedUntilMs &&
+    this.#trySend(bytes, datagramBytes, to);
 
   close(): Promise<void> {
     if (this.#closed) return Promise.resolve();
     this.#closed = true;
     return new Promise((resolve) => this.#socket.close(() => resolve()));
+  }
+
+  /**
+   * Passes bytes to the kernel and releases their buffer. Returns false if it did neither.
+   *
+   * @param segmentBytes - The size of the datagrams in a batch, or 0 for a single datagram.
+   */
+  #trySend(bytes: Uint8Array, segmentBytes: number, to: Address, resends = MAX_RESENDS): boolean {
+    if (this.#closed || this.#paused) return false;
+    // A send that fits into one segment is correct with any setting.
+    if (
+      !this.#trySetSegmentSize(segmentBytes) &&
+      (segmentBytes > 0 || bytes.length > this.#segmentBytes)
+    )
+      return false;
+    sendOnce(this.#socket, bytes, to, (code) => {
+      if (shouldResend(code, resends) && this.#trySend(bytes, segmentBytes, to, resends - 1))
+        return;
+      releaseBuffer(bytes);
+      if (code === null) return;
+      if (BUFFER_FULL_ERRORS.has(code)) this.#pause();
+      if (segmentBytes > 0 && OFFLOAD_ERRORS.has(code))
+        this.#offloadPausedUntilMs = systemClock.monotonicMs() + OFFLOAD_PAUSE_MS;
+    });
+    return true;
+  }
+
+  #trySetSegmentSize(bytes: number): boolean {
+    if (bytes === this.#segmentBytes) return true;
+    // While the kernel's buffer is full, the runtime queues sends. They need the current size.
+    if (this.#socket.getSendQueueCount?.() !== 0 || !setSegmentSize(this.#socket, bytes))
+      return false;
+    this.#segmentBytes = bytes;
+    return true;
   }
 
   #pause(): void {
@@ -225,13 +273,26 @@ export function sendDatagram(
   done: (code: string | null) => void,
   resends = MAX_RESENDS,
 ): void {
+  sendOnce(socket, datagram, to, (code) => {
+    if (shouldResend(code, resends)) sendDatagram(socket, datagram, to, done, resends - 1);
+    else done(code);
+  });
+}
+
+function shouldResend(code: string | null, resendsLeft: number): boolean {
+  return code !== null && resendsLeft > 0 && DEFERRED_ICMP_ERRORS.has(code);
+}
+
+function sendOnce(
+  socket: Socket,
+  bytes: Uint8Array,
+  to: Address,
+  done: (code: string | null) => void,
+): void {
   try {
-    socket.send(datagram, to.port, to.host, (error) => {
-      if (error === null || error === undefined) done(null);
-      else if (resends === 0 || !DEFERRED_ICMP_ERRORS.has(socketErrorCode(error)))
-        done(socketErrorCode(error));
-      else sendDatagram(socket, datagram, to, done, resends - 1);
-    });
+    socket.send(bytes, to.port, to.host, (error) =>
+      done(error === null || error === undefined ? null : socketErrorCode(error)),
+    );
   } catch (error) {
     done(socketErrorCode(error));
   }

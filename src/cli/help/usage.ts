@@ -1,6 +1,7 @@
 /** Formats `raft --help` and `raft COMMAND --help` from the declarations that the parser uses, so
  *  that the help cannot name a command or option that does not exist. Performs no I/O. */
 
+import { OFFLOAD_VARIABLE } from "../../os/udp-offload.ts";
 import { FLAG_VARIABLES, type FlagDefinition, variableOf } from "../args/options.ts";
 import type { JsonHelp, RaftCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
@@ -54,6 +55,7 @@ export function formatMainHelp(
         [
           ...describeVariables(Object.keys(FLAG_VARIABLES)),
           ["RAFT_<OPTION>", "Sets any option of `up`, such as RAFT_HTTP for --http"],
+          [OFFLOAD_VARIABLE, '"off" disables UDP segmentation offload'],
           ["NO_COLOR", "Disables colored output"],
         ],
         width,
