@@ -52,6 +52,8 @@ export class ChunkReceiver {
   readonly #onAckPending: () => void;
   #unfinishedBytes = 0;
   #highestFinished = 0;
+  /** Whether the latest chunk frame was a run with all chunks of its stream. */
+  #wasWholeRun = false;
 
   /**
    * Creates the receiver for one connection.
@@ -69,6 +71,14 @@ export class ChunkReceiver {
     return this.#toAcknowledge.size > 0;
   }
 
+  /**
+   * Whether the only pending acknowledgment is for a frame that has arrived as one run. As in TCP
+   * (RFC 1122 §4.2.3.2), a second frame ends the delay, because its sender may need the window.
+   */
+  get canDelayAck(): boolean {
+    return this.#wasWholeRun && this.#toAcknowledge.size === 1;
+  }
+
   /** The time at which the oldest unfinished frame began to arrive, or else Infinity. */
   get receivingSinceMs(): MonotonicMs {
     const [oldest] = this.#streams.values();
@@ -83,6 +93,7 @@ export class ChunkReceiver {
    *   `releaseBuffer` after use.
    */
   handleChunk(chunk: Chunk, nowMs: MonotonicMs): Uint8Array | null | string {
+    this.#wasWholeRun = isRun(chunk) && chunk.bytes.length === chunk.totalBytes;
     if (this.#isFinished(chunk.stream)) {
       this.#toAcknowledge.add(chunk.stream);
       return null;
@@ -138,6 +149,7 @@ export class ChunkReceiver {
         emit({ type: "chunkAck", stream: id, base: ALL_CHUNKS, windowBytes: 0, bits: FLAGS });
     }
     this.#toAcknowledge.clear();
+    this.#wasWholeRun = false;
   }
 
   /**

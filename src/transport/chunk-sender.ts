@@ -19,6 +19,7 @@ import {
   type ChunkAck,
   FINISHED_STREAM_WINDOW,
   hasBit,
+  MAX_RUN_ACK_DELAY_MS,
   MIN_PROBE_WINDOW_BYTES,
   STREAM_TIMEOUT_MS,
   MAX_UNFINISHED_BYTES,
@@ -75,7 +76,7 @@ const SINGLE_CHUNKS_AFTER_LOSS = 512;
  * recently then, so a late acknowledgment most likely means that the receiver is busy, or that the
  * end of a run is still on its way.
  */
-const MIN_RUN_TIMEOUT_MS = 10;
+const MIN_RUN_TIMEOUT_MS = 2 * MAX_RUN_ACK_DELAY_MS;
 
 const UNSENT = 0;
 /** The state of a chunk that is presumed lost and is waiting for retransmission. */

@@ -40,6 +40,12 @@ export const ALL_CHUNKS = 0xffff_ffff;
  */
 export const ACCEPTS_RUNS_BIT = 0;
 
+/**
+ * The time for which a node may withhold the acknowledgment of a frame that has arrived as one run,
+ * so that it can share a datagram with the reply to that frame.
+ */
+export const MAX_RUN_ACK_DELAY_MS = 5;
+
 /** A frame that carries one chunk of a larger frame, or a run of consecutive chunks. */
 export type Chunk = Extract<LinkFrame, { type: "chunk" }>;
 /**

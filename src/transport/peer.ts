@@ -12,7 +12,7 @@ import type { PeerInfo, NodeHello } from "../protocol/hello.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
 import { ChunkReceiver } from "./chunk-receiver.ts";
 import { ChunkSender } from "./chunk-sender.ts";
-import { type Chunk, isRun } from "./chunks.ts";
+import { type Chunk, isRun, MAX_RUN_ACK_DELAY_MS } from "./chunks.ts";
 import { encodeFrame } from "./codec.ts";
 import { HEADER_BYTES, MESSAGE_TYPE, TAG_BYTES } from "./datagram.ts";
 import { type FlowControl, MAX_INITIAL_WINDOW_BYTES } from "./flow-control.ts";
@@ -398,7 +398,7 @@ export class Peer implements Connection {
    */
   flush(nowMs: MonotonicMs, backgroundChunks: number): void {
     if (nowMs >= this.#peerInfoDueMs) this.#enqueuePeerInfo(nowMs);
-    if (this.receiver.hasPendingAcks) this.receiver.takeAcks((ack) => this.enqueueLink(ack));
+    if (this.receiver.hasPendingAcks) this.#maybeEnqueueChunkAcks(nowMs);
     if (this.sender.isBusy) {
       const windowBytes = bulkWindowBytes(this.receiveWindowBytes);
       const abandoned = this.sender.emitChunks(
@@ -411,6 +411,20 @@ export class Peer implements Connection {
       if (abandoned > 0) this.#options.countDrop("outbound stream timed out", abandoned);
     }
     if (this.#queue.length > 0 || nowMs >= this.#ackDeadlineMs) this.#flushQueue(nowMs);
+  }
+
+  /**
+   * Queues the pending chunk acknowledgments, unless they can wait for a datagram that is sent
+   * anyway. A client never waits, because it may be about to exit.
+   */
+  #maybeEnqueueChunkAcks(nowMs: MonotonicMs): void {
+    if (this.#options.selfId !== null && this.receiver.canDelayAck)
+      this.scheduleAck(nowMs + MAX_RUN_ACK_DELAY_MS);
+    else this.#enqueueChunkAcks();
+  }
+
+  #enqueueChunkAcks(): void {
+    this.receiver.takeAcks((ack) => this.enqueueLink(ack));
   }
 
   /**
@@ -492,6 +506,7 @@ export class Peer implements Connection {
    * datagram without frames as an acknowledgment.
    */
   #flushQueue(nowMs: MonotonicMs): void {
+    if (this.receiver.canDelayAck) this.#enqueueChunkAcks();
     const queue = this.#queue;
     const sizes = this.#queueSizes;
     this.#queue = [];
