@@ -35,11 +35,6 @@ export function catchUpBytesPerMs(maxDatagramBytes: number): number {
  * The amount of catch-up data after which the event loop postpones the rest to its next iteration.
  */
 export const MAX_CATCH_UP_BYTES_PER_ITERATION = 65_536;
-/**
- * The size up to which a catch-up AppendEntries message is filled even if datagrams are smaller,
- * because a message costs the same for one record as for many. The transport splits the message.
- */
-export const CATCH_UP_APPEND_BYTES = 32_768;
 
 /** Reports whether a send from the Raft core starts with an entry that is already committed. */
 export function isCatchUp(action: SendAction): boolean {

@@ -21,11 +21,16 @@ import type { Endpoint } from "../../transport/endpoint.ts";
 import type { Connection } from "../../transport/types.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
-import { CATCH_UP_APPEND_BYTES, isCatchUp } from "./catch-up.ts";
+import { isCatchUp } from "./catch-up.ts";
 import { assertStoredTermMatches, assertTermMatches } from "./term-check.ts";
 
 /** The space in a datagram for its header, authentication tag, timestamps and message fields. */
 const APPEND_OVERHEAD_BYTES = 160;
+/**
+ * The size up to which an AppendEntries message is filled even if datagrams are smaller, because a
+ * message costs the same for one record as for many. The transport splits the message.
+ */
+const MIN_APPEND_LIMIT_BYTES = 32_768;
 
 type RaftFrame = Extract<Frame, { type: "raft" }>;
 
@@ -85,10 +90,7 @@ export class Replication {
     const isBackground = isCatchUp(action);
     const datagramBytes =
       connection === undefined ? 0 : maxDatagramBytes(connection.remote.address);
-    const appendBytes = Math.max(
-      datagramBytes - APPEND_OVERHEAD_BYTES,
-      isBackground ? CATCH_UP_APPEND_BYTES : 0,
-    );
+    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, MIN_APPEND_LIMIT_BYTES);
     const limitBytes = Math.min(action.maxBytes, appendBytes);
     // Send single records to a follower that is too old for the log. It then rejects the format
     // entry, which names the release that it needs, and not a later record of an unknown kind.

@@ -290,15 +290,9 @@ describe("Replication.sendAppendEntries", () => {
   });
 
   it.each([
+    ["fills a message beyond the size of one datagram", 1, 1_200, 32_768, false],
     [
-      "limits a message with uncommitted entries to the size of one datagram",
-      1,
-      1_200,
-      1_040,
-      false,
-    ],
-    [
-      "sends committed entries to a lagging follower in larger batches, at background priority",
+      "sends committed entries to a lagging follower at background priority",
       2,
       1_200,
       32_768,
