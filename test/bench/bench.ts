@@ -1,16 +1,21 @@
 /**
- * `npm run bench` measures the compiled executable on this machine. It runs real nodes on the
- * loopback interface with default settings, including fdatasync and encryption.
+ * `npm run bench` measures the compiled executable on this machine. It runs real nodes with
+ * default settings, including fdatasync and encryption. As root, it gives each node and the clients
+ * a network namespace with an MTU of 1,500 bytes. Otherwise, it uses the loopback interface with
+ * datagrams of the same size as on a network.
  *
  *     npm run bench                              Run the default scenarios
  *     npm run bench -- --all                     Run all scenarios (more than four hours)
  *     npm run bench -- closed-1000 closed-64     Run the named scenarios
+ *     npm run bench -- --against etcd            Compare the log and the store with etcd
  *
  *     --runs N        Runs of each scenario, in random order (default: 3)
  *     --seconds S     Duration of each measurement (default: 2)
  *     --seed N        Seed for the order of the runs (default: 1)
  *     --dir DIR       Directory for temporary data; must be on a real disk
  *     --before FILE   Repeat each run with this executable, and print the ratios
+ *     --offload       Let the interfaces pass batches of UDP and TCP packets whole
+ *     --loopback      Use the loopback interface instead of network namespaces
  *     --json          Print the report as one JSON object
  *     --against LIST  Compare with etcd, nats or nats-sync, which the benchmark starts on
  *                     this machine; see --against etcd --help
@@ -36,6 +41,7 @@ import {
 } from "../support/command-line.ts";
 import { COMPARISON_FLAGS, runComparison } from "./against/side-by-side.ts";
 import { fileSystemOf, collectConditions } from "./machine.ts";
+import { NETWORK_FLAGS, runOnClientHost } from "./network.ts";
 import { noProcReason } from "./process-use.ts";
 import { formatReport, type BenchReport } from "./report.ts";
 import { runAll } from "./runner.ts";
@@ -56,10 +62,14 @@ await runScript(
     const reason = noProcReason();
     if (reason !== null)
       throw new UsageError(`cannot run the benchmark on this machine: ${reason}`);
-    return isComparison ? runComparison(process.argv.slice(2), defaultDirectory) : main();
+    return runOnClientHost(
+      isComparison ? () => runComparison(process.argv.slice(2), defaultDirectory) : main,
+    );
   },
   () => (isComparison ? "" : `\nScenarios:\n\n${SCENARIOS.map(formatScenario).join("\n")}`),
 );
+// An interrupted scenario may still be waiting for a server that has been stopped.
+if (process.exitCode === 130) process.exit();
 
 async function main(): Promise<number> {
   const { json, ...options } = parseOptions();
@@ -83,6 +93,7 @@ function parseOptions() {
       before: { type: "string" },
       json: { type: "boolean", default: false },
       ...COMPARISON_FLAGS,
+      ...NETWORK_FLAGS,
     },
   });
   for (const flag of Object.keys(COMPARISON_FLAGS))

@@ -1,15 +1,22 @@
 /**
  * Starts real nodes for the benchmark. Each node is a process of the compiled executable that
- * listens on the loopback interface and stores its data on a real disk.
+ * runs on a host from network.ts and stores its data on a real disk.
  */
-import { readdirSync, statSync } from "node:fs";
+import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { ClientOptions, RaftClient } from "../../src/index.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { type BenchHost, LOOPBACK_HOST } from "./network.ts";
+
+/** The bearer token of a benchmark cluster's HTTP API. */
+export const HTTP_TOKEN = "token-of-the-benchmark-cluster";
 
 /** Options for starting a benchmark cluster. */
 export interface BenchClusterOptions {
-  /** Additional `raft up` flags for every node, such as `--mtu 1200`. */
-  readonly args?: readonly string[];
+  /** The number of nodes. Defaults to three. */
+  readonly nodes?: number;
+  /** True to let nodes on the loopback interface send datagrams that no network could carry. */
+  readonly hasLargeDatagrams?: boolean;
   /** The port on which node 1 serves the HTTP API. By default, no node serves HTTP. */
   readonly http?: number;
   /** The port of the etcd server of each node. By default, no node starts a server. */
@@ -18,36 +25,59 @@ export interface BenchClusterOptions {
   readonly executable?: string | undefined;
 }
 
-/** A cluster of three node processes. */
+/** A cluster of node processes. Its commands and clients run on the benchmark's own host. */
 export class BenchCluster extends ProcessFixture {
+  /** The host of each node, in the order of the node IDs. */
+  readonly hosts: readonly BenchHost[];
+  readonly isLoopback: boolean;
+
+  private constructor(hosts: readonly BenchHost[], executable: string | undefined) {
+    super({ executable });
+    this.hosts = hosts;
+    this.isLoopback = hosts.includes(LOOPBACK_HOST);
+    if (!this.isLoopback) this.env["RAFT_LOOPBACK"] = "";
+    const offload = process.env["RAFT_UDP_OFFLOAD"];
+    if (offload !== undefined) this.env["RAFT_UDP_OFFLOAD"] = offload;
+  }
+
   /**
-   * Starts three nodes and waits until all are ready. Node N stores its data in
+   * Starts a node on each host, without waiting until it is ready. Node N stores its data in
    * `DIRECTORY/CLUSTER/N`.
    */
-  static async start(
+  static start(
     directory: string,
-    { args = [], http, etcdPorts, ...build }: BenchClusterOptions = {},
-  ): Promise<BenchCluster> {
-    const cluster = new BenchCluster(build);
-    try {
-      for (const id of [1, 2, 3]) {
-        const gateway = id === 1 && http !== undefined ? ["--http", String(http)] : [];
-        const server = etcdPorts === undefined ? [] : ["--etcd", String(etcdPorts[id - 1])];
-        cluster.up(
-          id,
-          "--data-dir",
-          join(directory, cluster.cluster, `${id}`),
-          ...args,
-          ...gateway,
-          ...server,
-        );
+    hosts: readonly BenchHost[],
+    { hasLargeDatagrams = false, http, etcdPorts, executable }: BenchClusterOptions,
+  ): BenchCluster {
+    const cluster = new BenchCluster(hosts, executable);
+    for (const [i, { address, wrapper }] of hosts.entries()) {
+      const id = String(i + 1);
+      const args = ["up", "--id", id, "--size", String(hosts.length)];
+      args.push("--data-dir", join(directory, cluster.cluster, id));
+      if (cluster.isLoopback && !hasLargeDatagrams) args.push("--mtu", "1200");
+      if (etcdPorts !== undefined) args.push("--etcd", `${address}:${etcdPorts[i]}`);
+      if (etcdPorts !== undefined && !cluster.isLoopback) args.push("--etcd-insecure");
+      if (i === 0 && http !== undefined) {
+        const tokenFile = join(cluster.directory, "http-token");
+        writeFileSync(tokenFile, HTTP_TOKEN, { mode: 0o600 });
+        args.push("--http", `${address}:${http}`, "--http-token-file", tokenFile);
       }
-      await cluster.ready();
-      return cluster;
-    } catch (error) {
-      await cluster.end();
-      throw error;
+      cluster.start(args, { wrapper });
     }
+    return cluster;
+  }
+
+  override client(options: Partial<ClientOptions> = {}): Promise<RaftClient> {
+    return super.client({ loopbackOnly: this.isLoopback, ...options });
+  }
+
+  /**
+   * Runs an administrative command on the leader's host, because a cluster without a key rejects it
+   * from the clients' host.
+   */
+  async administer(args: readonly string[], timeoutMs = 60_000): Promise<void> {
+    const { wrapper } = this.hosts[(await this.leader()).id - 1]!;
+    await this.mustRun(args, { wrapper, timeoutMs });
   }
 
   /** The process IDs of the nodes. */

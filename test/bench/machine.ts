@@ -6,11 +6,14 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, statfsSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
+import { noSyscallsReason } from "./costs.ts";
+import { formatNetwork } from "./network.ts";
 import type { Scenario } from "./scenario.ts";
 
 /** The conditions under which a benchmark ran. */
 export interface BenchConditions {
   readonly machine: string;
+  readonly network: string;
   /** The output of `raft version`, which includes the commit that the executable was built from. */
   readonly version: string;
   /** The commit of the checkout that provided the benchmark scripts and scenarios. */
@@ -36,8 +39,12 @@ export function collectConditions(options: {
 }): BenchConditions {
   const { directory, executable, seconds, seed } = options;
   const scenarios = options.scenarios.map(({ name, settings }) => ({ name, settings }));
+  const local = options.scenarios.flatMap(({ name, usesLoopback }) =>
+    usesLoopback === true ? name : [],
+  );
   return {
     machine: `${formatMachine()}, ${fileSystemOf(directory)}`,
+    network: formatNetwork() + (local.length === 0 ? "" : `; loopback for ${local.join(", ")}`),
     version: execFileSync(executable, ["version"], { encoding: "utf8" }).trim(),
     commit: currentCommit(),
     executable: digest(readFileSync(executable)),
@@ -47,9 +54,13 @@ export function collectConditions(options: {
 
 /** Formats the first lines of a report, which identify the machine and the executable. */
 export function formatConditions(conditions: BenchConditions): readonly string[] {
-  const { machine, version, executable, commit } = conditions;
+  const { machine, network, version, executable, commit } = conditions;
   return [
     `machine:    ${machine}`,
+    `network:    ${network}`,
+    ...(noSyscallsReason === null
+      ? []
+      : [`warning:    system calls are not counted: ${noSyscallsReason}`]),
     `executable: ${version}, SHA-256 ${executable}...; benchmark scripts from commit ${commit}`,
   ];
 }

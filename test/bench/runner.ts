@@ -6,8 +6,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
 import { shuffled } from "../../src/sim/random-streams.ts";
-import { BenchCluster } from "./cluster.ts";
+import { BenchCluster, type BenchClusterOptions } from "./cluster.ts";
 import { waitForIdleMachine } from "./idle-machine.ts";
+import { addHost, LOOPBACK_HOST } from "./network.ts";
 import { formatNumber } from "./report.ts";
 import type { ScenarioContext, RunResult, Scenario } from "./scenario.ts";
 
@@ -81,29 +82,9 @@ export async function runAll(options: RunnerOptions): Promise<BenchResults> {
     const wasIdle = await waitForIdleMachine(signal, seconds);
     if (!wasIdle && !signal.aborted) reportProgress("the machine is still busy; starting anyway");
     const directory = mkdtempSync(join(rootDirectory, "run-"));
-    const cleanups: (() => unknown)[] = [];
-    const defer = (cleanup: () => unknown) => void cleanups.unshift(cleanup);
-    const startCluster: ScenarioContext["startCluster"] = (clusterOptions) => {
-      signal.throwIfAborted();
-      const starting = BenchCluster.start(directory, { ...clusterOptions, ...build });
-      defer(async () => {
-        // The scenario itself reports a failed start.
-        const cluster = await starting.catch(() => null);
-        await cluster?.end().catch((error: unknown) => failures.push(`${label}: ${String(error)}`));
-      });
-      return starting;
-    };
+    const { release, ...resources } = createResources(scenario, directory, build, signal);
     try {
-      const context = {
-        seconds,
-        directory,
-        before,
-        isBefore,
-        signal,
-        reportProgress,
-        startCluster,
-        defer,
-      };
+      const context = { seconds, directory, before, isBefore, reportProgress, ...resources };
       const result = await rejectOnAbort(scenario.run(context, round), signal);
       const run = { scenario: name, round, isBefore, wasIdle, ...result };
       runs.push(run);
@@ -114,18 +95,56 @@ export async function runAll(options: RunnerOptions): Promise<BenchResults> {
       const summaries = shown.map(
         (item) => `${item.workload ?? item.name} ${formatNumber(item.value)} ${item.unit}`,
       );
-      reportProgress(summaries.join(", "));
+      reportProgress(summaries.join(", ") || "done");
     } catch (error) {
       if (signal.aborted) break;
       failures.push(`${label}: ${String(error)}`);
       reportProgress(`FAILED: ${String(error)}`);
     } finally {
-      for (const cleanup of cleanups) await cleanup();
+      for (const error of await release()) failures.push(`${label}: ${String(error)}`);
       if (!keepsFiles) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
     }
   }
   rmSync(rootDirectory, { recursive: true, force: true, maxRetries: 5 });
   return { runs, failures, isInterrupted: signal.aborted };
+}
+
+/** Creates the functions with which one run acquires resources, and one that releases them all. */
+function createResources(
+  scenario: Scenario,
+  directory: string,
+  build: BenchClusterOptions,
+  interrupted: AbortSignal,
+) {
+  const released = new AbortController();
+  const signal = AbortSignal.any([interrupted, released.signal]);
+  const cleanups: (() => unknown)[] = [];
+  const defer = (cleanup: () => unknown) => void cleanups.push(cleanup);
+  const addHosts: ScenarioContext["addHosts"] = (length) =>
+    Array.from({ length }, () => {
+      signal.throwIfAborted();
+      const host = scenario.usesLoopback === true ? LOOPBACK_HOST : addHost();
+      defer(() => host.end());
+      return host;
+    });
+  const startCluster: ScenarioContext["startCluster"] = async (options = {}) => {
+    const hosts = addHosts(options.nodes ?? 3);
+    const cluster = BenchCluster.start(directory, hosts, { ...options, ...build });
+    defer(() => cluster.end());
+    await cluster.ready();
+    return cluster;
+  };
+  /** Runs every cleanup, and returns their errors. */
+  const release = async (): Promise<readonly unknown[]> => {
+    released.abort();
+    const errors: unknown[] = [];
+    while (cleanups.length > 0)
+      await Promise.resolve()
+        .then(cleanups.pop())
+        .catch((error: unknown) => errors.push(error));
+    return errors;
+  };
+  return { signal, defer, addHosts, startCluster, release };
 }
 
 /** Settles like `running`, but rejects immediately if `signal` is aborted first. */

@@ -1,9 +1,10 @@
 /**
  * Defines the interface of a benchmark scenario, which runs once per round and returns
  * measurements. The standard scenarios are in `scenarios/`. The code in `against/` creates one
- * scenario for each system in a comparison.
+ * scenario for each setup of a comparison.
  */
 import type { BenchCluster, BenchClusterOptions } from "./cluster.ts";
+import type { BenchHost } from "./network.ts";
 
 /**
  * One measured value. Its name is unique within a scenario and workload, and is the same in every
@@ -38,6 +39,8 @@ export interface Scenario {
   readonly description: string;
   /** True if `npm run bench` runs the scenario when no scenario is named. */
   readonly isDefault: boolean;
+  /** True if the scenario uses the loopback interface even where there are network namespaces. */
+  readonly usesLoopback?: boolean;
   /** The parameters of the scenario, which are included in the report's workload hash. */
   readonly settings: Readonly<Record<string, unknown>>;
   /**
@@ -57,11 +60,13 @@ export interface ScenarioContext {
   readonly before: string | undefined;
   /** True if this run repeats the scenario with that executable instead of this build. */
   readonly isBefore: boolean;
-  /** A signal that is aborted when the user interrupts the benchmark. */
+  /** A signal that is aborted when the user interrupts the benchmark, or the run has ended. */
   readonly signal: AbortSignal;
   /** Prints a line of progress to standard error. */
   readonly reportProgress: (line: string) => void;
-  /** Starts three nodes and waits until they accept entries. */
+  /** Creates a host for each of `count` servers. */
+  readonly addHosts: (count: number) => readonly BenchHost[];
+  /** Starts a cluster on new hosts and waits until it accepts entries. */
   readonly startCluster: (options?: BenchClusterOptions) => Promise<BenchCluster>;
   /**
    * Registers a cleanup function. Cleanups run in reverse order when the run ends, even if it

@@ -3,16 +3,25 @@ import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import type { Series } from "../bench/against/rounds.ts";
+import { noSyscallsReason } from "../bench/costs.ts";
 import { noProcReason } from "../bench/process-use.ts";
 import type { BenchReport } from "../bench/report.ts";
 import { RunningProcess, until } from "../support/e2e/cluster-fixture.ts";
+import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
 import { noEtcdReason } from "../support/etcd/real-etcd.ts";
+import { noGoClientReason } from "../support/etcd/go-build.ts";
+import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const script = fileURLToPath(new URL("../bench/bench.ts", import.meta.url));
 const skipReason = noProcReason();
 if (skipReason !== null) console.warn(`skipped: npm run bench (${skipReason})`);
+const hasNamespaces = (noLanReason ?? checkInstalled("ethtool", "ethtool")) === null;
+const hasEtcd = (noEtcdReason() ?? noGoClientReason()) === null;
+/** The timeout of a comparison, which may first have to compile etcd's Go client. */
+const COMPARISON_TIMEOUT_MS = 400_000;
 
 /**
  * Starts one run of a benchmark scenario with its data in a temporary directory. The run is stopped
@@ -41,6 +50,21 @@ function processesUsing(directory: string): readonly string[] {
   return lines.filter((line) => line.includes(directory));
 }
 
+/** Returns the network namespaces of a benchmark, whose names contain its `runId`. */
+function namespacesOf({ pid }: RunningProcess): readonly string[] {
+  const names = hasNamespaces ? readdirSync("/run/netns") : [];
+  return names.filter((name) => name.startsWith(`raft${(pid * 1_000).toString(36)}`));
+}
+
+/** Runs a short comparison with etcd, and checks that it succeeds and leaves nothing behind. */
+async function compare(flags: string): Promise<readonly Series[]> {
+  const allFlags = `--seconds 0.05 --warm-up 0.01 --json ${flags}`.split(" ");
+  const { running, directory } = startBenchmark("--against=etcd", ...allFlags);
+  expect((await running.exited).code, running.lines.join("\n")).toBe(0);
+  expect([...processesUsing(directory), ...namespacesOf(running)]).toEqual([]);
+  return (JSON.parse(running.stdoutLines.join("")) as { results: Series[] }).results;
+}
+
 describe.skipIf(skipReason !== null)("npm run bench", () => {
   it("measures a cluster and verifies the entries that were written", async () => {
     const { running, directory } = startBenchmark("closed-64", "--seconds", "0.3", "--json");
@@ -53,6 +77,8 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     const value = (name: string) =>
       run?.measurements.find((figure) => figure.name === name)?.value ?? NaN;
     expect(value("entries")).toBeGreaterThan(0);
+    expect(setting.network).toMatch(hasNamespaces ? /MTU 1,500/ : /^loopback/);
+    if (hasNamespaces) expect(value("datagrams per entry")).toBeGreaterThan((3 * 100) / 1_500);
     expect(value("p99")).toBeGreaterThanOrEqual(value("p50"));
     expect(value("max")).toBeGreaterThanOrEqual(value("p99.9"));
     expect(readdirSync(directory)).toEqual([]);
@@ -91,17 +117,48 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     expect(report).toMatch(/^verified: all [1-9]/m);
   });
 
-  it("measures the key-value store, and compares it with etcd if that is installed", async () => {
-    const { running, directory } = startBenchmark("kv", "--seconds", "0.1");
-    expect((await running.exited).code, running.lines.join("\n")).toBe(0);
-    const report = running.stdoutLines.join("\n");
-    for (const workload of ["put, 64 in flight", "get, 1 in flight", "watch"])
-      expect(report).toMatch(new RegExp(`${workload}: raft p50 +[\\d.,]+ ms`));
-    expect(report.match(/^aim .* raft \/ etcd /gm) ?? []).toHaveLength(
-      noEtcdReason() === null ? 2 : 0,
-    );
-    expect(report).toMatch(/^verified: all [1-9]/m);
-    expect(processesUsing(directory)).toEqual([]);
+  it.skipIf(!hasEtcd)(
+    "compares the log, client.kv and the etcd API with etcd, with their costs",
+    async () => {
+      const results = await compare("--outstanding 1");
+      const names = results.map(
+        ({ system, rows }) =>
+          `${system} ${rows[0]!.load.call} ${rows.map(({ api }) => api).join()}`,
+      );
+      expect(names).toEqual([
+        ...["raft put log", "raft put etcd", "raft put kv", "etcd put log,kv,etcd"],
+        ...["raft get etcd", "raft get kv", "etcd get kv,etcd"],
+      ]);
+      for (const { samples, syscalls } of results) {
+        const { operations, packets, memberCpuSeconds } = samples[0]!;
+        expect(operations).toBeGreaterThan(0);
+        expect(memberCpuSeconds).toHaveLength(3);
+        // Each operation needs a round trip to the leader, and one from there to a follower.
+        if (hasNamespaces) expect(packets / operations).toBeGreaterThanOrEqual(4);
+        if (noSyscallsReason === null) expect(syscalls).toBeGreaterThanOrEqual(8);
+      }
+    },
+    COMPARISON_TIMEOUT_MS,
+  );
+
+  it.skipIf(!hasEtcd || !hasNamespaces)(
+    "counts every packet of the offloaded batches to followers and watchers",
+    async () => {
+      const results = await compare("--offload --outstanding 1 --size 60000 --keys 1 --watchers 3");
+      expect(results).toHaveLength(2);
+      // The value travels to the leader, to at least one follower and to three watchers.
+      for (const { operations, packets } of results.map(({ samples }) => samples[0]!))
+        expect(packets / operations).toBeGreaterThan((5 * 60_000) / 1_500);
+    },
+    COMPARISON_TIMEOUT_MS,
+  );
+
+  it("limits the size of datagrams on the loopback interface, and says so", async () => {
+    const { running, directory } = startBenchmark("closed-64", "--seconds", "0.01", "--loopback");
+    const findNode = () => processesUsing(directory).find((line) => line.includes(" up ")) ?? null;
+    expect(await until("a node runs", findNode, 60_000)).toContain("--mtu 1200");
+    await running.stop("SIGTERM", 30_000);
+    expect(running.stdoutLines.join("\n")).toMatch(/^network: +loopback, with datagrams of 1,200/m);
   });
 
   it("reports the growth of memory and disk use during overwrites and lease renewals", async () => {
@@ -125,11 +182,14 @@ describe.skipIf(skipReason !== null)("npm run bench", () => {
     expect(report).toMatch(/^verified: all [1-9]/m);
   });
 
-  it("removes all of its processes and directories after Ctrl-C", async () => {
+  it("removes all of its processes, namespaces and directories after Ctrl-C", async () => {
     const { running, directory } = startBenchmark("closed-64", "--seconds", "600");
     const nodes = () => processesUsing(directory).filter((line) => line.includes(" up ")).length;
     await until("three nodes run", () => nodes() === 3, 60_000);
+    // The bridge and the clients have a namespace too.
+    expect(namespacesOf(running)).toHaveLength(hasNamespaces ? 5 : 0);
     expect(await running.stop("SIGINT", 30_000)).toBe(130);
+    expect(namespacesOf(running)).toEqual([]);
     expect(processesUsing(directory)).toEqual([]);
     expect(readdirSync(directory)).toEqual([]);
     expect(running.stdoutLines.join("\n")).toContain("no run completed");

@@ -1,27 +1,21 @@
 /** Tests watches and leases with etcd's Go client, whose flow control and backoff matter here. */
-import { execFile } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
-import { checkInstalled } from "../support/programs.ts";
+import { buildGoProgram, noGoClientReason } from "../support/etcd/go-build.ts";
 
-/** The directory in which Debian installs the sources of Go libraries. */
-const GOPATH = "/usr/share/gocode";
 const SOURCE = fileURLToPath(new URL("../support/etcd/go-client.go", import.meta.url));
 const BUILD_TIMEOUT_MS = 400_000;
 const TIMEOUT_MS = 60_000;
 /** The duration of the outage. It exceeds the TTL of the Go program's leases. */
 const OUTAGE_MS = 9_000;
 
-const skipReason = existsSync(join(GOPATH, "src/go.etcd.io/etcd/clientv3"))
-  ? checkInstalled("go", "golang-go")
-  : "its source is not installed; run 'apt-get install golang-etcd-server-dev'";
+const skipReason = noGoClientReason();
 if (skipReason !== null) console.warn(`skipped: etcd's Go client (${skipReason})`);
 
 describe.skipIf(skipReason !== null)("etcd's Go client", () => {
@@ -31,8 +25,7 @@ describe.skipIf(skipReason !== null)("etcd's Go client", () => {
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "raft-go-"));
     program = join(directory, "go-client");
-    const env = { ...process.env, GOPATH, GO111MODULE: "off" };
-    await promisify(execFile)("go", ["build", "-o", program, SOURCE], { env });
+    await buildGoProgram(SOURCE, program);
   }, BUILD_TIMEOUT_MS);
   afterAll(() => rmSync(directory, { recursive: true }));
 

@@ -133,8 +133,9 @@ describe("the HTTP API", () => {
 
   it("stores every entry from the HTTP benchmark client, over one connection or many", async () => {
     for (const connections of [0, 19]) {
-      const others = Array.from({ length: connections }, () => new HttpClient("raft", port));
-      const clients = [new HttpClient("raft", port), ...others] as const;
+      const address = { host: "127.0.0.1", port };
+      const others = Array.from({ length: connections }, () => new HttpClient("raft", address));
+      const clients = [new HttpClient("raft", address), ...others] as const;
       const load = new LibraryLoad(clients, 20);
       await load.run(20, 0.1, 0.05);
       expect(await load.verify()).toBeGreaterThanOrEqual(20);

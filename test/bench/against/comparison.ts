@@ -2,92 +2,120 @@
  * Formats the tables that compare raft with other systems. Each ratio is calculated within a round,
  * and the median is then taken over the rounds. Performs no I/O.
  */
+import { median } from "../../support/quantile.ts";
+import { sum } from "../costs.ts";
 import { alignColumns, formatSpread } from "../report.ts";
-import type { ScenarioRun } from "../runner.ts";
-import { MIN_APPEND_LABEL, BASELINES, type Workload } from "./scenarios.ts";
+import { aimOf, formatSetup, formatWork, type Row } from "./plan.ts";
+import type { Sample, Series } from "./rounds.ts";
 
-/**
- * Formats one table per workload, followed by the machine's baselines. A round in which a system
- * has no result is left out of that system's medians and ratios.
- *
- * @param systems - The names of the systems, with raft first.
- */
+const COST_COLUMNS = [
+  "RATE/S",
+  "P50 MS",
+  "P99 MS",
+  "CPU",
+  "LEADER",
+  "FOLLOWER",
+  "CLIENT",
+  "PACKETS",
+  "SYSCALLS",
+  "MB",
+];
+const LEGEND = [
+  "CPU (in µs), PACKETS and SYSCALLS are per operation, for all members and the client together.",
+  "LEADER, FOLLOWER (the average one) and CLIENT are parts of CPU; A+B is a node and its server.",
+  "MB is the leader's memory. Ratios are the median (range) of the rounds.",
+];
+
+/** Formats a table of rates and costs, and a table of ratios and aims, for each setup. */
 export function formatComparison(
-  runs: readonly ScenarioRun[],
-  systems: readonly string[],
-  workloads: readonly Workload[],
+  allRows: readonly Row[],
+  results: readonly Series[],
 ): readonly string[] {
-  const [raft = ""] = systems;
-  const rounds = [...new Set(runs.map(({ round }) => round))];
-  /** Returns one value per round, or NaN for a round without that measurement. */
-  const valuesOf = (system: string, name: string, workloadName?: string): readonly number[] =>
-    rounds.map((round) => {
-      const run = runs.find((item) => item.round === round && item.scenario === system);
-      const found = run?.measurements.find(
-        (item) => item.name === name && item.workload === workloadName,
-      );
-      return found?.value ?? NaN;
-    });
-  const formatRatio = (values: readonly number[], base: readonly number[]) =>
-    formatSpread(values.map((value, i) => value / base[i]!));
-
-  const tables = workloads.flatMap(({ name: workloadName }) => {
-    const names = ["entries/s", "p50 ms", "p99 ms", "server cores", "client cores"];
-    const rows = systems.map((system) => [
-      `  ${system}`,
-      ...names.map((name) => formatSpread(valuesOf(system, name, workloadName))),
-    ]);
-    const ratios = systems
-      .slice(1)
-      .map((other) => [
-        `  ${raft} / ${other}`,
-        ...names
-          .slice(0, 3)
-          .map((name) =>
-            formatRatio(valuesOf(raft, name, workloadName), valuesOf(other, name, workloadName)),
-          ),
-      ]);
-    // Omit the rows of systems that completed no run.
-    const completedRows = [...rows, ...ratios].filter(([, rate]) => rate !== "-");
-    return completedRows.length === 0
-      ? []
-      : [...alignColumns([[workloadName, ...names], ...completedRows], 1), ""];
-  });
-
-  const baselines = BASELINES.map(
-    ([, label, unit]) =>
-      `  ${label.padEnd(66)} ${formatSpread(valuesOf("baselines", label))} ${unit}`,
-  );
-  const singleEntry = workloads.find(({ outstanding }) => outstanding === 1)?.name;
-  const latencyRatio = formatRatio(
-    valuesOf(raft, "p50 ms", singleEntry),
-    valuesOf("baselines", MIN_APPEND_LABEL),
-  );
-
-  const multiProcess = workloads.find(({ processes }) => processes > 1);
-  const singleProcess = workloads.find(
-    ({ outstanding, processes }) => processes === 1 && outstanding === multiProcess?.outstanding,
-  );
-  const rates = (system: string, workload?: Workload) =>
-    valuesOf(system, "entries/s", workload?.name);
-  const processes = systems.flatMap((system) => {
-    const ratio = formatRatio(rates(system, multiProcess), rates(system, singleProcess));
-    return ratio === "-" ? [] : [`  ${system.padEnd(6)} ${ratio}`];
-  });
-  return [
-    ...tables,
-    "baselines of this machine, measured in the same rounds",
-    ...baselines,
-    ...(latencyRatio === "-"
-      ? []
-      : [`${raft}, 1 in flight: p50 is ${latencyRatio} times the minimum append latency`]),
-    ...(processes.length === 0
-      ? []
-      : [
-          "",
-          "throughput with two client processes relative to one, with the same total in flight:",
-          ...processes,
-          "  A ratio well above 1 over several rounds means that the client was the bottleneck, not the servers.",
+  const seriesOf = (row: Row) =>
+    results.filter(({ rows, samples }) => rows.includes(row) && samples.length > 0);
+  const measuredRows = allRows.filter((row) => seriesOf(row).length > 0);
+  if (measuredRows.length === 0) return ["no run completed"];
+  const systems = new Set(results.map(({ system }) => system));
+  const pairs = [...systems].filter((name) => name !== "raft").map((name) => ["raft", name]);
+  if (systems.has("before") && systems.has("etcd")) pairs.push(["before", "etcd"]);
+  const tables = [...Map.groupBy(measuredRows, ({ setup }) => formatSetup(setup))].flatMap(
+    ([title, rows]) => {
+      const costs = rows.flatMap((row) =>
+        seriesOf(row).map((series, i) => [
+          i === 0 ? formatWork(row) : "",
+          series.system,
+          ...formatCosts(series),
         ]),
+      );
+      const ratios = rows.map((row) => [
+        formatWork(row),
+        isLatencyRow(row) ? "p50" : "rate",
+        ...pairs.map((pair) => formatSpread(ratiosOf(row, seriesOf(row), pair))),
+        formatAim(row, ratiosOf(row, seriesOf(row), ["raft", "etcd"])),
+      ]);
+      const ratioColumns = [
+        "WORK",
+        "RATIO OF",
+        ...pairs.map((pair) => pair.join(" / ")),
+        "AIM FOR raft / etcd",
+      ];
+      return [
+        `== ${title} ==`,
+        ...alignColumns([["WORK", "SYSTEM", ...COST_COLUMNS], ...costs], 2),
+        "",
+        ...alignColumns([ratioColumns, ...ratios], ratioColumns.length),
+        "",
+      ];
+    },
+  );
+  return [...tables, ...LEGEND];
+}
+
+/** Formats the `COST_COLUMNS`. Costs are totals over all rounds, because CPU time is coarse. */
+function formatCosts({ samples, syscalls }: Series): readonly string[] {
+  type Reader = (sample: Sample) => number;
+  const operations = sum(samples.map((sample) => sample.operations));
+  const medianOf = (read: Reader) => formatSpread([median(samples.map(read))]);
+  const perOperation = (read: Reader) => formatSpread([sum(samples.map(read)) / operations]);
+  const cpuOf = (read: Reader) => perOperation((sample) => 1e6 * read(sample));
+  const [leader = [], follower = []] = samples[0]!.memberCpuSeconds;
+  const followerSeconds = ({ memberCpuSeconds: [, ...followers] }: Sample, position: number) =>
+    sum(followers.map((seconds) => seconds[position] ?? 0)) / followers.length;
+  return [
+    medianOf(rateOf),
+    medianOf(({ p50Ms }) => p50Ms),
+    medianOf(({ p99Ms }) => p99Ms),
+    cpuOf((sample) => sum(sample.memberCpuSeconds.flat()) + sample.clientCpuSeconds),
+    leader.map((_, i) => cpuOf((sample) => sample.memberCpuSeconds[0]![i] ?? 0)).join("+"),
+    follower.map((_, i) => cpuOf((sample) => followerSeconds(sample, i))).join("+"),
+    cpuOf(({ clientCpuSeconds }) => clientCpuSeconds),
+    perOperation(({ packets }) => packets),
+    formatSpread([syscalls]),
+    medianOf(({ leaderRssBytes }) => leaderRssBytes / 1e6),
   ];
+}
+
+/** Returns the ratio of two systems in each round that both have completed. */
+function ratiosOf(row: Row, series: readonly Series[], pair: readonly string[]): readonly number[] {
+  const [first = [], second = []] = pair.map((name) =>
+    series
+      .find(({ system }) => system === name)
+      ?.samples.map((sample) => (isLatencyRow(row) ? sample.p50Ms : rateOf(sample))),
+  );
+  return first.slice(0, second.length).map((value, round) => value / second[round]!);
+}
+
+function formatAim(row: Row, ratios: readonly number[]): string {
+  const aim = aimOf(row);
+  if (aim === undefined || ratios.length === 0) return "-";
+  const isMet = isLatencyRow(row) ? median(ratios) <= aim : median(ratios) >= aim;
+  return `at ${isLatencyRow(row) ? "most" : "least"} ${aim}: ${isMet ? "met" : "MISSED"}`;
+}
+
+function isLatencyRow({ load }: Row): boolean {
+  return load.outstanding === 1;
+}
+
+function rateOf({ operations, seconds }: Sample): number {
+  return operations / seconds;
 }

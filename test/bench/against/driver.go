@@ -1,10 +1,5 @@
 // The client process for etcd and for raft's etcd API. It uses etcd's Go client with its default
-// settings, and speaks the protocol that driver-process.ts defines:
-//
-//	echo '{"call":"put","outstanding":64,"connections":1,"seconds":2}' |
-//	  driver '{"host":"127.0.0.1","port":2379,"keys":1000,"size":100}'
-//
-// The program panics if a call fails.
+// settings, and speaks the protocol that driver-process.ts defines. It panics if a call fails.
 package main
 
 import (
@@ -16,6 +11,7 @@ import (
 	"os"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
@@ -47,6 +43,8 @@ var (
 		Port, Keys, Size, Watchers int
 	}
 	clients []*clientv3.Client
+	// The revision that results if each put since `prepare` took effect once.
+	expectedRevision int64
 	// The number of watchers of each key.
 	watcherCounts = map[string]int{}
 	// For each worker, the events of its current put that have not arrived yet.
@@ -59,7 +57,9 @@ func main() {
 		var next request
 		check(input.Decode(&next))
 		connect(next.Connections)
-		handle := map[string]func(request) result{"fill": fill, "put": runLoad, "get": runLoad}
+		handle := map[string]func(request) result{
+			"fill": fill, "prepare": prepare, "put": runLoad, "get": runLoad, "verify": verify,
+		}
 		check(json.NewEncoder(os.Stdout).Encode(handle[next.Call](next)))
 	}
 }
@@ -132,6 +132,24 @@ func watch(key string) {
 	}()
 }
 
+func readRevision() int64 {
+	response, err := clients[0].Get(ctx, keyOf(0))
+	check(err)
+	return response.Header.Revision
+}
+
+func prepare(request) result {
+	expectedRevision = readRevision()
+	return result{}
+}
+
+func verify(request) result {
+	if revision := readRevision(); revision != expectedRevision {
+		panic(fmt.Sprintf("the store has revision %d instead of %d", revision, expectedRevision))
+	}
+	return result{}
+}
+
 // Puts or gets random keys. A put lasts until every watcher of its key has received the event.
 func runLoad(load request) result {
 	pendingEvents = make([]sync.WaitGroup, load.Outstanding)
@@ -149,6 +167,7 @@ func runLoad(load request) result {
 			pendingEvents[worker].Add(watcherCounts[key])
 			_, err := client.Put(ctx, key, values[worker])
 			check(err)
+			atomic.AddInt64(&expectedRevision, 1)
 			pendingEvents[worker].Wait()
 			return true
 		}

@@ -1,89 +1,111 @@
 /**
- * The client process of a comparison. It is separate so that its CPU use can be measured apart from
- * that of the servers. It reads one `DriverRequest` per line of JSON from standard input, prints
- * one `DriverResult` for each, and exits when the input ends.
+ * The client process for raft's client library, NATS and HTTP. It is separate so that its costs can
+ * be measured. driver-process.ts defines its input and output.
  */
+import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
 import type { LoadTarget } from "../../../src/bench/types.ts";
-import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
+import type { RaftClient } from "../../../src/index.ts";
+import { HTTP_TOKEN } from "../cluster.ts";
 import { LibraryLoad, type ReadableTarget } from "../library-load.ts";
-import { processUse } from "../process-use.ts";
-import { EtcdClient } from "./etcd-client.ts";
+import type { DriverOptions, DriverRequest, DriverResult } from "./driver-process.ts";
 import { HttpClient } from "./http-client.ts";
 import { NatsClient } from "./nats-client.ts";
-import type { ClusterTarget } from "./system.ts";
 
-/** The description of one load that a client process is asked to run. */
-export interface DriverRequest {
-  readonly target: ClusterTarget;
-  /** The process IDs of the servers. */
-  readonly pids: readonly number[];
-  readonly outstanding: number;
-  /** The number of connections among which the entries in flight are divided. */
-  readonly connections: number;
-  readonly clientsPerConnection: number;
-  readonly seconds: number;
-  /** The size of each entry in bytes. */
-  readonly size: number;
+/** A load whose clients are connected. */
+interface PreparedLoad {
+  readonly run: (request: DriverRequest) => Promise<DriverResult>;
+  /** Throws unless every acknowledged write took effect exactly once. */
+  readonly verify: () => Promise<void>;
 }
 
-/** The measurements that a client process reports for one load. */
-export interface DriverResult {
-  readonly entriesPerSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** The CPU use of the client process during the measurement, where 1 is one fully used core. */
-  readonly clientCores: number;
-  readonly serverCores: number;
-  /** The number of entries that were read back and verified. */
-  readonly verified: number;
-}
+type Targets = [ReadableTarget, ...LoadTarget[]];
 
-async function runRequest(request: DriverRequest): Promise<DriverResult> {
-  const clients: (ReadableTarget & { close(): unknown })[] = [];
-  for (let i = 0; i < request.connections; i++) clients.push(await connect(request.target));
-  const targets = clients.flatMap((client): readonly LoadTarget[] =>
-    client instanceof RaftClient
-      ? [
-          client,
-          ...Array.from({ length: request.clientsPerConnection - 1 }, () => client.session()),
-        ]
-      : [client],
-  );
-  const load = new LibraryLoad(targets as [ReadableTarget, ...LoadTarget[]], request.size);
-  /** The CPU seconds that the client and the servers had used at the start of each phase. */
-  const cpuSamples: (readonly number[])[] = [];
-  load.onPhase = () =>
-    cpuSamples.push(
-      [[process.pid], request.pids].map((pids) =>
-        pids.reduce((sum, pid) => sum + processUse(pid).cpuSeconds, 0),
-      ),
-    );
-  const { entriesPerSecond, p50Us, p99Us } = await load.run(request.outstanding, request.seconds);
-  const [, before = [], after = []] = cpuSamples;
-  const [clientCores = NaN, serverCores = NaN] = after.map(
-    (cpu, i) => (cpu - before[i]!) / request.seconds,
-  );
-  const verified = await load.verify();
-  for (const client of clients) await client.close();
-  const latencies = { p50Ms: p50Us / 1_000, p99Ms: p99Us / 1_000 };
-  return { entriesPerSecond, ...latencies, clientCores, serverCores, verified };
-}
+const options = JSON.parse(process.argv[2] ?? "") as DriverOptions;
+/** The connected clients of earlier loads, by their number. */
+const connected = new Map<number, Targets>();
 
-async function connect(target: ClusterTarget) {
-  if (target.system === "raft") {
-    const { cluster, multicastPort } = target;
-    return RaftClient.connect({
-      key: unauthenticatedKey(cluster),
-      multicastPort,
-      loopbackOnly: true,
-    });
+async function connect(): Promise<ReadableTarget> {
+  if ("library" in options) {
+    const library = (await import(options.library)) as { RaftClient: typeof RaftClient };
+    return library.RaftClient.connect();
   }
-  const { system, port } = target;
-  if (system === "nats") return new NatsClient(port);
-  if (system === "etcd") return new EtcdClient(port);
-  return new HttpClient(system === "raft over HTTP" ? "raft" : "etcd", port);
+  if (options.client === "nats") return new NatsClient(options);
+  return options.client === "raft over HTTP"
+    ? new HttpClient("raft", options, HTTP_TOKEN)
+    : new HttpClient("etcd", options);
+}
+
+async function connectAll({ clients, connections }: DriverRequest): Promise<Targets> {
+  const targets = connected.get(clients) ?? [await connect()];
+  while (targets.length < connections) targets.push(await connect());
+  while (targets.length < clients) {
+    const shared = targets[targets.length % connections]!;
+    targets.push("library" in options ? (shared as RaftClient).session() : shared);
+  }
+  // An HTTP server would close the connections while the other systems take their turns.
+  if (!(targets[0] instanceof HttpClient)) connected.set(clients, targets);
+  return targets;
+}
+
+function prepareAppends(targets: Targets): PreparedLoad {
+  const load = new LibraryLoad(targets, options.size);
+  return {
+    run: (request) => runLoad(load, request),
+    async verify() {
+      await load.verify();
+      for (const target of targets) if (target instanceof HttpClient) target.close();
+    },
+  };
+}
+
+/** Prepares puts or gets of random keys among those that driver.go has created. */
+async function prepareStoreCalls(client: RaftClient): Promise<PreparedLoad> {
+  const value = randomBytes(options.size);
+  const randomKey = () =>
+    `/key/${String(Math.floor(Math.random() * options.keys)).padStart(7, "0")}`;
+  const put = async () => ({ index: (await client.kv.put(randomKey(), value)).revision });
+  const get = async () => {
+    const key = randomKey();
+    if ((await client.kv.get(key))?.valueBytes.length !== options.size)
+      throw new Error(`${key} is missing or has the wrong size`);
+    return { index: 1 };
+  };
+  let expectedRevision = (await put()).index;
+  return {
+    async run(request) {
+      const target = { send: request.call === "put" ? put : get, log: client.log.bind(client) };
+      const result = await runLoad(new LibraryLoad([target], options.size), request);
+      if (request.call === "put") expectedRevision += result.operations;
+      return result;
+    },
+    async verify() {
+      const revision = (await put()).index - 1;
+      if (revision !== expectedRevision)
+        throw new Error(`the store has revision ${revision} instead of ${expectedRevision}`);
+    },
+  };
+}
+
+async function runLoad(load: LibraryLoad, request: DriverRequest): Promise<DriverResult> {
+  const startedMs = performance.now();
+  const { p50Us, p99Us } = await load.run(request.outstanding, request.seconds, 0);
+  const seconds = (performance.now() - startedMs) / 1_000;
+  return { operations: load.count, seconds, p50Ms: p50Us / 1_000, p99Ms: p99Us / 1_000 };
+}
+
+let prepared: PreparedLoad;
+
+async function handleRequest(request: DriverRequest): Promise<DriverResult | void> {
+  if (request.call === "verify") return prepared.verify();
+  if (request.call !== "prepare") return prepared.run(request);
+  const targets = await connectAll(request);
+  prepared =
+    options.client === "kv"
+      ? await prepareStoreCalls(targets[0] as RaftClient)
+      : prepareAppends(targets);
 }
 
 for await (const line of createInterface({ input: process.stdin }))
-  console.log(JSON.stringify(await runRequest(JSON.parse(line) as DriverRequest)));
+  console.log(JSON.stringify((await handleRequest(JSON.parse(line) as DriverRequest)) ?? {}));
+process.exit(0);

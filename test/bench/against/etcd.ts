@@ -1,11 +1,14 @@
 /**
- * Runs three etcd members on the loopback interface with default settings. Like raft, etcd syncs
+ * Runs etcd for a comparison, with default settings. Like raft, etcd syncs
  * its log before it acknowledges a write. Unlike raft, it does not encrypt its traffic.
  */
 import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import type { LogIndex } from "../../../src/index.ts";
-import { noEtcdReason, realEtcdVersion, startRealEtcd } from "../../support/etcd/real-etcd.ts";
-import type { ComparedSystem, Servers } from "./system.ts";
+import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";
+import { noGoClientReason } from "../../support/etcd/go-build.ts";
+import { startEtcdMembers } from "../kv/start-store.ts";
+import { DriverProcess } from "./driver-process.ts";
+import { type ComparedSystem, leaderFirst } from "./system.ts";
 
 /**
  * The maximum number of entries to read per request. The response is a single JSON document, so its
@@ -16,25 +19,22 @@ const MAX_PAGE_BYTES = 8 << 20;
 /** The number of digits in the sequence number at the end of each key. */
 const SEQUENCE_DIGITS = 10;
 
-/** The etcd cluster, accessed over gRPC. */
+/** The etcd cluster, accessed through its Go client. */
 export const etcd: ComparedSystem = {
   name: "etcd",
   description: "default settings: fdatasync before each acknowledgment, no encryption",
-  unavailableReason: noEtcdReason,
+  unavailableReason: () => noEtcdReason() ?? noGoClientReason(),
   version: realEtcdVersion,
-  start: (directory) => startEtcd(directory, false),
+  async start(context, setup, apis) {
+    const { hosts, addresses, pids, leader } = await startEtcdMembers(context, setup.nodes);
+    const client = apis.includes("http") ? "etcd over HTTP" : "go";
+    const driver = await DriverProcess.start(context, { ...setup, client, ...addresses[leader]! });
+    return [{ apis, driver, hosts, pids: leaderFirst(pids, leader) }];
+  },
 };
 
 /** The etcd cluster, accessed through its built-in JSON gateway. */
-export const etcdOverHttp: ComparedSystem = {
-  ...etcd,
-  start: (directory) => startEtcd(directory, true),
-};
-
-async function startEtcd(directory: string, isHttp: boolean): Promise<Servers> {
-  const { pids, leaderPort, stop } = await startRealEtcd({ directory, members: 3 });
-  return { pids, stop, target: { system: isHttp ? "etcd over HTTP" : "etcd", port: leaderPort } };
-}
+export const etcdOverHttp: ComparedSystem = { ...etcd, unavailableReason: noEtcdReason };
 
 /**
  * Returns the etcd key for an entry, which is the unique prefix with the run ID and sequence
@@ -50,17 +50,13 @@ export function indexOf(entry: string): LogIndex {
 }
 
 /** Reads all entries from etcd that belong to the same benchmark run as `entry`. */
-export async function* readEtcd(port: number, entry: string) {
+export async function* readEtcd(url: string, entry: string) {
   const run = entry.slice(0, MIN_BENCH_ENTRY_BYTES - SEQUENCE_DIGITS);
   const limit = Math.max(1, Math.min(MAX_PAGE_ENTRIES, Math.floor(MAX_PAGE_BYTES / entry.length)));
   for (let from = run, more = true; more;) {
     // A colon sorts after every digit, so this range covers all sequence numbers.
     const request = { key: btoa(from), range_end: btoa(`${run}:`), limit };
-    const page = (await callGateway(
-      `http://127.0.0.1:${port}`,
-      "kv/range",
-      request,
-    )) as Page | null;
+    const page = (await callGateway(url, "kv/range", request)) as Page | null;
     if (page === null) throw new Error("etcd did not respond");
     for (const { key, value } of page.kvs ?? []) {
       from = `${atob(key)}\0`;

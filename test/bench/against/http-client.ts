@@ -2,6 +2,7 @@
  * A minimal HTTP client that appends entries through the gateway of raft or etcd. It implements
  * only what the benchmark needs, because a general HTTP client would be the bottleneck.
  */
+import type { Address } from "../../../src/base/hosts.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import type { ReadableTarget } from "../library-load.ts";
 import { keyOf, indexOf, readEtcd } from "./etcd.ts";
@@ -13,6 +14,8 @@ import { type EntryPosition, TcpClient } from "./tcp-client.ts";
  */
 export class HttpClient extends TcpClient<string> implements ReadableTarget {
   readonly #system: "raft" | "etcd";
+  readonly #url: string;
+  readonly #token: string | undefined;
   /** The entries for the next request. */
   #queuedEntries: string[] = [];
   #nextRequestId = 1;
@@ -20,8 +23,11 @@ export class HttpClient extends TcpClient<string> implements ReadableTarget {
   #isRequestInFlight = false;
   #firstEntry = "";
 
-  constructor(system: "raft" | "etcd", port: number) {
-    super(port);
+  /** @param token - The bearer token that raft's gateway requires from another machine. */
+  constructor(system: "raft" | "etcd", address: Address, token?: string) {
+    super(address);
+    this.#url = `http://${address.host}:${address.port}`;
+    this.#token = token;
     this.#system = system;
   }
 
@@ -40,8 +46,8 @@ export class HttpClient extends TcpClient<string> implements ReadableTarget {
   /** Reads the log from index `from`. For etcd, reads all entries of the benchmark run. */
   log({ from }: { readonly from: LogIndex }) {
     return this.#system === "raft"
-      ? readRaft(this.port, from)
-      : readEtcd(this.port, this.#firstEntry);
+      ? readRaft(this.#url, this.#token, from)
+      : readEtcd(this.#url, this.#firstEntry);
   }
 
   protected override writeQueued(): void {
@@ -49,8 +55,10 @@ export class HttpClient extends TcpClient<string> implements ReadableTarget {
     const entries = this.#queuedEntries;
     const [path, body] =
       this.#system === "raft" ? ["/log", entries.join("\n")] : buildEtcdRequest(entries);
+    const authorization =
+      this.#token === undefined ? "" : `Authorization: Bearer ${this.#token}\r\n`;
     this.write(
-      `POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-ndjson\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+      `POST ${path} HTTP/1.1\r\nHost: localhost\r\n${authorization}Content-Type: application/x-ndjson\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
     );
     this.#queuedEntries = [];
     this.#nextRequestId += 1;
@@ -87,9 +95,11 @@ function isComplete(response: string): boolean {
   return response.length >= headerEnd + 4 + Number(length);
 }
 
-async function* readRaft(port: number, from: LogIndex) {
+async function* readRaft(url: string, token: string | undefined, from: LogIndex) {
+  const headers: Record<string, string> =
+    token === undefined ? {} : { authorization: `Bearer ${token}` };
   for (let next = String(from); ;) {
-    const response = await fetch(`http://127.0.0.1:${port}/log?from=${next}`);
+    const response = await fetch(`${url}/log?from=${next}`, { headers });
     const lines = (await response.text()).split("\n").slice(0, -1);
     if (lines.length === 0) return;
     for (const line of lines) {

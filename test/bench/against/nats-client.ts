@@ -5,6 +5,7 @@
  *     PUB <subject> <reply> <bytes>\r\n<entry>\r\n
  *     MSG <subject> <subscription> <bytes>\r\n{"stream":"...","seq":7}\r\n
  */
+import type { Address } from "../../../src/base/hosts.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { type EntryPosition, TcpClient } from "./tcp-client.ts";
 
@@ -47,8 +48,8 @@ export class NatsClient extends TcpClient<NatsResponse> {
   #page: { readonly index: LogIndex; readonly bytes: Uint8Array }[] = [];
   #pageEntries = 0;
 
-  constructor(port: number) {
-    super(port);
+  constructor(address: Address) {
+    super(address);
     const options = { verbose: false, pedantic: false, headers: true, no_responders: true };
     const clientInfo = { lang: "raft-bench", version: "1", protocol: 1 };
     const hello = JSON.stringify({ ...options, ...clientInfo });
@@ -56,8 +57,8 @@ export class NatsClient extends TcpClient<NatsResponse> {
   }
 
   /** Creates the benchmark's stream unless it already exists. */
-  createStream(): Promise<StreamInfo> {
-    const replicas = { num_replicas: 3, storage: "file", retention: "limits" };
+  createStream(replicaCount: number): Promise<StreamInfo> {
+    const replicas = { num_replicas: replicaCount, storage: "file", retention: "limits" };
     return this.#callApi("STREAM.CREATE", { name: STREAM, subjects: [SUBJECT], ...replicas });
   }
 

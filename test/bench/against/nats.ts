@@ -1,16 +1,22 @@
 /**
- * Runs three NATS servers on the loopback interface, with a file-backed JetStream stream of three
- * replicas. By default, NATS acknowledges an entry once a majority has it in memory, and syncs it
+ * Runs NATS for a comparison, with a file-backed JetStream stream that has a replica on every
+ * server. By default, NATS acknowledges an entry once a majority has it in memory, and syncs it
  * to disk minutes later.
  */
 
-import { writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Address } from "../../../src/base/hosts.ts";
+import { RunningProcess } from "../../support/e2e/running-process.ts";
 import { until } from "../../support/e2e/wait.ts";
-import { checkInstalled, versionOf } from "../../support/programs.ts";
+import { checkInstalled, findCommand, versionOf } from "../../support/programs.ts";
 import { freePorts } from "../free-ports.ts";
+import type { ScenarioContext } from "../scenario.ts";
+import { DriverProcess } from "./driver-process.ts";
 import { NatsClient } from "./nats-client.ts";
-import { type Servers, type ComparedSystem, startServers } from "./system.ts";
+import type { Setup } from "./plan.ts";
+import { type ComparedSystem, type Deployment, leaderFirst } from "./system.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 /**
@@ -22,10 +28,10 @@ const RESPONSE_TIMEOUT_MS = 2_000;
 export const nats: ComparedSystem = {
   name: "nats",
   description:
-    "JetStream with 3 file-backed replicas, default settings: NOT synced before each acknowledgment",
+    "JetStream with file-backed replicas, default settings: NOT synced before each acknowledgment",
   unavailableReason: () => checkInstalled("nats-server", "nats-server"),
   version: () => versionOf("nats-server", /v([\d.]+)/),
-  start: (directory) => startNats(directory, []),
+  start: (context, setup) => startNats(context, setup, []),
 };
 
 /** The NATS cluster with `sync_interval: always`, which gives the same durability as raft. */
@@ -33,11 +39,11 @@ export const natsSynced: ComparedSystem = {
   ...nats,
   name: "nats-sync",
   description:
-    "JetStream with 3 file-backed replicas, sync_interval: always (synced before each acknowledgment)",
+    "JetStream with file-backed replicas, sync_interval: always (synced before each acknowledgment)",
   unavailableReason: () =>
     nats.unavailableReason() ??
     (isAtLeast(nats.version(), MIN_SYNC_VERSION) ? null : VERSION_TOO_OLD_MESSAGE),
-  start: (directory) => startNats(directory, ["sync_interval: always"]),
+  start: (context, setup) => startNats(context, setup, ["sync_interval: always"]),
 };
 
 /** The first NATS version that supports `sync_interval`. Debian 12 has an older version. */
@@ -48,38 +54,53 @@ function isAtLeast(version: string, minVersion: string): boolean {
   return version.localeCompare(minVersion, "en", { numeric: true }) >= 0;
 }
 
-async function startNats(directory: string, extraSettings: readonly string[]): Promise<Servers> {
-  const ports = await freePorts(6);
-  const routes = ports.slice(3).map((port) => `nats://127.0.0.1:${port}`);
-  const argumentsOf = (id: number, serverDirectory: string) => {
-    const file = join(serverDirectory, "server.conf");
+async function startNats(
+  context: ScenarioContext,
+  setup: Setup,
+  extraSettings: readonly string[],
+): Promise<readonly Deployment[]> {
+  const ports = await freePorts(2 * setup.nodes);
+  const hosts = context.addHosts(setup.nodes);
+  const addresses = hosts.map(({ address }, i) => ({ host: address, port: ports[i]! }));
+  const peers = hosts.map(({ address }, i) => `${address}:${ports[setup.nodes + i]}`);
+  const routes = JSON.stringify(peers.map((peer) => `nats://${peer}`));
+  const servers = hosts.map(({ address, wrapper }, i) => {
+    const directory = mkdtempSync(join(context.directory, "nats-"));
+    const file = join(directory, "server.conf");
     const lines = [
-      `server_name: s${id}`,
-      `listen: "127.0.0.1:${ports[id - 1]}"`,
-      `jetstream { ${[`store_dir: "${join(serverDirectory, "store")}"`, ...extraSettings].join(", ")} }`,
-      `cluster { name: bench, listen: "127.0.0.1:${ports[id + 2]}", routes: ${JSON.stringify(routes)} }`,
+      `server_name: s${i}`,
+      `listen: "${address}:${ports[i]}"`,
+      `jetstream { ${[`store_dir: "${directory}"`, ...extraSettings].join(", ")} }`,
+      `cluster { name: bench, listen: "${peers[i]}", routes: ${routes} }`,
     ];
     writeFileSync(file, `${lines.join("\n")}\n`);
-    return ["-c", file];
-  };
-  return startServers("nats-server", directory, argumentsOf, async () => {
-    const findLeader = () => createStream(ports[0] ?? 0);
-    const leader = await until("NATS creates the stream", findLeader, READY_TIMEOUT_MS);
-    return { system: "nats", port: ports[Number(leader.slice(1)) - 1] ?? 0 };
+    const [program, ...args] = [...wrapper, findCommand("nats-server")!, "-c", file];
+    return new RunningProcess(spawn(program, args));
   });
+  context.defer(() => Promise.all(servers.map((server) => server.kill())));
+  const describe = () => `NATS creates the stream:\n${servers[0]!.lines.slice(-5).join("\n")}`;
+  const findLeader = () => createStream(addresses[0]!, setup.nodes);
+  const leader = Number((await until(describe, findLeader, READY_TIMEOUT_MS)).slice(1));
+  const driver = await DriverProcess.start(context, {
+    ...setup,
+    client: "nats",
+    ...addresses[leader]!,
+  });
+  const pids = servers.map(({ pid }) => pid);
+  return [{ apis: ["log"], driver, hosts, pids: leaderFirst(pids, leader) }];
 }
 
 /**
  * Creates the stream unless it exists. Returns the name of its leader, or null if the stream does
- * not yet have a leader and two up-to-date followers.
+ * not yet have a leader and up-to-date followers.
  */
-async function createStream(port: number): Promise<string | null> {
-  const client = new NatsClient(port);
+async function createStream(address: Address, replicas: number): Promise<string | null> {
+  const client = new NatsClient(address);
   const timer = setTimeout(() => client.close(), RESPONSE_TIMEOUT_MS);
   try {
-    const { cluster } = await client.createStream();
+    const { cluster } = await client.createStream(replicas);
     const followers = cluster?.replicas ?? [];
-    const isReady = followers.length === 2 && followers.every(({ current }) => current);
+    const isReady = followers.length === replicas - 1 && followers.every(({ current }) => current);
     return isReady ? (cluster?.leader ?? null) : null;
   } catch {
     return null;

@@ -1,34 +1,74 @@
-/** Runs raft for a comparison: three nodes of the compiled executable with default settings. */
+/** Runs raft for a comparison, with default settings. */
 import { execFileSync } from "node:child_process";
-import { executable } from "../../support/e2e/process-fixture.ts";
-import { BenchCluster } from "../cluster.ts";
+import type { BenchCluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
-import { childPids } from "../process-use.ts";
-import type { ComparedSystem } from "./system.ts";
+import { startStore } from "../kv/start-store.ts";
+import type { ScenarioContext } from "../scenario.ts";
+import { type DriverOptions, DriverProcess } from "./driver-process.ts";
+import type { Api } from "./plan.ts";
+import type { ComparedSystem, Deployment } from "./system.ts";
 
-/** The raft cluster, accessed through the client library. */
-export const raft: ComparedSystem = {
-  name: "raft",
-  description:
-    "default settings: fdatasync before each acknowledgment, encryption, client sessions",
-  unavailableReason: () => null,
-  version: () => execFileSync(executable, ["version"], { encoding: "utf8" }).trim(),
-  async start(directory) {
-    const nodes = await BenchCluster.start(directory);
-    const { cluster, multicastPort, pids } = nodes;
-    return { pids, target: { system: "raft", cluster, multicastPort }, stop: () => nodes.end() };
-  },
-};
+/**
+ * Returns the system for one build of raft. The log and the store get separate clusters, because
+ * the store's servers would otherwise have to read past the entries of the log's rows.
+ *
+ * @param library - The path of the module that exports the build's `RaftClient`.
+ */
+export function raftSystem(name: string, executable: string, library: string): ComparedSystem {
+  return {
+    name,
+    description:
+      "default settings: fdatasync before each acknowledgment, encryption, client sessions",
+    unavailableReason: () => null,
+    version: () => execFileSync(executable, ["version"], { encoding: "utf8" }).trim(),
+    async start(context, setup, apis) {
+      const options = { executable, nodes: setup.nodes };
+      const deployments: Deployment[] = [];
+      if (apis.includes("log")) {
+        const cluster = await context.startCluster(options);
+        deployments.push(
+          await deploy(context, cluster, "log", { ...setup, client: "log", library }),
+        );
+      }
+      if (apis.includes("http")) {
+        const [port = 0] = await freePorts(1);
+        const cluster = await context.startCluster({ ...options, http: port });
+        const host = cluster.hosts[0]!.address;
+        deployments.push(
+          await deploy(context, cluster, "http", {
+            ...setup,
+            client: "raft over HTTP",
+            host,
+            port,
+          }),
+        );
+      }
+      if (apis.includes("etcd") || apis.includes("kv")) {
+        const { cluster, servers } = await startStore(context, options);
+        const { host, port } = servers[0]!;
+        deployments.push(
+          await deploy(context, cluster, "etcd", { ...setup, client: "go", host, port }),
+        );
+        if (apis.includes("kv"))
+          deployments.push(
+            await deploy(context, cluster, "kv", { ...setup, client: "kv", library }),
+          );
+      }
+      return deployments;
+    },
+  };
+}
 
-/** The raft cluster, accessed through the HTTP gateway of the leader. */
-export const raftOverHttp: ComparedSystem = {
-  ...raft,
-  async start(directory) {
-    const [port = 0] = await freePorts(1);
-    const nodes = await BenchCluster.start(directory, { http: port });
-    await nodes.mustRun(["transfer-leader", "1"]);
-    // The gateway is a child process of node 1.
-    const pids = [...nodes.pids, ...nodes.pids.flatMap(childPids)];
-    return { pids, target: { system: "raft over HTTP", port }, stop: () => nodes.end() };
-  },
-};
+async function deploy(
+  context: ScenarioContext,
+  cluster: BenchCluster,
+  api: Api,
+  options: DriverOptions,
+): Promise<Deployment> {
+  const restoreLeader = async () => {
+    if ((await cluster.leader()).id !== 1) await cluster.administer(["transfer-leader", "1"]);
+  };
+  await restoreLeader();
+  const driver = await DriverProcess.start(context, options, cluster.env);
+  return { apis: [api], driver, hosts: cluster.hosts, pids: cluster.pids, restoreLeader };
+}

@@ -1,34 +1,51 @@
 /**
- * `npm run bench -- --against etcd,nats` compares raft with other systems under the same load. It
- * starts three servers of each system on this machine, and cannot measure remote servers.
+ * `npm run bench -- --against etcd` compares raft with other systems under the same loads. It
+ * prints rates, latencies, ratios, and the CPU time, packets and system calls per operation. It
+ * starts every system on this machine, and cannot measure remote servers.
  *
- *     --against LIST      Systems to compare with: etcd (Debian package etcd-server), nats
- *                         (nats-server), or nats-sync (NATS that syncs before it acknowledges)
- *     --http              Compare over HTTP (etcd only). --outstanding then counts connections
- *                         with one entry each. A last workload sends 100 entries per request.
- *     --runs N            Number of rounds (default: 5; fewer are unreliable). Each round
- *                         measures the machine's baselines and every system, in random order.
- *     --seconds S         Duration of each measurement (default: 2)
- *     --outstanding LIST  Entries in flight from a single client (default: 1,64,1000)
- *     --clients N         Also run N clients on ten connections, with one entry in flight
- *                         each (default: 1000; 0 skips this workload)
- *     --size B            Entry size in bytes, 16 to 1048576 (default: 100). At most 64 MiB
- *                         may be in flight, which limits --outstanding and --clients.
- *     --seed N            Seed for the order of the runs (default: 1)
+ *     npm run bench -- --against etcd                                         The whole table
+ *     npm run bench -- --against etcd --api kv --call put --outstanding 64    One row
+ *     npm run bench -- --against etcd --growth                                Larger setups
+ *
+ *     --against LIST      Systems to compare with: etcd, nats, or nats-sync (NATS that syncs
+ *                         before it acknowledges). NATS is compared only with the log.
+ *     --before FILE       Also measure this executable
+ *     --before-client FILE  The client library for --before, such as src/index.ts in its
+ *                         checkout (default: the library of this checkout)
+ *     --api LIST          log, kv (client.kv), or etcd (with etcd's Go client) (default: all)
+ *     --call LIST         put or get (default: both). A put to the log is an append.
+ *     --outstanding LIST  Operations in flight from a single client (default: 1,64,1000)
+ *     --clients N         Also append with N clients on ten connections, with one entry in
+ *                         flight each (default: 1000, or none with --outstanding or --growth)
+ *     --http              Compare appends over HTTP instead (etcd only). --outstanding then counts
+ *                         connections. A last load sends 100 entries per request.
+ *     --nodes N           Members of each cluster (default: 3; NATS allows at most 5)
+ *     --keys N            Keys in the store (default: 1000). Another number omits the log.
+ *     --watchers N        Watchers, spread over the keys. Only puts through the etcd API are
+ *                         then measured, each until all of its events have arrived.
+ *     --growth            Measure 3, 5 and 9 nodes, 1,000 watchers and a million keys in turn,
+ *                         by default with 64 in flight and 3 rounds (etcd only)
+ *     --size B            Size of an entry or value, 16 to 1048576 bytes (default: 100). At most
+ *                         64 MiB may be in flight, which limits --outstanding and --clients.
+ *     --runs N            Number of rounds in which the systems take turns (default: 5)
+ *     --seconds S         Duration of each turn (default: 0.5)
+ *     --warm-up S         Duration of the first turn, which is not measured (default: 2)
+ *     --offload           Let the interfaces pass batches of UDP and TCP packets whole
+ *     --loopback          Use the loopback interface instead of network namespaces
  *     --dir DIR           Directory for temporary data; must be on a real disk
- *     --json              Print the report as one JSON object
+ *     --json              Print the measurements of every round as one JSON object
  *
- * The benchmark needs Linux. Clients run in separate processes, and the report shows the CPU use of
- * clients and servers. The largest load is repeated with two client processes. If that is no
- * faster, the client was not the bottleneck. Warm-up entries are verified but not measured.
+ * The benchmark needs Linux, and root for namespaces and for counting packets and system calls.
+ * RAFT_TEST_ETCD selects another etcd than the one in the PATH.
  *
- * Exit codes: 1 if a system failed or lost an acknowledged entry, 2 for invalid usage or if a
+ * Exit codes: 1 if a system failed or lost an acknowledged write, 2 for invalid usage or if a
  * system is not installed, and 130 after Ctrl-C or SIGTERM. An interrupted benchmark prints the
  * results that it has so far.
  */
 import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
+import { MAX_ENTRY_BYTES, MAX_MEMBERS } from "../../../src/base/limits.ts";
 import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
 import {
@@ -38,28 +55,47 @@ import {
   parseInteger,
 } from "../../support/command-line.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
-import { formatConditions, type BenchConditions, collectConditions } from "../machine.ts";
+import { sum } from "../costs.ts";
+import { formatConditions, collectConditions } from "../machine.ts";
+import { NETWORK_FLAGS } from "../network.ts";
 import { formatCount, formatBusyWarning } from "../report.ts";
-import { type ScenarioRun, runAll } from "../runner.ts";
+import { runAll } from "../runner.ts";
+import type { Scenario } from "../scenario.ts";
 import { formatComparison } from "./comparison.ts";
+import { buildGoDriver } from "./driver-process.ts";
 import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
-import { raft, raftOverHttp } from "./raft.ts";
-import { baselineScenario, type Workload, systemScenario } from "./scenarios.ts";
+import {
+  type Api,
+  DEFAULT_SETUP,
+  formatSetup,
+  GROWTH_STEPS,
+  type Load,
+  planRows,
+  type Row,
+} from "./plan.ts";
+import { raftSystem } from "./raft.ts";
+import { runRounds, type Series } from "./rounds.ts";
 import type { ComparedSystem } from "./system.ts";
 
-const OTHER_SYSTEMS: readonly ComparedSystem[] = [etcd, nats, natsSynced];
-/** The number of entries per request in the batched HTTP workload. The limit of etcd is 128. */
-const HTTP_BATCH_ENTRIES = 100;
-/** The report warns that its medians are unreliable if there were fewer rounds than this. */
+const LIBRARY = resolve(import.meta.dirname, "../../../src/index.ts");
+/** The report warns that its ratios are unreliable if there were fewer rounds than this. */
 const MIN_RELIABLE_ROUNDS = 5;
 
 /** The flags that are valid only together with `--against`. */
 export const COMPARISON_FLAGS = {
+  "before-client": { type: "string" },
+  api: { type: "string" },
+  call: { type: "string" },
   outstanding: { type: "string" },
   clients: { type: "string" },
-  size: { type: "string" },
   http: { type: "boolean" },
+  nodes: { type: "string" },
+  keys: { type: "string" },
+  watchers: { type: "string" },
+  growth: { type: "boolean" },
+  size: { type: "string" },
+  "warm-up": { type: "string" },
 } as const;
 
 /**
@@ -68,79 +104,139 @@ export const COMPARISON_FLAGS = {
  * @param directory - The default for `--dir`.
  */
 export async function runComparison(args: readonly string[], directory: string): Promise<number> {
-  const options = parseOptions(args, directory);
-  const { systems, workloads, measurementOptions } = options;
-  const scenarios = [
-    baselineScenario,
-    ...systems.map((system) => systemScenario(system, workloads, measurementOptions)),
+  const flags = parseFlags(args, directory);
+  const systems = selectSystems(flags);
+  const allRows = selectRows(flags, systems.includes(etcd));
+  const rounds = parseInteger("--runs", flags.runs ?? (flags.growth === true ? "3" : "5"), 1);
+  const seconds = parsePositiveNumber("--seconds", flags.seconds);
+  const warmUpSeconds = parsePositiveNumber("--warm-up", flags["warm-up"] ?? "2");
+  if (systems.includes(etcd)) await buildGoDriver();
+
+  const results: Series[] = [];
+  const scenarios = [...Map.groupBy(allRows, ({ setup }) => formatSetup(setup))].map(
+    ([name, rows]): Scenario => ({
+      name,
+      description: name,
+      isDefault: true,
+      settings: { rows, warmUpSeconds },
+      run: async (context) => ({
+        measurements: [],
+        verified: await runRounds(context, rows, { systems, rounds, warmUpSeconds }, results),
+      }),
+    }),
+  );
+  const work = { scenarios, seconds, directory: flags.dir, seed: 1 };
+  const conditions = collectConditions({ ...work, executable });
+  const { runs, isInterrupted, ...outcome } = await runAll({ ...work, runs: 1, keepsFiles: true });
+  const failures = [...outcome.failures, ...results.flatMap(({ failure }) => failure ?? [])];
+  const verified = sum(runs.map((run) => run.verified));
+  const report = [
+    ...formatConditions(conditions),
+    `workload:   ${conditions.workloadHash}: values of ${allRows[0]!.setup.size} bytes, ${formatCount(rounds, "round")} of ${seconds} s after a warm-up of ${warmUpSeconds} s`,
+    ...systems.map(
+      (system) => `${`${system.name}:`.padEnd(12)}${system.version()}; ${system.description}`,
+    ),
+    "",
+    ...formatComparison(allRows, results),
+    ...(rounds < MIN_RELIABLE_ROUNDS
+      ? [`warning: use --runs ${MIN_RELIABLE_ROUNDS} or more for reliable rates and ratios`]
+      : []),
+    ...formatBusyWarning(runs),
+    ...failures.map((failure) => `FAILED: ${failure}`),
+    isInterrupted || failures.length > 0
+      ? "NOT verified: the comparison is incomplete"
+      : `verified: all ${formatCount(verified, "acknowledged write")}`,
   ];
-  const work = { scenarios, seconds: measurementOptions.seconds, directory: options.directory };
-  const conditions = collectConditions({ ...work, executable, seed: 0 });
-  const rounds = { runs: options.rounds, seed: options.seed, keepsFiles: true };
-  const { runs, failures, isInterrupted } = await runAll({ ...work, ...rounds });
-  if (options.json)
-    console.log(JSON.stringify({ conditions, workloads, measurementOptions, runs, failures }));
-  else console.log(formatComparisonReport(conditions, options, runs));
-  for (const failure of failures) console.error(`FAILED: ${failure}`);
+  console.log(
+    flags.json ? JSON.stringify({ conditions, results, verified, failures }) : report.join("\n"),
+  );
   if (isInterrupted) return 130;
   return failures.length > 0 ? 1 : 0;
 }
 
-type ComparisonOptions = ReturnType<typeof parseOptions>;
+type Flags = ReturnType<typeof parseFlags>;
 
-function parseOptions(args: readonly string[], directory: string) {
+function parseFlags(args: readonly string[], directory: string) {
   const { values, positionals } = parseArgs({
     args: [...args],
     allowPositionals: true,
     options: {
       against: { type: "string", default: "" },
-      runs: { type: "string", default: "5" },
-      seconds: { type: "string", default: "2" },
-      outstanding: { type: "string", default: "1,64,1000" },
-      clients: { type: "string", default: "1000" },
-      size: { type: "string", default: "100" },
-      seed: { type: "string", default: "1" },
+      before: { type: "string" },
+      runs: { type: "string" },
+      seconds: { type: "string", default: "0.5" },
       dir: { type: "string", default: directory },
-      http: { type: "boolean", default: false },
       json: { type: "boolean", default: false },
+      ...COMPARISON_FLAGS,
+      ...NETWORK_FLAGS,
     },
   });
   if (positionals.length > 0)
     throw new UsageError(
-      `${positionals.join(" ")}: scenarios cannot be combined with --against; set the load with --outstanding and --clients`,
+      `${positionals.join(" ")}: scenarios cannot be combined with --against; select rows with --api, --call and --outstanding`,
     );
-  const known = values.http ? [etcdOverHttp] : OTHER_SYSTEMS;
-  const names = parseNames(
-    "--against",
-    values.against,
-    known.map(({ name }) => name),
-  );
-  const others = known.filter(({ name }) => names.includes(name));
-  const missing = others
-    .map((system) => system.unavailableReason())
-    .filter((reason) => reason !== null);
-  if (missing.length > 0) throw new UsageError(missing.join("\n"));
+  if (values.http === true && values.api !== undefined)
+    throw new UsageError("--http cannot be combined with --api");
+  if (values.growth === true && (values.nodes ?? values.keys ?? values.watchers) !== undefined)
+    throw new UsageError("--growth cannot be combined with --nodes, --keys or --watchers");
   if (!existsSync(values.dir)) throw new UsageError(`--dir ${values.dir}: directory not found`);
   if (!existsSync(executable))
     throw new UsageError(`${executable} is missing; run 'npm run build' first`);
-  const outstanding = values.outstanding
-    .split(",")
-    .map((text) => parseInteger("--outstanding", text, 1, BENCH.maxOutstanding))
-    .toSorted((a, b) => a - b);
-  const clients = parseInteger("--clients", values.clients, 0, BENCH.maxClients);
-  const size = parseInteger("--size", values.size, MIN_BENCH_ENTRY_BYTES, MAX_ENTRY_BYTES);
-  checkBytesInFlight("--outstanding", outstanding.at(-1) ?? 1, size);
-  checkBytesInFlight("--clients", clients, size);
-  const seconds = parsePositiveNumber("--seconds", values.seconds);
-  return {
-    systems: [values.http ? raftOverHttp : raft, ...others],
-    workloads: createWorkloads(outstanding, clients, values.http),
-    measurementOptions: { seconds, size },
-    rounds: parseInteger("--runs", values.runs, 1),
-    seed: parseInteger("--seed", values.seed),
-    directory: values.dir,
-    json: values.json,
+  if (values["before-client"] !== undefined && values.before === undefined)
+    throw new UsageError("--before-client requires --before");
+  for (const flag of ["before", "before-client"] as const) {
+    const file = values[flag];
+    if (file !== undefined && !existsSync(file))
+      throw new UsageError(`--${flag} ${file}: file not found`);
+  }
+  return values;
+}
+
+function selectSystems(flags: Flags): readonly ComparedSystem[] {
+  const { against, before, "before-client": beforeLibrary = LIBRARY, http, growth } = flags;
+  const known =
+    http === true ? [etcdOverHttp] : [etcd, ...(growth === true ? [] : [nats, natsSynced])];
+  const names = parseNames(
+    "--against",
+    against,
+    known.map(({ name }) => name),
+  );
+  const others = known.filter(({ name }) => names.includes(name));
+  const missing = others.flatMap((system) => system.unavailableReason() ?? []);
+  if (missing.length > 0) throw new UsageError(missing.join("\n"));
+  if (before !== undefined)
+    others.push(raftSystem("before", resolve(before), resolve(beforeLibrary)));
+  return [raftSystem("raft", executable, LIBRARY), ...others];
+}
+
+function selectRows(flags: Flags, hasEtcd: boolean): readonly Row[] {
+  const setting = (name: keyof typeof DEFAULT_SETUP, min: number, max?: number) =>
+    parseInteger(`--${name}`, flags[name] ?? String(DEFAULT_SETUP[name]), min, max);
+  const setup = {
+    nodes: setting("nodes", 3, MAX_MEMBERS),
+    keys: setting("keys", 1),
+    watchers: setting("watchers", 0),
+    size: setting("size", MIN_BENCH_ENTRY_BYTES, MAX_ENTRY_BYTES),
   };
+  const isGrowth = flags.growth === true;
+  const outstanding = (flags.outstanding ?? (isGrowth ? "64" : "1,64,1000"))
+    .split(",")
+    .map((text) => parseInteger("--outstanding", text, 1, BENCH.maxOutstanding));
+  const defaultClients = isGrowth || flags.outstanding !== undefined ? "0" : "1000";
+  const clients = parseInteger("--clients", flags.clients ?? defaultClients, 0, BENCH.maxClients);
+  checkBytesInFlight("--outstanding", Math.max(...outstanding), setup.size);
+  checkBytesInFlight("--clients", clients, setup.size);
+  const knownApis = flags.http === true ? ["http"] : ["log", ...(hasEtcd ? ["kv", "etcd"] : [])];
+  const apis = parseNames("--api", flags.api ?? knownApis.join(), knownApis) as Api[];
+  const calls = parseNames("--call", flags.call ?? "put,get", ["put", "get"]) as Load["call"][];
+  const rows = (isGrowth ? GROWTH_STEPS : [{}]).flatMap((step) =>
+    planRows({ ...setup, ...step }, { apis, calls, outstanding, clients }),
+  );
+  if (rows.length === 0)
+    throw new UsageError(
+      "no row matches: the log has no gets or keys, and --watchers needs puts through the etcd API",
+    );
+  return rows;
 }
 
 /**
@@ -152,78 +248,4 @@ function checkBytesInFlight(flag: string, entries: number, size: number): void {
     throw new UsageError(
       `${flag} ${entries} is too high: the limit of ${BENCH.maxOutstandingBytes} bytes in flight allows ${maxEntries} entries of ${size} bytes`,
     );
-}
-
-function createWorkloads(
-  outstanding: readonly number[],
-  clients: number,
-  isHttp: boolean,
-): Workload[] {
-  const workload = (
-    name: string,
-    entries: number,
-    clientCount: number,
-    processes = 1,
-  ): Workload => ({
-    ...{ name, outstanding: entries, clients: clientCount, processes },
-  });
-  const maxEntries = outstanding.at(-1) ?? 1;
-  const format = (value: number) => value.toLocaleString("en");
-  if (isHttp)
-    return [
-      ...outstanding.map((count) => workload(formatCount(count, "connection"), count, count)),
-      ...(maxEntries < 2
-        ? []
-        : [
-            workload(
-              `${formatCount(maxEntries, "connection")}, two processes`,
-              maxEntries,
-              maxEntries,
-              2,
-            ),
-          ]),
-      workload(`${HTTP_BATCH_ENTRIES} entries per request`, HTTP_BATCH_ENTRIES, 1),
-    ];
-  return [
-    ...outstanding.map((count) => workload(`${format(count)} in flight`, count, 1)),
-    ...(maxEntries < 2
-      ? []
-      : [workload(`${format(maxEntries)} in flight, two processes`, maxEntries, 2, 2)]),
-    ...(clients === 0 ? [] : [workload(`${format(clients)} clients`, clients, clients)]),
-  ];
-}
-
-function formatComparisonReport(
-  conditions: BenchConditions,
-  { measurementOptions, systems, workloads }: ComparisonOptions,
-  runs: readonly ScenarioRun[],
-): string {
-  const names = systems.map(({ name }) => name);
-  const sizes = [...Map.groupBy(runs, ({ round }) => round).values()].map(({ length }) => length);
-  const completeRounds = sizes.filter((size) => size > systems.length).length;
-  const incompleteNote = sizes.length > completeRounds ? " and one incomplete round" : "";
-  return [
-    ...formatConditions(conditions),
-    `workload:   ${conditions.workloadHash}: entries of ${measurementOptions.size} bytes, ${measurementOptions.seconds} s per measurement, ${formatCount(completeRounds, "round")}${incompleteNote}.`,
-    "            The systems run one at a time, in random order. Values are median (range).",
-    ...systems.map(
-      (system) => `${`${system.name}:`.padEnd(12)}${system.version()}; ${system.description}`,
-    ),
-    "",
-    ...(runs.length === 0 ? [] : [...formatComparison(runs, names, workloads), ""]),
-    ...(runs.length > 0 && completeRounds < MIN_RELIABLE_ROUNDS
-      ? [
-          `warning: only ${formatCount(completeRounds, "complete round")}; use --runs ${MIN_RELIABLE_ROUNDS} or more for reliable medians`,
-          "",
-        ]
-      : []),
-    ...formatBusyWarning(runs),
-    ...systems.map(({ name }) => {
-      const systemRuns = runs.filter(({ scenario }) => scenario === name);
-      const verified = systemRuns.reduce((sum, run) => sum + run.verified, 0).toLocaleString("en");
-      return systemRuns.length === 0
-        ? `${name}: no run completed`
-        : `verified: ${name}: all ${verified} entries were read back exactly once and intact`;
-    }),
-  ].join("\n");
 }

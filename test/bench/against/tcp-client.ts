@@ -3,6 +3,7 @@
  * of one event loop iteration into a single write.
  */
 import { connect, type Socket } from "node:net";
+import type { Address } from "../../../src/base/hosts.ts";
 import type { LogIndex } from "../../../src/index.ts";
 
 /** The position at which a server stored an entry. */
@@ -16,7 +17,6 @@ type PendingRequest<Reply> = Pick<PromiseWithResolvers<Reply>, "resolve" | "reje
 
 /** A TCP connection with many requests in flight. Subclasses implement the protocol. */
 export abstract class TcpClient<Reply> {
-  protected readonly port: number;
   readonly #socket: Socket;
   /** The requests that are waiting for a response, by request ID. */
   readonly #pending = new Map<number, PendingRequest<Reply>>();
@@ -27,9 +27,8 @@ export abstract class TcpClient<Reply> {
   #unparsed: Buffer = Buffer.alloc(0);
   #isFlushScheduled = false;
 
-  constructor(port: number) {
-    this.port = port;
-    this.#socket = connect({ host: "127.0.0.1", port, noDelay: true });
+  constructor({ host, port }: Address) {
+    this.#socket = connect({ host, port, noDelay: true });
     this.#socket.on("error", (error) => this.fail(error.message));
     this.#socket.on("data", (chunk: Buffer) => {
       const bytes = this.#unparsed.length === 0 ? chunk : Buffer.concat([this.#unparsed, chunk]);

@@ -5,11 +5,11 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Address } from "../../../src/base/hosts.ts";
 import { OVERHEAD_BYTES, SIZE_LIMITS } from "../../../src/protocol/kv/limits.ts";
 import { until } from "../../support/e2e/wait.ts";
 import { GrpcClient } from "../../support/etcd/grpc-client.ts";
-import { noEtcdReason, realEtcdVersion, startRealEtcd } from "../../support/etcd/real-etcd.ts";
-import { encodeField, encodeMessage, GrpcConnection } from "../against/grpc-connection.ts";
+import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";
 import { isAlive, processUse } from "../process-use.ts";
 import {
   type Measurement,
@@ -17,7 +17,7 @@ import {
   type RunResult,
   type ScenarioContext,
 } from "../scenario.ts";
-import { startStore } from "./store-client.ts";
+import { startEtcdMembers, startStore } from "./start-store.ts";
 
 /** The quota to fill, in bytes. */
 export const QUOTA_BYTES =
@@ -36,10 +36,10 @@ const TIMEOUT_MS = 900_000;
 /** A running cluster of three members. */
 interface SizedStore {
   readonly name: "raft" | "etcd";
-  readonly ports: readonly number[];
-  /** Returns the processes of the member at a position in `ports`. */
+  readonly addresses: readonly Address[];
+  /** Returns the processes of the member at a position in `addresses`. */
   readonly pidsOf: (member: number) => readonly number[];
-  /** Kills a follower, starts it again, and returns its position in `ports`. */
+  /** Kills a follower, starts it again, and returns its position in `addresses`. */
   readonly restartFollower: () => Promise<number>;
   readonly stop: () => Promise<unknown>;
 }
@@ -74,7 +74,7 @@ async function measure(
   pairBytes: number,
 ): Promise<Measurement[]> {
   const isRaft = store.name === "raft";
-  const clients = store.ports.map((port) => new GrpcClient(port));
+  const clients = store.addresses.map((address) => new GrpcClient(address));
   for (const each of clients) context.defer(() => each.close());
   const client = clients[0]!;
   const results: Measurement[] = [];
@@ -86,7 +86,7 @@ async function measure(
     store.pidsOf(member).reduce((sum, pid) => sum + processUse(pid).rssPeakBytes, 0) / 1e6;
   let peakMb = 0;
   const phase = async (name: string, expectedKeys: number, work: () => Promise<unknown>) => {
-    const { seconds, pauseMs, lost } = await probeDuring(store.ports, async () => {
+    const { seconds, pauseMs, lost } = await probeDuring(store.addresses, async () => {
       await work();
       for (const each of clients) await untilCount(each, expectedKeys);
     });
@@ -107,7 +107,7 @@ async function measure(
   };
 
   const writtenBefore = deviceBytesWritten(context.directory);
-  await phase("fill", keys, () => fill(client.port, keys, pairBytes));
+  await phase("fill", keys, () => fill(client, keys, pairBytes));
   await restart("start");
   const written = deviceBytesWritten(context.directory) - writtenBefore;
   if (!Number.isNaN(written)) add("written per member", written / clients.length / 1e6, "MB");
@@ -127,31 +127,20 @@ async function measure(
 }
 
 /** Writes the keys in a scattered order, which is the harder case for an index. */
-async function fill(port: number, keys: number, pairBytes: number): Promise<void> {
-  const fields = [Buffer.from(PREFIX.padEnd(KEY_BYTES)), randomBytes(pairBytes - KEY_BYTES)];
-  // A put is the second field of an operation, which is the second field of a transaction.
-  const asSecondField = (bytes: Buffer) => Buffer.concat(encodeField(bytes, 1));
-  const put = asSecondField(asSecondField(Buffer.concat(fields.flatMap(encodeField))));
-  const digitsOffset = put.indexOf(PREFIX) + PREFIX.length;
-  const prefix = encodeMessage();
+async function fill(client: GrpcClient, keys: number, pairBytes: number): Promise<void> {
+  const value = randomBytes(pairBytes - KEY_BYTES);
   const putsPerTxn = Math.min(MAX_TXN_PUTS, Math.ceil(MAX_TXN_BYTES / pairBytes));
-  const connection = new GrpcConnection(port, "KV/Txn");
   let next = 0;
-  const write = async () => {
-    for (let length; (length = Math.min(putsPerTxn, keys - next)) > 0;) {
-      const message = Buffer.concat([prefix, ...Array.from({ length }, () => put)]);
-      message.writeUInt32BE(length * put.length, 1);
-      for (let offset = prefix.length; offset < message.length; offset += put.length) {
-        // Multiplying by an odd number permutes the 32-bit integers.
-        const digits = String(Math.imul(next++, 0x9e37_79b1) >>> 0).padStart(10, "0");
-        message.write(digits, offset + digitsOffset, "latin1");
-      }
-      await connection.call(message);
-    }
+  const nextPut = () => {
+    // Multiplying by an odd number permutes the 32-bit integers.
+    const digits = String(Math.imul(next++, 0x9e37_79b1) >>> 0).padStart(10, "0");
+    return { request_put: { key: Buffer.from(PREFIX + digits), value } };
   };
-  await Promise.all(Array.from({ length: TXNS_IN_FLIGHT }, write)).finally(() =>
-    connection.close(),
-  );
+  const write = async () => {
+    for (let length; (length = Math.min(putsPerTxn, keys - next)) > 0;)
+      await client.call("KV/Txn", { success: Array.from({ length }, nextPut) }, TIMEOUT_MS);
+  };
+  await Promise.all(Array.from({ length: TXNS_IN_FLIGHT }, write));
 }
 
 async function untilCount(client: GrpcClient, keys: number): Promise<void> {
@@ -165,8 +154,8 @@ async function untilCount(client: GrpcClient, keys: number): Promise<void> {
 }
 
 /** Reads from each member, and holds a lease with a TTL of 2 s on each, while `work` runs. */
-async function probeDuring(ports: readonly number[], work: () => Promise<void>) {
-  const clients = ports.map((port) => new GrpcClient(port));
+async function probeDuring(addresses: readonly Address[], work: () => Promise<void>) {
+  const clients = addresses.map((address) => new GrpcClient(address));
   const result = { seconds: 0, pauseMs: 0, lost: 0 };
   const done = new AbortController();
   const probe = async (client: GrpcClient) => {
@@ -210,10 +199,10 @@ async function probeDuring(ports: readonly number[], work: () => Promise<void>) 
 async function startRaft(context: ScenarioContext): Promise<SizedStore> {
   const { cluster, servers } = await startStore(context);
   if (QUOTA_BYTES > SIZE_LIMITS.defaultQuotaBytes)
-    await (await cluster.client()).kv.setQuota(QUOTA_BYTES);
+    await cluster.administer(["kv", "quota", `${QUOTA_BYTES / 1e6}MB`]);
   return {
     name: "raft",
-    ports: servers.map(({ port }) => port),
+    addresses: servers,
     pidsOf: (member) => [cluster.node(member + 1).pid, servers[member]!.pid!],
     async restartFollower() {
       const member = (await cluster.leader()).id % servers.length;
@@ -229,12 +218,10 @@ async function startRaft(context: ScenarioContext): Promise<SizedStore> {
 
 async function startEtcd(context: ScenarioContext): Promise<SizedStore> {
   const args = ["--quota-backend-bytes", String(2 ** 33)];
-  const starting = startRealEtcd({ directory: context.directory, members: 3, args });
-  context.defer(() => starting.then(({ stop }) => stop()).catch(() => {}));
-  const { ports, leaderPort, pids, restart, stop } = await starting;
-  const follower = ports.findIndex((port) => port !== leaderPort);
+  const { addresses, leader, pids, restart, stop } = await startEtcdMembers(context, 3, args);
+  const follower = (leader + 1) % addresses.length;
   const restartFollower = () => restart(follower).then(() => follower);
-  return { name: "etcd", ports, pidsOf: (member) => [pids[member]!], restartFollower, stop };
+  return { name: "etcd", addresses, pidsOf: (member) => [pids[member]!], restartFollower, stop };
 }
 
 /**

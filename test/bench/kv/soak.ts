@@ -3,11 +3,13 @@
  * Nothing is configured and no client compacts, so the servers must compact the history and write
  * snapshots by themselves, and the leader must trim the log.
  */
+import { randomBytes } from "node:crypto";
 import { sleep } from "../../support/e2e/wait.ts";
-import type { GrpcClient } from "../../support/etcd/grpc-client.ts";
+import { GrpcClient } from "../../support/etcd/grpc-client.ts";
+import { sum } from "../costs.ts";
 import { collectSamples, measureGrowth, memoryOf } from "../resource-growth.ts";
 import { measurement, type RunResult, type ScenarioContext } from "../scenario.ts";
-import { startStore, StoreClient } from "./store-client.ts";
+import { startStore } from "./start-store.ts";
 
 /** The parameters of the soak. The rates and the number of leases are those of each server. */
 export const KV_SOAK_SETTINGS = {
@@ -30,28 +32,33 @@ const MIN_TRIM_MB = 1;
 export async function runKvSoak(context: ScenarioContext): Promise<RunResult> {
   const { durationFactor } = KV_SOAK_SETTINGS;
   const { cluster, servers } = await startStore(context);
-  const clients = servers.map(({ port }) => new StoreClient(context, port, KV_SOAK_SETTINGS));
+  const clients = servers.map((server) => new GrpcClient(server));
+  for (const client of clients) context.defer(() => client.close());
   // If a server restarts, reading the memory of its old process fails the run.
   const serverPids = servers.map(({ pid }) => pid!);
   const seconds = durationFactor * context.seconds;
   const load = Promise.all([
     Promise.all(clients.map((client) => overwriteKeys(client, seconds))),
-    Promise.all(clients.map(({ grpc }) => renewLeases(grpc, seconds))),
+    Promise.all(clients.map((client) => renewLeases(client, seconds))),
   ]);
   const samples = await collectSamples(context, seconds, load, () => ({
     "node memory": cluster.pids.map(memoryOf),
     "server memory": serverPids.map(memoryOf),
     disk: cluster.ids.map((id) => cluster.diskBytesOf(id) / 1e6),
   }));
-  const [, renewals] = await load;
-  const puts = clients.reduce((sum, client) => sum + client.puts, 0);
-  for (const client of clients) await client.verify(puts);
+  const [putCounts, renewals] = await load;
+  const puts = sum(putCounts);
+  for (const client of clients) {
+    const { header } = await client.call("KV/Range", { key: Buffer.from("/key/0") });
+    if (Number(header.revision) !== puts + 1)
+      throw new Error(`the store has revision ${header.revision} after ${puts} puts`);
+  }
   const sizes = samples.map(({ disk }) => disk![0]!);
   const trims = sizes.filter((size, i) => size < (sizes[i - 1] ?? 0) - MIN_TRIM_MB).length;
   return {
     measurements: [
       measurement("puts", puts / seconds, "/s"),
-      measurement("lease renewals", renewals.reduce((sum, count) => sum + count) / seconds, "/s"),
+      measurement("lease renewals", sum(renewals) / seconds, "/s"),
       measurement("observed trims", trims, ""),
       ...measureGrowth(samples),
     ],
@@ -59,15 +66,22 @@ export async function runKvSoak(context: ScenarioContext): Promise<RunResult> {
   };
 }
 
-/** Sends puts in bursts for `seconds`. On a slow machine the rate falls, so that no queue grows. */
-async function overwriteKeys(client: StoreClient, seconds: number): Promise<void> {
-  const { putsPerSecond, putsInFlight } = KV_SOAK_SETTINGS;
+/**
+ * Sends puts in bursts for `seconds`, and returns their number. On a slow machine the rate falls,
+ * so that no queue grows.
+ */
+async function overwriteKeys(client: GrpcClient, seconds: number): Promise<number> {
+  const { putsPerSecond, putsInFlight, keys, valueBytes } = KV_SOAK_SETTINGS;
+  const value = randomBytes(valueBytes);
+  let puts = 0;
+  const put = () => client.call("KV/Put", { key: Buffer.from(`/key/${puts++ % keys}`), value });
   const startedMs = performance.now();
   do {
-    await Promise.all(Array.from({ length: putsInFlight }, client.put));
-    const dueMs = startedMs + (1_000 * client.puts) / putsPerSecond;
+    await Promise.all(Array.from({ length: putsInFlight }, put));
+    const dueMs = startedMs + (1_000 * puts) / putsPerSecond;
     await sleep(Math.max(0, dueMs - performance.now()));
   } while (performance.now() < startedMs + seconds * 1_000);
+  return puts;
 }
 
 /** Grants leases and renews them for `seconds`. Returns the number of renewals. */

@@ -2,6 +2,7 @@
  * Lists the benchmark scenarios. Add a new scenario here to make it available to `npm run bench`.
  */
 import type { Scenario } from "../scenario.ts";
+import { baselineScenario } from "./baselines.ts";
 import { idleScenario } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
 import { longLogScenarios } from "./long-logs.ts";
@@ -14,6 +15,7 @@ import { waitsScenario } from "./waits.ts";
 
 /** All scenarios, in the order in which `--help` lists them. */
 export const SCENARIOS: readonly Scenario[] = [
+  baselineScenario,
   ...throughputScenarios,
   ...longLogScenarios,
   waitsScenario,

@@ -1,18 +1,10 @@
 /** The scenarios for the key-value store. Their parts are in `../kv/`. */
-import { KV_RATE_SETTINGS, measureKvRates } from "../kv/rates.ts";
 import { measureKvSize, QUOTA_BYTES } from "../kv/size.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** The scenarios that measure the speed and the resource use of the key-value store. */
+/** The scenarios that measure the resource use of the key-value store. */
 export const kvScenarios: readonly Scenario[] = [
-  {
-    name: "kv",
-    description: "puts, linearizable gets and watches over gRPC, beside a real etcd",
-    isDefault: true,
-    settings: KV_RATE_SETTINGS,
-    run: measureKvRates,
-  },
   {
     name: "kv-soak",
     description: "memory and disk use during ten minutes of overwrites and lease renewals",

@@ -57,21 +57,13 @@ export const longLogScenarios: readonly Scenario[] = [
       };
     },
   },
-  ...[null, 1_200].map((mtu) => ({
-    name: mtu === null ? "catch-up" : `catch-up-${mtu}`,
-    description:
-      mtu === null
-        ? "an empty follower catches up on 1 GB while 64 entries are in flight"
-        : "catch-up with datagrams of 1,200 bytes",
+  {
+    name: "catch-up",
+    description: "an empty follower catches up on 1 GB while 64 entries are in flight",
     isDefault: false,
     settings: { entries: LONG_LOG_ENTRIES, size: ENTRY_BYTES },
-    async run(context: ScenarioContext) {
-      const args = mtu === null ? [] : ["--mtu", String(mtu)];
-      const { cluster, fill, stoppedId } = await fillLogWithoutFollower(
-        context,
-        LONG_LOG_ENTRIES,
-        args,
-      );
+    async run(context) {
+      const { cluster, fill, stoppedId } = await fillLogWithoutFollower(context, LONG_LOG_ENTRIES);
       const load = new LibraryLoad([await cluster.client()], ENTRY_BYTES);
       const before = await load.run(OUTSTANDING, context.seconds, 0.5);
       const stopLoad = load.start(OUTSTANDING);
@@ -94,7 +86,7 @@ export const longLogScenarios: readonly Scenario[] = [
         verified: (await load.verify()) + (await fill.verify()),
       };
     },
-  })),
+  },
   {
     name: "restart",
     description: "time from restarting three nodes with 10,000,000 entries to the first append",
@@ -140,12 +132,8 @@ async function fillLog(cluster: BenchCluster, entries: number): Promise<LibraryL
 }
 
 /** Starts a cluster, stops one follower and then fills the log. */
-async function fillLogWithoutFollower(
-  context: ScenarioContext,
-  entries: number,
-  args: readonly string[] = [],
-) {
-  const cluster = await context.startCluster({ args });
+async function fillLogWithoutFollower(context: ScenarioContext, entries: number) {
+  const cluster = await context.startCluster();
   const [, stoppedId = 0] = await cluster.roles();
   await cluster.node(stoppedId).stop();
   const fill = await fillLog(cluster, entries);

@@ -13,6 +13,7 @@ export const slowMachinesScenario: Scenario = {
   name: "slow-machines",
   description: "elections on slow machines, beside a real etcd (needs root, strace and nft)",
   isDefault: false,
+  usesLoopback: true,
   settings: SLOW_TRIAL_SETTINGS,
   async run({ directory, signal, reportProgress }) {
     const script = join(import.meta.dirname, "slow-trial.ts");

@@ -8,6 +8,7 @@ import { sleep, until } from "../../support/e2e/wait.ts";
 import { startRealEtcd } from "../../support/etcd/real-etcd.ts";
 import { BenchCluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
+import { LOOPBACK_HOST } from "../network.ts";
 
 /** The phases of a trial, and the interval between two stalls or freezes. */
 export const SLOW_TRIAL_SETTINGS = {
@@ -155,7 +156,9 @@ async function runTrial(members: Members, condition: string): Promise<TrialResul
 
 async function startRaft(directory: string): Promise<Members> {
   const ports = await freePorts(3);
-  const cluster = await BenchCluster.start(directory, { etcdPorts: ports });
+  const hosts = ports.map(() => LOOPBACK_HOST);
+  const cluster = BenchCluster.start(directory, hosts, { etcdPorts: ports });
+  await cluster.ready();
   // Ask the nodes, because the status of the etcd API does not identify the Raft leader.
   const findLeader = () => cluster.leader().then(({ id, term }) => ({ position: id - 1, term }));
   return { ports, pids: cluster.pids, findLeader };

@@ -44,7 +44,7 @@ export const soakScenario: Scenario = {
   },
   async run({ startCluster, seconds, signal, reportProgress }) {
     const cluster = await startCluster();
-    await cluster.mustRun(["retention", `${RETENTION_MB}MB`, "--yes"]);
+    await cluster.administer(["retention", `${RETENTION_MB}MB`, "--yes"]);
     let peakRate = 0;
     for (const outstanding of [1_000, 10_000, 1_000, 10_000]) {
       const { measurements } = await runRaftBench(cluster, {
@@ -101,7 +101,7 @@ async function replaceLeader(cluster: BenchCluster): Promise<void> {
   await cluster.node(id).kill();
   rmSync(cluster.dataDirOf(id), { recursive: true });
   await cluster.restart(id).waitForLine(/members replace/);
-  await cluster.mustRun(["members", "replace", String(id)], { timeoutMs: 600_000 });
+  await cluster.administer(["members", "replace", String(id)], 600_000);
 }
 
 /** Returns the memory (MB), open file descriptors and disk use (MB) of a node. */

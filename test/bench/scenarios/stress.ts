@@ -29,6 +29,7 @@ const floodScenario: Scenario = {
   name: "flood",
   description: "closed-64 while an attacker sends the leader 20,000 datagrams per second",
   isDefault: false,
+  usesLoopback: true,
   settings: {},
   async run(context) {
     const cluster = await context.startCluster();
@@ -115,7 +116,8 @@ async function connectClients(
 ): Promise<readonly RaftClient[]> {
   const { monotonicMs: now, after } = systemClock;
   const ignoreMulticast = { onDatagram() {}, onInterface() {}, now, after };
-  const lan = await openLan({ ...ignoreMulticast, host: "127.0.0.1", port: cluster.multicastPort });
+  const host = cluster.isLoopback ? "127.0.0.1" : "0.0.0.0";
+  const lan = await openLan({ ...ignoreMulticast, host, port: cluster.multicastPort });
   defer(lan.close.bind(lan));
   // All clients share the multicast socket, so closing one client must not close the socket.
   lan.close = () => Promise.resolve();
@@ -124,7 +126,7 @@ async function connectClients(
   const { nodes: rows } = await (await cluster.client()).status();
   const options = {
     key: unauthenticatedKey(cluster.cluster),
-    loopbackOnly: true,
+    loopbackOnly: cluster.isLoopback,
     multicastPort: cluster.multicastPort,
     knownAddresses: rows.flatMap(({ address }) => address ?? []),
     timeoutMs: TIMEOUT_MS,

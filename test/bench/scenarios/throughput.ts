@@ -10,8 +10,11 @@ import {
   waitForResult,
   startRaftBench,
 } from "../raft-bench.ts";
+import type { BenchCluster } from "../cluster.ts";
+import { measureCosts, measureSyscalls, sum } from "../costs.ts";
+import { LibraryLoad } from "../library-load.ts";
 import { startPolledUi } from "../polled-ui.ts";
-import { measurement, type Scenario } from "../scenario.ts";
+import { measurement, type RunResult, type Scenario } from "../scenario.ts";
 
 /**
  * The load that warms up a new cluster. The runtime compiles code as it runs, so nodes keep getting
@@ -51,17 +54,16 @@ export const throughputScenarios: readonly Scenario[] = [
   closedLoopScenario("size-1m", 16, 1_048_576, false),
   ...[1, 64, 1_000].map((outstanding) =>
     loadScenario(
-      `mtu-1200-${outstanding}`,
-      `closed-${outstanding} with datagrams of 1,200 bytes between nodes, as on a LAN`,
+      `loopback-${outstanding}`,
+      `closed-${outstanding} with datagrams of 60,000 bytes, as within one machine`,
       { outstanding, size: 100 },
       false,
-      ["--mtu", "1200"],
+      true,
     ),
   ),
-  alternatingScenario("alternating", []),
-  alternatingScenario("alternating-1200", ["--mtu", "1200"]),
+  alternatingScenario("alternating"),
   {
-    ...alternatingScenario("alternating-ui", [], true),
+    ...alternatingScenario("alternating-ui", true),
     description: "alternating, while a page of raft ui polls this build's cluster",
   },
 ];
@@ -83,23 +85,59 @@ function loadScenario(
   description: string,
   load: Omit<RaftBenchOptions, "seconds">,
   isDefault: boolean,
-  args: readonly string[] = [],
+  hasLargeDatagrams = false,
 ): Scenario {
   return {
     name,
     description,
     isDefault,
-    settings: { ...load, args },
+    usesLoopback: hasLargeDatagrams,
+    settings: load,
     async run(context) {
-      const cluster = await context.startCluster({ args });
+      const cluster = await context.startCluster({ hasLargeDatagrams });
       const warmUp = await runRaftBench(cluster, WARM_UP_LOAD);
       const { measurements, verified } = await runRaftBench(cluster, {
         ...load,
         seconds: context.seconds,
       });
-      return { measurements, verified: warmUp.verified + verified };
+      const costs = await measureEntryCosts(cluster, { ...load, seconds: context.seconds / 2 });
+      return {
+        measurements: [...measurements, ...costs.measurements],
+        verified: warmUp.verified + verified + costs.verified,
+      };
     },
   };
+}
+
+/**
+ * Measures what an entry of a closed loop costs. The load comes from this process, because
+ * `raft bench` also reads its entries back.
+ */
+async function measureEntryCosts(
+  cluster: BenchCluster,
+  { outstanding, clients = 1, size, seconds }: RaftBenchOptions,
+): Promise<RunResult> {
+  if (outstanding === undefined) return { measurements: [], verified: 0 };
+  const client = await cluster.client();
+  const sessions = Array.from({ length: clients - 1 }, () => client.session());
+  const load = new LibraryLoad([client, ...sessions], size);
+  const append = async (): Promise<number> => {
+    const before = load.count;
+    await load.run(outstanding, seconds, 0);
+    return load.count - before;
+  };
+  const syscalls = await measureSyscalls(cluster.pids, append);
+  const {
+    result: entries,
+    cpuSeconds,
+    packets,
+  } = await measureCosts(cluster.pids, cluster.hosts, append);
+  const measurements = [
+    measurement("nodes' CPU per entry", (1e6 * sum(cpuSeconds)) / entries, "µs"),
+    measurement("datagrams per entry", packets / entries, ""),
+    measurement("nodes' system calls per entry", syscalls, ""),
+  ];
+  return { measurements, verified: await load.verify() };
 }
 
 /**
@@ -110,11 +148,11 @@ function loadScenario(
  * @param hasUi - True to run `raft ui` on this build's cluster. It is paused together with that
  *   cluster's load, so that its CPU use does not slow down the other cluster too.
  */
-function alternatingScenario(name: string, args: readonly string[], hasUi = false): Scenario {
+function alternatingScenario(name: string, hasUi = false): Scenario {
   const description = "throughput relative to --before, alternating between the two builds";
   const run: Scenario["run"] = async (context, round) => {
-    const current = await context.startCluster({ args });
-    const pair = [current, await context.startCluster({ args, executable: context.before })];
+    const current = await context.startCluster();
+    const pair = [current, await context.startCluster({ executable: context.before })];
     if (round % 2 === 1) pair.reverse();
     let verified = 0;
     for (const cluster of pair) verified += (await runRaftBench(cluster, WARM_UP_LOAD)).verified;
@@ -143,7 +181,7 @@ function alternatingScenario(name: string, args: readonly string[], hasUi = fals
     name,
     description,
     isDefault: false,
-    settings: { args, TIME_SLICE_MS },
+    settings: { TIME_SLICE_MS },
     run,
   };
 }

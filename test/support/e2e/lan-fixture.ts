@@ -5,7 +5,7 @@
  * Needs root, iproute2 and nftables. Nothing outside the namespaces changes, and the namespaces are
  * removed when the test ends.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -135,6 +135,24 @@ export class LanHost extends ProcessFixture {
     const shape = ["root", "tbf", "rate", rate, "burst", "4kb", "latency", "100ms"];
     const args = ["exec", this.#namespace, "tc", "qdisc", "add", "dev", "eth0", ...shape];
     return spawnSync("ip", ["netns", ...args]).status === 0;
+  }
+
+  /**
+   * Turns the interface's segmentation offload for UDP and TCP on or off. If it is on, as it is at
+   * first, a batch of packets crosses the LAN whole. Needs ethtool.
+   */
+  setOffload(isOn: boolean): void {
+    const features = ["tx-udp-segmentation", "tso"].flatMap((name) => [name, isOn ? "on" : "off"]);
+    mustRun("ip", ["netns", "exec", this.#namespace, "ethtool", "-K", "eth0", ...features]);
+  }
+
+  /**
+   * Adds a queue in front of the host, for `countDeliveredPackets`. A queue counts every packet of
+   * an offloaded batch, whereas an interface counts the batch as one.
+   */
+  startCountingPackets(): void {
+    const queue = ["root", "pfifo", "limit", "10000"];
+    mustRun("tc", ["-n", this.#bridge, "qdisc", "add", "dev", `p${this.id}`, ...queue]);
   }
 
   /** Drops all packets to and from `address`. */
@@ -303,6 +321,20 @@ export async function bootstrapLan(
     (a, b) => Number(b.id === id) - Number(a.id === id),
   );
   return { leader, others } as { leader: LanHost; others: [LanHost, ...LanHost[]] };
+}
+
+/**
+ * Returns how many packets the hosts `ids` have received since their `startCountingPackets`.
+ *
+ * @param lanName - The `cluster` of any host of the LAN.
+ */
+export function countDeliveredPackets(lanName: string, ids: readonly number[]): number {
+  const args = ["-n", `${lanName}-0`, "-statistics", "-json", "qdisc", "show"];
+  const queues = JSON.parse(execFileSync("tc", args, { encoding: "utf8" })) as {
+    dev: string;
+    packets: number;
+  }[];
+  return ids.reduce((sum, id) => sum + queues.find(({ dev }) => dev === `p${id}`)!.packets, 0);
 }
 
 function addNamespace(namespace: string): void {

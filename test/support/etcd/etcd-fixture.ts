@@ -20,6 +20,7 @@ const REQUEST_TIMEOUT_MS = 15_000;
 
 /** The etcd server on one port, across restarts of its process. Finding the process needs /proc. */
 export class EtcdEndpoint {
+  readonly host: string;
   readonly port: number;
   /** The address for gRPC clients, such as `127.0.0.1:2379`. */
   readonly address: string;
@@ -28,9 +29,10 @@ export class EtcdEndpoint {
   readonly #owner: () => RunningProcess;
 
   /** @param owner - Returns the `raft etcd` process, or the `raft up` that supervises it. */
-  constructor(port: number, owner: () => RunningProcess) {
+  constructor(port: number, owner: () => RunningProcess, host = "127.0.0.1") {
+    this.host = host;
     this.port = port;
-    this.address = `127.0.0.1:${port}`;
+    this.address = `${host}:${port}`;
     this.url = `http://${this.address}`;
     this.#owner = owner;
   }

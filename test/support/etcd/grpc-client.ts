@@ -17,6 +17,7 @@ import { createRequire } from "node:module";
 import { createConnection } from "node:net";
 import type * as rpc from "etcd3";
 import protobuf from "protobufjs";
+import type { Address } from "../../../src/base/hosts.ts";
 import { DEFAULT_TIMEOUT_MS } from "../e2e/wait.ts";
 
 /** The request and response of each method that takes one request. */
@@ -103,12 +104,14 @@ export function definitionOf(method: MethodName): protobuf.Method {
 /** A client of one server on the loopback interface. It connects again after a disconnection. */
 export class GrpcClient {
   readonly port: number;
+  readonly #host: string;
   readonly #options: ClientSessionOptions;
   #session: ClientHttp2Session | null = null;
 
   /** @param socketPath - A Unix socket that forwards to the port, if that is not reachable. */
-  constructor(port: number, socketPath?: string) {
-    this.port = port;
+  constructor(address: Address | number, socketPath?: string) {
+    this.port = typeof address === "number" ? address : address.port;
+    this.#host = typeof address === "number" ? "127.0.0.1" : address.host;
     this.#options =
       socketPath === undefined ? {} : { createConnection: () => createConnection(socketPath) };
   }
@@ -158,7 +161,10 @@ export class GrpcClient {
   ): GrpcStream<Request, Response> {
     if (this.#session === null || this.#session.closed || this.#session.destroyed) {
       // Each call reports the failure of the connection itself.
-      this.#session = connect(`http://127.0.0.1:${this.port}`, this.#options).on("error", () => {});
+      this.#session = connect(`http://${this.#host}:${this.port}`, this.#options).on(
+        "error",
+        () => {},
+      );
     }
     const stream = this.#session.request({
       ":method": "POST",

@@ -1,5 +1,5 @@
 /**
- * Starts a real etcd on the loopback interface, for tests and benchmarks to compare with.
+ * Starts a real etcd, for tests and benchmarks to compare with.
  *
  * The program is `etcd` from the PATH, unless `RAFT_TEST_ETCD` has the path of another.
  */
@@ -20,7 +20,11 @@ export const ETCDCTL = join(dirname(ETCD), "etcdctl");
 export interface RealEtcdOptions {
   /** The directory for the data of all members. The caller deletes it. */
   readonly directory: string;
-  readonly members: 1 | 3;
+  readonly members: number;
+  /** The host of each member. By default, all members use the loopback interface. */
+  readonly hosts?: readonly { readonly address: string; readonly wrapper: readonly string[] }[];
+  /** A signal that ends the wait for a leader. */
+  readonly signal?: AbortSignal;
   /** Additional command-line arguments for every member. */
   readonly args?: readonly string[];
 }
@@ -54,7 +58,8 @@ export function realEtcdVersion(): string {
  * @throws If there is no leader in time. The members are stopped first.
  */
 export async function startRealEtcd(options: RealEtcdOptions): Promise<RealEtcd> {
-  const { directory, members, args = [] } = options;
+  const { directory, members, hosts, signal, args = [] } = options;
+  const urlOf = (port: number, i: number) => `http://${hosts?.[i]?.address ?? "127.0.0.1"}:${port}`;
   const ports = await freePorts(2 * members);
   const peerUrls = ports.splice(members).map(urlOf);
   const cluster = peerUrls.map((url, i) => `m${i + 1}=${url}`).join(",");
@@ -65,7 +70,8 @@ export async function startRealEtcd(options: RealEtcdOptions): Promise<RealEtcd>
       ...["--listen-client-urls", clientUrl, "--advertise-client-urls", clientUrl],
       ...["--listen-peer-urls", peerUrls[i]!, "--initial-advertise-peer-urls", peerUrls[i]!],
     ];
-    return new RunningProcess(spawn(findCommand(ETCD) ?? ETCD, [...memberArgs, ...args]));
+    const [program, ...prefix] = [...(hosts?.[i]?.wrapper ?? []), findCommand(ETCD) ?? ETCD];
+    return new RunningProcess(spawn(program, [...prefix, ...memberArgs, ...args]));
   });
   const processes = starters.map((start) => start());
   const pids = processes.map(({ pid }) => pid);
@@ -76,7 +82,11 @@ export async function startRealEtcd(options: RealEtcdOptions): Promise<RealEtcd>
   };
   const stop = async () => void (await Promise.all(processes.map((member) => member.kill())));
   try {
-    const leaderPort = await until("etcd has a leader", () => findLeader(ports), READY_TIMEOUT_MS);
+    const findLeaderPort = async () => {
+      signal?.throwIfAborted();
+      return ports[await findLeader(ports.map(urlOf))] ?? null;
+    };
+    const leaderPort = await until("etcd has a leader", findLeaderPort, READY_TIMEOUT_MS);
     return { ports, leaderPort, pids, restart, stop };
   } catch (error) {
     await stop();
@@ -85,16 +95,12 @@ export async function startRealEtcd(options: RealEtcdOptions): Promise<RealEtcd>
   }
 }
 
-function urlOf(port: number): string {
-  return `http://127.0.0.1:${port}`;
-}
-
-/** Returns the client port of the leader, or null if the members do not yet agree on a leader. */
-async function findLeader(ports: readonly number[]): Promise<number | null> {
-  const statuses = await Promise.all(ports.map(fetchStatus));
+/** Returns the position of the leader, or -1 if the members do not yet agree on a leader. */
+async function findLeader(urls: readonly string[]): Promise<number> {
+  const statuses = await Promise.all(urls.map(fetchStatus));
   const leader = statuses[0]?.leader;
-  if (leader === undefined || statuses.some((status) => status?.leader !== leader)) return null;
-  return ports[statuses.findIndex((status) => status?.header?.member_id === leader)] ?? null;
+  if (leader === undefined || statuses.some((status) => status?.leader !== leader)) return -1;
+  return statuses.findIndex((status) => status?.header?.member_id === leader);
 }
 
 interface MemberStatus {
@@ -103,10 +109,10 @@ interface MemberStatus {
 }
 
 /** Returns the status of a member, or null if the member does not serve requests yet. */
-async function fetchStatus(port: number): Promise<MemberStatus | null> {
+async function fetchStatus(url: string): Promise<MemberStatus | null> {
   try {
     const request = { method: "POST", body: "{}", signal: AbortSignal.timeout(5_000) };
-    const response = await fetch(`${urlOf(port)}/v3/maintenance/status`, request);
+    const response = await fetch(`${url}/v3/maintenance/status`, request);
     return response.ok ? ((await response.json()) as MemberStatus) : null;
   } catch {
     return null;

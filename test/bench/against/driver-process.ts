@@ -1,0 +1,105 @@
+/**
+ * Starts and controls a client process, which runs driver.ts or driver.go. Both take their
+ * `DriverOptions` as an argument, read one `DriverRequest` per line from standard input, and print
+ * one `DriverResult` for each, all in JSON.
+ */
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import type { Address } from "../../../src/base/hosts.ts";
+import { RunningProcess } from "../../support/e2e/running-process.ts";
+import { buildGoProgram } from "../../support/etcd/go-build.ts";
+import type { ScenarioContext } from "../scenario.ts";
+import type { Load, Setup } from "./plan.ts";
+
+/**
+ * The client to use. raft's own clients are imported from the file `library`, and find their
+ * cluster through the environment.
+ */
+export type DriverOptions = Setup &
+  (
+    | { readonly client: "log" | "kv"; readonly library: string }
+    | (Address & { readonly client: "go" | "nats" | "etcd over HTTP" | "raft over HTTP" })
+  );
+
+/** One step of a client process. */
+export interface DriverRequest extends Omit<Load, "call"> {
+  /**
+   * The step. "prepare" precedes each load of puts or gets, and "verify" follows it, so that
+   * neither is measured. "fill" creates the keys and the watchers, and only driver.go supports it.
+   */
+  readonly call: Load["call"] | "prepare" | "verify" | "fill";
+  /** The time after which a load starts no further operation. */
+  readonly seconds: number;
+}
+
+/** The result of a load. The results of the other steps have no meaning. */
+export interface DriverResult {
+  readonly operations: number;
+  /** The time from the first request to the last response. */
+  readonly seconds: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
+const GO_DRIVER = join(import.meta.dirname, "../../../build/out/bench-driver");
+/** The time that a step may take in addition to its `seconds`. */
+const TIMEOUT_MARGIN_MS = 60_000;
+const FILL_REQUEST: DriverRequest = {
+  call: "fill",
+  outstanding: 8,
+  clients: 1,
+  connections: 1,
+  seconds: 600,
+};
+
+/** Compiles driver.go. It must be called before a Go client is started. */
+export function buildGoDriver(): Promise<void> {
+  return buildGoProgram(join(import.meta.dirname, "driver.go"), GO_DRIVER);
+}
+
+/** A client process. It handles one request at a time, and is killed when the run ends. */
+export class DriverProcess extends RunningProcess {
+  /** The lines of output. `waitForLine` would poll, and take CPU time from the measurement. */
+  readonly #results: AsyncIterator<string>;
+
+  private constructor(child: ChildProcessWithoutNullStreams) {
+    super(child);
+    this.#results = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+    child.stdin.on("error", () => {
+      // `request` reports that the process has exited.
+    });
+  }
+
+  /** Starts a client process. A Go client also fills the store and starts the watchers. */
+  static async start(
+    { defer, signal }: ScenarioContext,
+    options: DriverOptions,
+    env = process.env,
+  ): Promise<DriverProcess> {
+    signal.throwIfAborted();
+    const isGo = options.client === "go";
+    const [program, ...args] = isGo
+      ? [GO_DRIVER]
+      : [process.execPath, join(import.meta.dirname, "driver.ts")];
+    const driver = new DriverProcess(spawn(program, [...args, JSON.stringify(options)], { env }));
+    defer(() => driver.kill());
+    if (isGo) await driver.request(FILL_REQUEST);
+    return driver;
+  }
+
+  /**
+   * Runs one step.
+   *
+   * @throws If an operation or the verification fails, or if the step times out.
+   */
+  async request(request: DriverRequest): Promise<DriverResult> {
+    this.write(`${JSON.stringify(request)}\n`);
+    const timer = setTimeout(() => void this.kill(), 1_000 * request.seconds + TIMEOUT_MARGIN_MS);
+    const line = await this.#results.next();
+    clearTimeout(timer);
+    if (line.done !== true) return JSON.parse(line.value) as DriverResult;
+    const outcome = (await this.exited).signal === "SIGKILL" ? "timed out" : "failed";
+    throw new Error(`${request.call} ${outcome}:\n${this.stderrLines.slice(-20).join("\n")}`);
+  }
+}

@@ -1,0 +1,126 @@
+/** Decides which rows a comparison measures, and defines their aims. Performs no I/O. */
+import { formatCount, formatNumber } from "../report.ts";
+
+/** The ways to use raft, with their names in the report. */
+export const API_LABELS = { log: "log", kv: "client.kv", etcd: "etcd API", http: "HTTP" } as const;
+
+/** A way to use raft. */
+export type Api = keyof typeof API_LABELS;
+
+/** The cluster and the data with which a system is measured. */
+export interface Setup {
+  readonly nodes: number;
+  readonly keys: number;
+  /** The number of watchers. Each watches one key, and they are spread evenly over the keys. */
+  readonly watchers: number;
+  /** The size of an entry or a value in bytes. */
+  readonly size: number;
+}
+
+/** A closed-loop load. A put to a log is an append. */
+export interface Load {
+  readonly call: "put" | "get";
+  /** The number of operations in flight, which are divided among the clients. */
+  readonly outstanding: number;
+  readonly clients: number;
+  /** The number of connections that the clients share. */
+  readonly connections: number;
+}
+
+/** One row of the report. */
+export interface Row {
+  readonly setup: Setup;
+  readonly api: Api;
+  readonly load: Load;
+}
+
+/** The rows that the command line selects. */
+export interface Selection {
+  readonly apis: readonly Api[];
+  readonly calls: readonly Load["call"][];
+  readonly outstanding: readonly number[];
+  /** The number of clients in an additional row for the log, or 0 for no such row. */
+  readonly clients: number;
+}
+
+/** The setup for which the aims apply. */
+export const DEFAULT_SETUP: Setup = { nodes: 3, keys: 1_000, watchers: 0, size: 100 };
+
+/** The changes to the setup that `--growth` measures, one at a time. */
+export const GROWTH_STEPS: readonly Partial<Setup>[] = [
+  {},
+  { nodes: 5 },
+  { nodes: 9 },
+  { watchers: 1_000 },
+  { watchers: 1_000, keys: 1 },
+  { keys: 1_000_000 },
+];
+
+/**
+ * The aims, by the number of operations in flight. With one, the aim is the highest ratio to etcd's
+ * median latency. Otherwise, it is the lowest ratio to etcd's rate.
+ */
+const AIMS: Readonly<Record<Api, Readonly<Record<number, number>>>> = {
+  log: { 1: 0.7, 64: 8, 1_000: 20 },
+  kv: { 64: 2, 1_000: 5 },
+  etcd: { 1: 1.3, 64: 0.9, 1_000: 1.1 },
+  http: {},
+};
+
+/**
+ * The number of connections above which clients share connections, except over HTTP. More
+ * connections slowed the other systems down: etcd lost a fifth of its throughput with 10, and two
+ * fifths with 100.
+ */
+const MAX_CONNECTIONS = 10;
+/** The number of entries per request in the batched HTTP load. The limit of etcd is 128. */
+const HTTP_BATCH_ENTRIES = 100;
+
+/** Returns the selected rows that have a meaning in a setup. */
+export function planRows(setup: Setup, selection: Selection): readonly Row[] {
+  return selection.apis
+    .flatMap((api) => loadsOf(api, selection).map((load) => ({ setup, api, load })))
+    .filter(({ api, load }) => {
+      // Only the Go client has watchers, and only puts cause events.
+      if (setup.watchers > 0) return api === "etcd" && load.call === "put";
+      if (api === "kv" || api === "etcd") return true;
+      return load.call === "put" && setup.keys === DEFAULT_SETUP.keys;
+    });
+}
+
+function loadsOf(api: Api, selection: Selection): readonly Load[] {
+  return selection.calls.flatMap((call) => {
+    const load = (outstanding: number, clients: number): Load => {
+      const connections = api === "http" ? clients : Math.min(clients, MAX_CONNECTIONS);
+      return { call, outstanding, clients, connections };
+    };
+    const loads = selection.outstanding.map((count) => load(count, api === "http" ? count : 1));
+    if (api === "http") loads.push(load(HTTP_BATCH_ENTRIES, 1));
+    if (api === "log" && selection.clients > 0)
+      loads.push(load(selection.clients, selection.clients));
+    return loads;
+  });
+}
+
+/** Returns the aim for a row's ratio to etcd, if it has one. */
+export function aimOf({ setup, api, load }: Row): number | undefined {
+  return Bun.deepEquals(setup, DEFAULT_SETUP) && load.clients === 1
+    ? AIMS[api][load.outstanding]
+    : undefined;
+}
+
+/** Formats a setup, such as "3 nodes, 1,000 keys". */
+export function formatSetup({ nodes, keys, watchers }: Setup): string {
+  const watching = watchers === 0 ? "" : `, ${formatCount(watchers, "watcher")}`;
+  return `${formatCount(nodes, "node")}, ${formatCount(keys, "key")}${watching}`;
+}
+
+/** Formats the work of a row, such as "client.kv put, 64 in flight". */
+export function formatWork({ api, load }: Row): string {
+  const call = api === "log" || api === "http" ? "append" : load.call;
+  const amount =
+    load.clients > 1
+      ? formatCount(load.clients, "client")
+      : `${formatNumber(load.outstanding)} in flight`;
+  return `${API_LABELS[api]} ${call}, ${amount}`;
+}
