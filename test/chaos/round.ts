@@ -10,6 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import { type NodeId, type RaftClient } from "../../src/index.ts";
+import { NETWORK_DATAGRAM_BYTES } from "../../src/os/host.ts";
+import { OFFLOAD_VARIABLE } from "../../src/os/udp-offload.ts";
 import { DEFAULT_TIMINGS } from "../../src/server.ts";
 import { setUp } from "../runner/retry.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
@@ -63,6 +65,8 @@ export interface RoundContext {
   readonly defer: (cleanup: () => unknown) => void;
 }
 
+/** The options that give nodes and clients on loopback the datagram size of a real network. */
+const MTU_FLAGS = ["--mtu", String(NETWORK_DATAGRAM_BYTES)];
 /** A short election timeout, which lets a campaign inject more faults in the same time. */
 const FAST_ELECTION_TIMEOUT_MS = 150;
 /** The options for `raft up` in campaigns that count faults and do not measure time. */
@@ -102,7 +106,8 @@ export async function runRound(
     for (const id of [1, 2, 3]) {
       const { directory, wrapper = [] } = locate?.(id) ?? {};
       const dataDirFlags = directory === undefined ? [] : ["--data-dir", directory];
-      nodes.start(["up", "--id", String(id), ...flags, ...dataDirFlags], { wrapper });
+      const args = ["up", "--id", String(id), ...MTU_FLAGS, ...flags, ...dataDirFlags];
+      nodes.start(args, { wrapper, env: offloadEnvironment(seed + id) });
     }
     await setUp(nodes.ready());
     const recorder = new Recorder(join(nodes.directory, "history.jsonl"));
@@ -143,6 +148,14 @@ export async function runRound(
   } finally {
     await nodes.end();
   }
+}
+
+/**
+ * Returns the variable that turns UDP offload off for odd numbers, so that a campaign tests both
+ * ways of sending. If the campaign itself was started with that variable, all nodes get its value.
+ */
+export function offloadEnvironment(number: number): Record<string, string> {
+  return { [OFFLOAD_VARIABLE]: process.env[OFFLOAD_VARIABLE] ?? (number % 2 === 0 ? "on" : "off") };
 }
 
 /** Returns the longest randomized election timeout for a given value of `--election-timeout`. */

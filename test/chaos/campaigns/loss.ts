@@ -13,8 +13,10 @@ import {
   type LanHost,
   noLanReason,
 } from "../../support/e2e/lan-fixture.ts";
+import { checkInstalled } from "../../support/programs.ts";
 import { median, quantile } from "../../support/quantile.ts";
 import { type CampaignResult, formatNumber, type Campaign, runTrials } from "../campaign.ts";
+import { offloadEnvironment } from "../round.ts";
 
 const IN_FLIGHT_COUNTS = [64, 1_000] as const;
 /** The maximum duration of one benchmark run. */
@@ -46,11 +48,16 @@ export const lossCampaign: Campaign = {
     "At 10% loss, at least 60% of the throughput remains and the leader does not change. At 30% loss, at least 30% remains (20% in CI).",
   minutes: 4,
   isEndToEnd: true,
-  skipReason: () => noLanReason,
+  skipReason: () => noLanReason ?? checkInstalled("ethtool", "ethtool"),
   async run(budget) {
     const rounds: Measurement[] = [];
     const lan = buildLan(4);
     try {
+      for (const machine of lan.machines) {
+        // Let the interface split each batch, so that the packet filter drops single datagrams.
+        machine.setOffload(false);
+        Object.assign(machine.env, offloadEnvironment(0));
+      }
       await bootstrapLan(lan.machines.slice(0, 3));
       const trials = await runTrials(budget, lossCampaign, 1, async () => {
         for (const inFlight of IN_FLIGHT_COUNTS)

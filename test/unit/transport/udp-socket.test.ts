@@ -93,3 +93,41 @@ describe("UdpSocket", () => {
     sender.send(new Uint8Array(1), receiver.address);
   });
 });
+
+describe.runIf(process.platform === "linux")("UdpSocket.sendBatch", () => {
+  async function openPair() {
+    const sizes: number[] = [];
+    const { address } = await open({ onDatagram: ({ length }) => sizes.push(length) });
+    const sender = await open();
+    const sendBatch = (totalBytes: number, datagramBytes: number) =>
+      sender.sendBatch?.({ bytes: new Uint8Array(totalBytes), datagramBytes }, address);
+    return { sizes, sender, address, sendBatch };
+  }
+
+  it("sends separate datagrams, and does not split a larger datagram that follows", async () => {
+    const { sizes, sender, address, sendBatch } = await openPair();
+    expect(sendBatch(2_500, 1_200)).toBe(true);
+    sender.send(new Uint8Array(5_000), address);
+    expect(sendBatch(1_400, 700)).toBe(true);
+    await expect
+      .poll(() => sizes, { timeout: 30_000 })
+      .toEqual([1_200, 1_200, 100, 5_000, 700, 700]);
+  });
+
+  it("repeats a batch with its own datagram size after a send to a closed port", async () => {
+    const { sizes, sender, address, sendBatch } = await openPair();
+    sender.send(Uint8Array.of(1), { host: "127.0.0.1", port: await freePort() });
+    sendBatch(1_400, 700);
+    sender.send(new Uint8Array(700), address);
+    await expect.poll(() => sizes, { timeout: 30_000 }).toEqual([700, 700, 700]);
+  });
+
+  it("declines batches after the kernel has rejected one, and still sends datagrams", async () => {
+    const { sizes, sender, address, sendBatch } = await openPair();
+    // No kernel accepts this many datagrams in one send.
+    expect(sendBatch(60_000, 10)).toBe(true);
+    sender.send(new Uint8Array(100), address);
+    await expect.poll(() => sizes, { timeout: 30_000 }).toEqual([100]);
+    expect(sendBatch(2_500, 1_200)).toBe(false);
+  });
+});

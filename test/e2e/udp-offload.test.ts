@@ -1,0 +1,59 @@
+/** Tests large frames between machines whose MTU is 1,500 bytes, with and without offload. */
+import { describe, expect, it } from "vitest";
+import { OFFLOAD_VARIABLE } from "../../src/os/udp-offload.ts";
+import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
+
+/** A load whose entries `raft bench` reads back and verifies. */
+const LOAD = ["bench", "--yes", "--seconds", "0.5", "--entry-size", "30000", "--outstanding", "2"];
+const TIMEOUT = ["--timeout", "20s"];
+
+/** Returns a counter of a host's network stack, by its names in /proc/net/snmp. */
+async function readCounter(host: LanHost, protocol: string, name: string): Promise<number> {
+  const lines = (await host.mustRun(["/proc/net/snmp"], { program: "cat" })).split("\n");
+  const [names, values] = lines
+    .filter((line) => line.startsWith(`${protocol}:`))
+    .map((line) => line.split(" "));
+  return Number(values![names!.indexOf(name)]);
+}
+
+async function startNodeAndClient(): Promise<[node: LanHost, client: LanHost]> {
+  const [node, client] = createLan(2) as [LanHost, LanHost];
+  await node.bootstrap(1);
+  return [node, client];
+}
+
+describe.skipIf(noLanReason !== null)("large frames behind an MTU of 1,500 bytes", () => {
+  it.each([
+    ["take fewer sends than datagrams by default", {}, true],
+    ["take one send per datagram if offload is disabled", { [OFFLOAD_VARIABLE]: "off" }, false],
+    ["take one send per datagram without bun:ffi", { BUN_JSC_useJIT: "0" }, false],
+  ])("%s", async (_, env, isOffloaded) => {
+    const [node, client] = await startNodeAndClient();
+    const stdin = `${"x".repeat(30_000)}\n`.repeat(200);
+    await client.mustRun(["send", "-", ...TIMEOUT], { env, stdin });
+    // The kernel counts a batch as one datagram when it is sent, and as many when it is received.
+    const sends = await readCounter(client, "Udp", "OutDatagrams");
+    const datagrams = await readCounter(node, "Udp", "InDatagrams");
+    expect(datagrams - sends > 500).toBe(isOffloaded);
+    expect((await client.mustRun(["log", "--raw"], { env })) === stdin).toBe(true);
+    for (const host of [node, client]) expect(await readCounter(host, "Ip", "FragCreates")).toBe(0);
+  });
+
+  it.skipIf(noPreviousReleaseReason !== null)(
+    "pass between this build and release 1.1.0, whichever is the leader or the client",
+    async () => {
+      const old = { program: buildRelease("1.1.0") };
+      const [first, second, client] = createLan(3) as [LanHost, LanHost, LanHost];
+      // With two voters, no entry is committed unless both releases have stored it.
+      first.start(["up", "--id", "1", "--size", "2", "--election-timeout", "1s"], old);
+      second.up(2, "--size", "2", "--election-timeout", "1s");
+      await Promise.all([first.ready(), second.ready()]);
+      for (const leader of ["1", "2"]) {
+        await first.mustRun(["transfer-leader", leader, ...TIMEOUT]);
+        for (const release of [old, {}]) await client.mustRun([...LOAD, ...TIMEOUT], release);
+      }
+      expect(await client.mustRun(["status"])).toContain("1.1.0");
+    },
+  );
+});
