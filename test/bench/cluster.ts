@@ -17,8 +17,8 @@ export interface BenchClusterOptions {
   readonly nodes?: number;
   /** True to let nodes on the loopback interface send datagrams that no network could carry. */
   readonly hasLargeDatagrams?: boolean;
-  /** The port on which node 1 serves the HTTP API. By default, no node serves HTTP. */
-  readonly http?: number;
+  /** The port of the HTTP API of each node. By default, no node serves HTTP. */
+  readonly httpPorts?: readonly number[];
   /** The port of the etcd server of each node. By default, no node starts a server. */
   readonly etcdPorts?: readonly number[];
   /** The path of the executable to run. Defaults to the build of this checkout. */
@@ -47,7 +47,7 @@ export class BenchCluster extends ProcessFixture {
   static start(
     directory: string,
     hosts: readonly BenchHost[],
-    { hasLargeDatagrams = false, http, etcdPorts, executable }: BenchClusterOptions,
+    { hasLargeDatagrams = false, httpPorts, etcdPorts, executable }: BenchClusterOptions,
   ): BenchCluster {
     const cluster = new BenchCluster(hosts, executable);
     for (const [i, { address, wrapper }] of hosts.entries()) {
@@ -57,10 +57,10 @@ export class BenchCluster extends ProcessFixture {
       if (cluster.isLoopback && !hasLargeDatagrams) args.push("--mtu", "1200");
       if (etcdPorts !== undefined) args.push("--etcd", `${address}:${etcdPorts[i]}`);
       if (etcdPorts !== undefined && !cluster.isLoopback) args.push("--etcd-insecure");
-      if (i === 0 && http !== undefined) {
-        const tokenFile = join(cluster.directory, "http-token");
+      if (httpPorts !== undefined) {
+        const tokenFile = join(cluster.directory, `http-token-${id}`);
         writeFileSync(tokenFile, HTTP_TOKEN, { mode: 0o600 });
-        args.push("--http", `${address}:${http}`, "--http-token-file", tokenFile);
+        args.push("--http", `${address}:${httpPorts[i]}`, "--http-token-file", tokenFile);
       }
       cluster.start(args, { wrapper });
     }

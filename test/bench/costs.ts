@@ -12,7 +12,7 @@ const MAX_PERF_ATTEMPTS = 3;
 const IDLE_SAMPLE_MS = 50;
 /** Processes count as idle if together they use less than this fraction of one core. */
 const MAX_IDLE_CORES = 0.5;
-const MAX_IDLE_SAMPLES = 20;
+const MAX_IDLE_SAMPLES = 10;
 
 /** The reason why system calls cannot be counted on this machine, or null if they can. */
 export const noSyscallsReason =

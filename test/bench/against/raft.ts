@@ -1,12 +1,14 @@
 /** Runs raft for a comparison, with default settings. */
 import { execFileSync } from "node:child_process";
+import { until } from "../../support/e2e/wait.ts";
 import type { BenchCluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
 import { startStore } from "../kv/start-store.ts";
 import type { ScenarioContext } from "../scenario.ts";
 import { type DriverOptions, DriverProcess } from "./driver-process.ts";
-import type { Api } from "./plan.ts";
-import type { ComparedSystem, Deployment } from "./system.ts";
+import { type ComparedSystem, type Deployment, leaderFirst } from "./system.ts";
+
+const API_OF_CLIENT = { log: "log", kv: "kv", go: "etcd", "raft over HTTP": "http" } as const;
 
 /**
  * Returns the system for one build of raft. The log and the store get separate clusters, because
@@ -26,33 +28,30 @@ export function raftSystem(name: string, executable: string, library: string): C
       const deployments: Deployment[] = [];
       if (apis.includes("log")) {
         const cluster = await context.startCluster(options);
-        deployments.push(
-          await deploy(context, cluster, "log", { ...setup, client: "log", library }),
-        );
+        const { id } = await cluster.leader();
+        deployments.push(await deploy(context, cluster, id, { ...setup, client: "log", library }));
       }
       if (apis.includes("http")) {
-        const [port = 0] = await freePorts(1);
-        const cluster = await context.startCluster({ ...options, http: port });
-        const host = cluster.hosts[0]!.address;
+        const httpPorts = await freePorts(setup.nodes);
+        const cluster = await context.startCluster({ ...options, httpPorts });
+        const { id } = await cluster.leader();
+        const address = { host: cluster.hosts[id - 1]!.address, port: httpPorts[id - 1]! };
+        const isListening = () => fetch(`http://${address.host}:${address.port}`).catch(() => null);
+        await until("the HTTP gateway listens", isListening);
         deployments.push(
-          await deploy(context, cluster, "http", {
-            ...setup,
-            client: "raft over HTTP",
-            host,
-            port,
-          }),
+          await deploy(context, cluster, id, { ...setup, client: "raft over HTTP", ...address }),
         );
       }
       if (apis.includes("etcd") || apis.includes("kv")) {
         const { cluster, servers } = await startStore(context, options);
-        const { host, port } = servers[0]!;
+        const { id } = await cluster.leader();
+        const { host, port } = servers[id - 1]!;
+        // The Go client also creates the keys for `client.kv`.
         deployments.push(
-          await deploy(context, cluster, "etcd", { ...setup, client: "go", host, port }),
+          await deploy(context, cluster, id, { ...setup, client: "go", host, port }),
         );
         if (apis.includes("kv"))
-          deployments.push(
-            await deploy(context, cluster, "kv", { ...setup, client: "kv", library }),
-          );
+          deployments.push(await deploy(context, cluster, id, { ...setup, client: "kv", library }));
       }
       return deployments;
     },
@@ -62,13 +61,22 @@ export function raftSystem(name: string, executable: string, library: string): C
 async function deploy(
   context: ScenarioContext,
   cluster: BenchCluster,
-  api: Api,
-  options: DriverOptions,
+  leaderId: number,
+  options: DriverOptions & { readonly client: keyof typeof API_OF_CLIENT },
 ): Promise<Deployment> {
-  const restoreLeader = async () => {
-    if ((await cluster.leader()).id !== 1) await cluster.administer(["transfer-leader", "1"]);
+  const isRestored = async () => {
+    if ((await cluster.leader()).id === leaderId) return true;
+    context.reportProgress(`there was an election; making node ${leaderId} the leader again`);
+    await cluster
+      .administer(["transfer-leader", String(leaderId)])
+      .catch((error: unknown) => context.reportProgress(String(error)));
+    return false;
   };
-  await restoreLeader();
-  const driver = await DriverProcess.start(context, options, cluster.env);
-  return { apis: [api], driver, hosts: cluster.hosts, pids: cluster.pids, restoreLeader };
+  return {
+    apis: [API_OF_CLIENT[options.client]],
+    driver: await DriverProcess.start(context, options, cluster.env),
+    hosts: cluster.hosts,
+    pids: leaderFirst(cluster.pids, leaderId - 1),
+    restoreLeader: async () => void (await until(`node ${leaderId} is the leader`, isRestored)),
+  };
 }
