@@ -12,7 +12,7 @@ import type { LeaderTracker, NodeFilter } from "./leader-tracker.ts";
 /** After this many attempts without a response, a call alternates between sending to the leader
  *  directly and asking another node to forward the request. */
 const MAX_DIRECT_ATTEMPTS = 3;
-/** The time for which reads of the store start at another node after the leader has failed one. */
+/** The time for which store requests start at another node after the leader has failed one. */
 const AVOID_LEADER_MS = 5_000;
 
 /** The next hop of a request. */
@@ -29,7 +29,7 @@ export class Router {
   preferredNode: NodeConnection | null = null;
   readonly #tracker: LeaderTracker;
   readonly #detector: FailureDetector;
-  /** The time at which a read of the store last had to move on from the leader. */
+  /** The time at which a store request last had to move on from the leader. */
   #leaderFailedMs: MonotonicMs = -Infinity;
 
   constructor(tracker: LeaderTracker, detector: FailureDetector) {
@@ -50,8 +50,9 @@ export class Router {
   }
 
   /**
-   * Starts with the preferred node, and moves to the next node after each failed attempt. A read of
-   * the store starts with the leader instead, which needs no round trip to obtain a read index.
+   * Starts with the preferred node, and moves to the next node after each failed attempt. A store
+   * request that is no long poll starts with the leader instead, because the leader is awake for
+   * each read and write anyway, and needs no round trip to obtain a read index.
    */
   #chooseAnyNode(
     call: Call,
@@ -75,7 +76,7 @@ export class Router {
   }
 
   #prefersLeader({ request, startedMs }: Call): boolean {
-    if (request.type !== "store" || !request.needsReadIndex) return false;
+    if (request.type !== "store" || request.waitMs > 0) return false;
     // A call from before the failure keeps its order of nodes, so that it tries each in turn.
     return startedMs <= this.#leaderFailedMs || startedMs > this.#leaderFailedMs + AVOID_LEADER_MS;
   }

@@ -65,7 +65,7 @@ describe("a read of client.kv", () => {
     const leader = sim.scenario.leader()!;
     await sim.wait(kv.put("a", "old"));
     sim.isolate(services.get(leader.id)!);
-    await sim.wait(kv.put("a", "new"));
+    await sim.wait((await sim.connect()).client.kv.put("a", "new"));
     relayedBy.length = 0;
     expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "new" });
     expect(relayedBy[0]).toBe(leader.id);
@@ -92,8 +92,9 @@ describe("a read of client.kv", () => {
     expect(relayedBy.map((each) => each === id)).toEqual([true, false, false, false]);
     await fixture.startServices([id]);
     await sim.runFor(5_000);
-    await sim.wait(kv.get("a"));
-    expect(fixture.servingId).toBe(id);
+    relayedBy.length = 0;
+    await sim.wait(kv.put("a", "2").then(() => kv.get("a")));
+    expect(relayedBy).toEqual([id, id]);
   });
 
   it("does not report a missing store from a node that lags", async () => {
