@@ -341,6 +341,9 @@ export class ChunkSender {
   /** Returns the number of chunks from index `first` on to send as a run, or 1 for no run. */
   #runLength(stream: OutboundStream, first: number): number {
     if (!this.#usesRuns) return 1;
+    // The receiver learns of a run only when all of it has arrived. On a slow link, a client would
+    // meanwhile request a long response again, so a single chunk announces it.
+    if (first === 0 && stream.chunkCount > MAX_FRAGMENTS) return 1;
     const maxBytes = Math.min(
       MAX_RUN_BYTES,
       this.#congestionWindowBytes - this.#inFlightBytes,
