@@ -33,6 +33,9 @@ export const MAX_FRAME_BYTES = 4_259_840;
 /** The maximum number of times that nodes may forward a request. */
 export const MAX_HOPS = 8;
 
+/** The frame code of a chunk. */
+export const CHUNK_CODE = 11;
+
 const body = bytes(MAX_FRAME_BYTES);
 const datagramBytes = bytes(MAX_DATAGRAM_BYTES);
 
@@ -49,7 +52,7 @@ const linkFrames = {
    * In a run, `bytes` also contains the following chunks.
    */
   chunk: [
-    11,
+    CHUNK_CODE,
     {
       stream: uint,
       totalBytes: integer(1, MAX_FRAME_BYTES),

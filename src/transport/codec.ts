@@ -5,8 +5,8 @@
  *     frame = [code, field, ...]
  *
  * Every entry passes through four frames: a request, an AppendEntries, and their two responses.
- * These four also have handwritten encoders and decoders, which are faster than the generic schema
- * code and use the same bytes.
+ * These four, and the chunks of large frames, also have handwritten encoders and decoders, which
+ * are faster than the generic schema code and use the same bytes.
  */
 
 import { type Schema, nullable, DecodeError, u32 } from "../base/schema.ts";
@@ -15,7 +15,10 @@ import {
   allFrames,
   APPEND_ENTRIES_CODE,
   APPEND_ENTRIES_REPLY_CODE,
+  CHUNK_CODE,
   type Frame,
+  MAX_DATAGRAM_BYTES,
+  MAX_FRAME_BYTES,
   MAX_HOPS,
   type LinkFrame,
   applicationFrames,
@@ -35,6 +38,8 @@ const NO_BYTES = new Uint8Array(0);
 export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackValue[] {
   if (frame.type === "request") return [REQUEST_CODE, frame.attemptId, frame.hops, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.attemptId, frame.body];
+  if (frame.type === "chunk")
+    return [CHUNK_CODE, frame.stream, frame.totalBytes, frame.chunkBytes, frame.index, frame.bytes];
   if (frame.type !== "raft") return allFrames.write(frame);
   const { message, prevChecksum = 0, bytes = NO_BYTES } = frame;
   if (message.type === "append") {
@@ -97,8 +102,8 @@ export function decodeBody(bytes: Uint8Array): DatagramBody | string {
 }
 
 /**
- * Decodes a body that contains only requests, responses, AppendEntries and their replies. Returns
- * null for any other input, which the caller then decodes with the schema.
+ * Decodes a body that contains only chunks, requests, responses, AppendEntries and their replies.
+ * Returns null for any other input, which the caller then decodes with the schema.
  */
 function decodeBodyFast(bytes: Uint8Array): DatagramBody | null {
   const reader = new MsgpackReader(bytes, 0);
@@ -115,16 +120,29 @@ function decodeBodyFast(bytes: Uint8Array): DatagramBody | null {
   return elementCount >= 2 && hasValidTimes && reader.isAtEnd ? { timeUs, echoUs, frames } : null;
 }
 
-function readFrameFast(reader: MsgpackReader): Frame | null {
+function readFrameFast(reader: MsgpackReader): WireFrame | null {
   const fields = reader.array();
   const code = reader.uint();
   if (code === RAFT_CODE) return readRaftFrameFast(reader, fields);
+  if (code === CHUNK_CODE && fields === 6) return readChunkFast(reader);
   const attemptId = reader.uint();
   const hops = fields === 4 ? reader.uint() : 0;
   const body = reader.bytes();
   if (attemptId < 0 || hops < 0 || hops > MAX_HOPS || body === null) return null;
   if (code === REQUEST_CODE && fields === 4) return { type: "request", attemptId, hops, body };
   return code === RESPONSE_CODE && fields === 3 ? { type: "response", attemptId, body } : null;
+}
+
+function readChunkFast(reader: MsgpackReader): LinkFrame | null {
+  const stream = reader.uint();
+  const totalBytes = reader.uint();
+  const chunkBytes = reader.uint();
+  const index = reader.uint();
+  const bytes = reader.bytes();
+  if (stream < 0 || index >>> 0 !== index || bytes === null) return null;
+  if (totalBytes < 1 || totalBytes > MAX_FRAME_BYTES) return null;
+  if (chunkBytes < 1 || Math.max(chunkBytes, bytes.length) > MAX_DATAGRAM_BYTES) return null;
+  return { type: "chunk", stream, totalBytes, chunkBytes, index, bytes };
 }
 
 function readRaftFrameFast(reader: MsgpackReader, fields: number): RaftFrame | null {

@@ -91,7 +91,7 @@ describe("encoding of a node's metadata in a handshake", () => {
 
 function datagramOf(type: string): Uint8Array {
   const frame = frames.find(
-    (candidate) => candidate.type === "raft" && candidate.message.type === type,
+    (candidate) => (candidate.type === "raft" ? candidate.message : candidate).type === type,
   )!;
   return pack([1, 2, encodeFrame(frame)]);
 }
@@ -111,6 +111,7 @@ describe("the handwritten fast decoders", () => {
       decodeBody,
       decodeBodyWithSchema,
     ],
+    ["chunk frame", datagramOf("chunk"), decodeBody, decodeBodyWithSchema],
     ["append frame", datagramOf("append"), decodeBody, decodeBodyWithSchema],
     ["appendReply frame", datagramOf("appendReply"), decodeBody, decodeBodyWithSchema],
   ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
