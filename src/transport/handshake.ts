@@ -245,7 +245,7 @@ export class Handshake {
   }
 
   /**
-   * Handles a datagram of any of the five message types. Invalid datagrams are counted and dropped.
+   * Handles a datagram of any message type. Invalid datagrams are counted and dropped.
    */
   receive(datagram: Uint8Array, from: Address, nowMs: MonotonicMs): void {
     const { countDrop, onData } = this.#options;

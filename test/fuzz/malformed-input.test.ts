@@ -34,6 +34,7 @@ describe("a UDP transport endpoint under fuzzing", () => {
     expect(fuzzer.failures).toEqual([]);
     expect(fuzzer.fixture.delivered).toBeGreaterThan(1_000);
     expect(fuzzer.fixture.decoded).toBeGreaterThan(100);
+    expect(fuzzer.fixture.node.endpoint.counters.dropped["invalid fragment"]).toBeGreaterThan(50);
   });
 
   it("fails the fuzz test if a deliberate bug stops it from counting dropped datagrams", () => {

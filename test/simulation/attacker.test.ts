@@ -28,7 +28,8 @@ describe("a cluster under attack by a host without the key", () => {
         cluster,
         cluster.nowMs + ENTRIES * PAUSE_ELECTION_TIMEOUTS * cluster.electionTimeoutMs,
       );
-      const entries = Array.from({ length: ENTRIES }, (_, i) => `entry ${i}`);
+      // The later entries are large enough to be replicated in fragments.
+      const entries = Array.from({ length: ENTRIES }, (_, i) => `entry ${i}`.padEnd(i * 300));
       for (const entry of entries) {
         const client = await fixture.connectClient();
         await fixture.send(client, entry);
@@ -39,6 +40,7 @@ describe("a cluster under attack by a host without the key", () => {
       expect([core.role, core.term], `seed ${seed} (RAFT_SEEDS=${seed})`).toEqual(["leader", term]);
       expect(fixture.entries(leader.id)).toEqual(entries);
       expect(cluster.minorFaults.get("handshake relayed by the attacker")).toBeGreaterThan(0);
+      expect(cluster.minorFaults.get("fragment forged by the attacker")).toBeGreaterThan(0);
       expect(cluster.minorFaults.get("data relayed by the attacker")).toBeUndefined();
     },
   );

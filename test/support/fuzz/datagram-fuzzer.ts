@@ -15,6 +15,7 @@ import {
   MAX_NODE_CONNECTIONS,
 } from "../../../src/transport/connection-table.ts";
 import { HEADER_BYTES, WIRE_VERSION, MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
+import { splitMessage } from "../../../src/transport/fragments.ts";
 import { forgeDiscoveryDatagram } from "../discovery/discovery-fixture.ts";
 import { mutate, FuzzRandom } from "./bytes.ts";
 import { beacons, rpcFrames, frames, query, randomHello } from "./sample-frames.ts";
@@ -31,9 +32,17 @@ export const DATAGRAMS_PER_ROUND = 64;
  * - `random`: random bytes, half of them after a header that passes the checks before decryption.
  * - `encrypted`: malformed bodies that are encrypted with valid session keys.
  * - `chunked`: malformed frames that are split into chunks and encrypted with valid session keys.
+ * - `fragmented`: runs of chunks in fragments, some of which are missing or have a mutated copy.
  * - `discovery`: malformed beacons and queries.
  */
-const ROUND_WEIGHTS = { altered: 11, random: 4, encrypted: 14, chunked: 1, discovery: 4 } as const;
+const ROUND_WEIGHTS = {
+  altered: 11,
+  random: 4,
+  encrypted: 14,
+  chunked: 1,
+  fragmented: 1,
+  discovery: 4,
+} as const;
 type RoundKind = keyof typeof ROUND_WEIGHTS;
 const WEIGHTED_KINDS = (Object.keys(ROUND_WEIGHTS) as RoundKind[]).flatMap((kind) =>
   Array<RoundKind>(ROUND_WEIGHTS[kind]).fill(kind),
@@ -79,6 +88,7 @@ export class DatagramFuzzer {
     random: () => this.#sendRandom(),
     encrypted: () => this.#sendEncrypted(),
     chunked: () => this.#sendChunked(),
+    fragmented: () => this.#sendFragmented(),
     discovery: () => this.#fuzzDiscovery(),
   };
   #attackerSessions: AttackerSession[] = [];
@@ -124,7 +134,7 @@ export class DatagramFuzzer {
     const { random, fixture } = this;
     const bytes = random.bytes(random.below(random.oneIn(16) ? 1_200 : 120));
     if (bytes.length > 10 && random.oneIn(2)) {
-      bytes.set([0x72, 0x46, WIRE_VERSION, 1 + random.below(5)]);
+      bytes.set([0x72, 0x46, WIRE_VERSION, 1 + random.below(MESSAGE_TYPE.fragment)]);
       bytes.fill(0, 8, 10);
     }
     const target = random.oneIn(CLIENT_ONE_IN) ? fixture.client : fixture.node;
@@ -220,6 +230,32 @@ export class DatagramFuzzer {
       const chunk = { type: "chunk" as const, stream, totalBytes, chunkBytes, index, bytes };
       const body = pack([7, null, encodeFrame(chunk)]);
       target.endpoint.receive(session.encrypt(MESSAGE_TYPE.data, body), from, fixture.nowMs);
+    }
+  }
+
+  /** Sends a run of chunks, which may not fit its stream, as fragments among forged copies. */
+  #sendFragmented(): void {
+    const { random, fixture } = this;
+    const { session, target, from } = random.pick(this.#attackerSessions);
+    const body = random.bytes(200 + random.below(1_000));
+    const bytes = pack(encodeFrame({ type: "request", attemptId: 1, hops: 0, body }));
+    const run = encodeFrame({
+      type: "chunk",
+      stream: random.below(100_000),
+      totalBytes: random.oneIn(4) ? 1 + random.below(2_000) : bytes.length,
+      chunkBytes: 64 + random.below(64),
+      index: random.oneIn(4) ? random.below(20) : 0,
+      bytes,
+    });
+    const batch = splitMessage(session.encrypt(MESSAGE_TYPE.data, pack([7, null, run])), 200);
+    for (let start = 0; start < batch.bytes.length; start += batch.datagramBytes) {
+      const fragment = batch.bytes.slice(start, start + batch.datagramBytes);
+      if (random.oneIn(4)) {
+        const forged = fragment.slice();
+        mutate(random, forged, HEADER_BYTES, HEADER_BYTES + 8);
+        target.endpoint.receive(forged, SPOOFED_ADDRESS, fixture.nowMs);
+      }
+      if (!random.oneIn(16)) target.endpoint.receive(fragment, from, fixture.nowMs);
     }
   }
 

@@ -111,7 +111,7 @@ class Attack {
         this.#reportBreach(`${at} was sent more bytes than the attacker spoofed from that address`);
       this.#spoofedBytes.set(at, allowedBytes - datagram.length);
     } else if (relay !== undefined) {
-      const label = datagram[3] === MESSAGE_TYPE.data ? "data" : "handshake";
+      const label = datagram[3]! >= MESSAGE_TYPE.data ? "data" : "handshake";
       this.#cluster.recordFault(`${label} relayed by the attacker`);
       if (datagram.length <= relay.maxBytes)
         this.#cluster.network.inject(relay.from, relay.to, datagram);
@@ -135,12 +135,24 @@ class Attack {
       .listeningAddresses(to.host)
       .some((address) => isSameAddress(address, to));
     if (!isListening || machine?.node === null || machine?.process?.paused === true) return;
+    if (kind === MESSAGE_TYPE.fragment) return this.#maybeForgeFragment({ from, to, datagram });
     if (this.#random() < 0.5)
       network.inject(this.#newSpoofedAddress(datagram.length), to, datagram);
     network.inject(from, to, datagram);
     const slot = isFull ? between(this.#random, 0, MAX_CAPTURED_PER_TYPE - 1) : sameType.length;
     sameType[slot] = { from, to, datagram: datagram.slice() };
     this.#captured.set(kind, sameType);
+  }
+
+  /**
+   * May deliver a copy of a fragment, intact or altered, ahead of the network (WIRE.md, rule 14).
+   * Fragments are not captured for `#replay`, because a late copy may rightly complete a message.
+   */
+  #maybeForgeFragment({ to, datagram }: AddressedDatagram): void {
+    if (this.#random() < 0.8) return;
+    const copy = pick(this.#random, [datagram.slice(), flipRandomBit(datagram, this.#random)]);
+    this.#cluster.network.inject(this.#newSpoofedAddress(0), to, copy);
+    this.#cluster.recordFault("fragment forged by the attacker");
   }
 
   #act(): void {
