@@ -77,6 +77,10 @@ const SINGLE_CHUNKS_AFTER_LOSS = 512;
  * end of a run is still on its way.
  */
 const MIN_RUN_TIMEOUT_MS = 2 * MAX_RUN_ACK_DELAY_MS;
+/** The round-trip time from which a loss suggests that the queue of a slow link has overflowed. */
+const CONGESTED_RTT_MS = 20;
+/** The time for which a link counts as congested after such a loss. */
+const CONGESTION_MEMORY_MS = 10_000;
 
 const UNSENT = 0;
 /** The state of a chunk that is presumed lost and is waiting for retransmission. */
@@ -164,6 +168,7 @@ export class ChunkSender {
   #singlyUntilSend = 0;
   /** The round-trip time of the most recently sent chunk that has been acknowledged. */
   #rttMs = 0;
+  #congestedUntilMs: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   /**
    * Creates the sender for one connection.
@@ -192,6 +197,11 @@ export class ChunkSender {
    */
   get hasBackground(): boolean {
     return this.#hasBackground;
+  }
+
+  /** Reports whether chunks were recently lost while the round-trip time was long. */
+  isCongested(nowMs: MonotonicMs): boolean {
+    return nowMs < this.#congestedUntilMs;
   }
 
   /** Returns the time at which `emitChunks` must next run, or Infinity if no timer is pending. */
@@ -466,6 +476,7 @@ export class ChunkSender {
       return lostMs <= nowMs;
     });
     if (lost === 0) return;
+    if (this.#rttMs >= CONGESTED_RTT_MS) this.#congestedUntilMs = nowMs + CONGESTION_MEMORY_MS;
     this.#shrinkWindow(stream.chunkBytes, nowMs);
     this.#duplicateUntilSend = this.#sendCount + DUPLICATED_CHUNKS_AFTER_LOSS;
     this.#singlyUntilSend = this.#sendCount + SINGLE_CHUNKS_AFTER_LOSS;

@@ -223,6 +223,11 @@ export class Endpoint {
     return this.#openPeer(connection)?.isSending(attemptId) ?? false;
   }
 
+  /** Reports whether large frames seem to have overflowed the queue of a slow link recently. */
+  isCongested(connection: Connection): boolean {
+    return this.#openPeer(connection)?.sender.isCongested(this.#nowMs) ?? false;
+  }
+
   /** Returns the time since which a frame of several chunks has been arriving, or Infinity. */
   receivingSinceMs(connection: Connection): MonotonicMs {
     return this.#openPeer(connection)?.receiver.receivingSinceMs ?? Infinity;

@@ -89,7 +89,10 @@ export interface ReplicaDependencies {
   readonly entropy: Entropy;
   /** The source of the random election timeouts. By default, `entropy` seeds a generator. */
   readonly electionRandom?: Random | undefined;
-  readonly endpoint: Pick<Endpoint, "send" | "nodeConnection" | "connections" | "counters">;
+  readonly endpoint: Pick<
+    Endpoint,
+    "send" | "isCongested" | "nodeConnection" | "connections" | "counters"
+  >;
   /** The number of bytes that a peer may have in flight to this node. */
   readonly receiveWindowBytes: number;
   /** Returns the size limit for a datagram to the given address, in bytes. */

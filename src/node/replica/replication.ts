@@ -50,7 +50,7 @@ interface EarlyAppend {
 export interface ReplicationDependencies {
   readonly core: Core;
   readonly log: LogStore;
-  readonly endpoint: Pick<Endpoint, "send">;
+  readonly endpoint: Pick<Endpoint, "send" | "isCongested">;
   readonly recorder: Pick<Recorder, "recordSend" | "recordReceive">;
   /** Returns the size limit for a datagram to the given address, in bytes. */
   readonly maxDatagramBytes: (address: Address) => number;
@@ -90,7 +90,10 @@ export class Replication {
     const isBackground = isCatchUp(action);
     const datagramBytes =
       connection === undefined ? 0 : maxDatagramBytes(connection.remote.address);
-    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, MIN_APPEND_LIMIT_BYTES);
+    // A congested link drops the end of a large message, which would delay all of its records.
+    const isCongested = connection !== undefined && endpoint.isCongested(connection);
+    const minLimitBytes = isCongested && !isBackground ? 0 : MIN_APPEND_LIMIT_BYTES;
+    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, minLimitBytes);
     const limitBytes = Math.min(action.maxBytes, appendBytes);
     // Send single records to a follower that is too old for the log. It then rejects the format
     // entry, which names the release that it needs, and not a later record of an unknown kind.

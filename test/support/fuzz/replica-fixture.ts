@@ -149,6 +149,7 @@ export class ReplicaFixture {
       entropy: (count) => this.random.bytes(count),
       endpoint: {
         send: (connection, frame) => this.#send(id, connection, frame),
+        isCongested: () => false,
         nodeConnection: (peer) => connections.get(peer),
         connections: () => [...connections.values()],
       },

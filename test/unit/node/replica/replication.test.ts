@@ -271,6 +271,7 @@ describe("Replication.sendAppendEntries", () => {
         checksumAt: (index: number) => ({ checksum: 77, lastIndex: index }),
       },
       endpoint: {
+        isCongested: () => false,
         send: (_, frame, isBackground) => frames.push({ ...frame, isBackground }),
       },
       recorder,
