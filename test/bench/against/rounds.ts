@@ -106,6 +106,7 @@ async function startSystems(
   const started = await Promise.all(
     systems.map(async (system) => {
       const deployments = await system.start(context, allRows[0]!.setup, apis);
+      context.reportProgress(`${system.name} is ready`);
       return deployments.map((deployment) => ({ system: system.name, deployment }));
     }),
   );
