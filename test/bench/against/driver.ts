@@ -21,6 +21,9 @@ interface PreparedLoad {
 
 type Targets = [ReadableTarget, ...LoadTarget[]];
 
+/** NATS occasionally does not answer a new consumer, so the verification tries another one. */
+const MAX_NATS_READ_ATTEMPTS = 5;
+
 const options = JSON.parse(process.argv[2] ?? "") as DriverOptions;
 /** The connected clients of earlier loads, by their number. */
 const connected = new Map<number, Targets>();
@@ -53,10 +56,15 @@ function prepareAppends(targets: Targets): PreparedLoad {
   return {
     run: (request) => runLoad(load, request),
     async verify() {
-      await load.verify();
+      await verifyAppends(load, options.client === "nats" ? MAX_NATS_READ_ATTEMPTS : 1);
       for (const target of targets) if (target instanceof HttpClient) target.close();
     },
   };
+}
+
+function verifyAppends(load: LibraryLoad, attempts: number): Promise<number> {
+  const verifying = load.verify();
+  return attempts === 1 ? verifying : verifying.catch(() => verifyAppends(load, attempts - 1));
 }
 
 /** Prepares puts or gets of random keys among those that driver.go has created. */

@@ -12,6 +12,8 @@ import { type EntryPosition, TcpClient } from "./tcp-client.ts";
 const STREAM = "BENCH";
 const SUBJECT = "bench";
 const API = "$JS.API";
+/** The timeout for JetStream's API. The servers do not respond at all until they have a leader. */
+const API_TIMEOUT_MS = 2_000;
 const CRLF = "\r\n";
 /** The offset of the subject in a line that starts with "MSG ". */
 const SUBJECT_OFFSET = 4;
@@ -80,7 +82,7 @@ export class NatsClient extends TcpClient<NatsResponse> {
     for (let remaining = consumer.num_pending; remaining > 0; remaining -= this.#pageEntries) {
       this.#pageEntries = Math.min(remaining, maxEntries);
       this.#page = [];
-      await this.#request(
+      await this.#requestWithTimeout(
         `${API}.CONSUMER.MSG.NEXT.${STREAM}.${consumer.name}`,
         JSON.stringify({ batch: this.#pageEntries }),
       );
@@ -89,8 +91,16 @@ export class NatsClient extends TcpClient<NatsResponse> {
   }
 
   async #callApi<T>(operation: string, request: object): Promise<T> {
-    const { text } = await this.#request(`${API}.${operation}.${STREAM}`, JSON.stringify(request));
+    const { text } = await this.#requestWithTimeout(
+      `${API}.${operation}.${STREAM}`,
+      JSON.stringify(request),
+    );
     return JSON.parse(text) as T;
+  }
+
+  #requestWithTimeout(subject: string, body: string): Promise<NatsResponse> {
+    const timer = setTimeout(() => this.fail(`no response to ${subject}`), API_TIMEOUT_MS);
+    return this.#request(subject, body).finally(() => clearTimeout(timer));
   }
 
   #request(subject: string, body: Uint8Array | string): Promise<NatsResponse> {

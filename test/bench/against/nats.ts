@@ -19,10 +19,6 @@ import type { Setup } from "./plan.ts";
 import { type ComparedSystem, type Deployment, leaderFirst } from "./system.ts";
 
 const READY_TIMEOUT_MS = 30_000;
-/**
- * The timeout for creating the stream. The servers do not respond at all until they have a leader.
- */
-const RESPONSE_TIMEOUT_MS = 2_000;
 
 /** The NATS cluster with default settings, which acknowledges entries before syncing them. */
 export const nats: ComparedSystem = {
@@ -96,7 +92,6 @@ async function startNats(
  */
 async function createStream(address: Address, replicas: number): Promise<string | null> {
   const client = new NatsClient(address);
-  const timer = setTimeout(() => client.close(), RESPONSE_TIMEOUT_MS);
   try {
     const { cluster } = await client.createStream(replicas);
     const followers = cluster?.replicas ?? [];
@@ -105,7 +100,6 @@ async function createStream(address: Address, replicas: number): Promise<string 
   } catch {
     return null;
   } finally {
-    clearTimeout(timer);
     client.close();
   }
 }
