@@ -6,6 +6,7 @@ import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClientOptions, RaftClient } from "../../src/index.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { EtcdEndpoint } from "../support/etcd/etcd-fixture.ts";
 import { type BenchHost, LOOPBACK_HOST } from "./network.ts";
 
 /** The bearer token of a benchmark cluster's HTTP API. */
@@ -30,6 +31,8 @@ export class BenchCluster extends ProcessFixture {
   /** The host of each node, in the order of the node IDs. */
   readonly hosts: readonly BenchHost[];
   readonly isLoopback: boolean;
+  /** The etcd server of each node, if the nodes have servers. */
+  readonly servers: EtcdEndpoint[] = [];
 
   private constructor(hosts: readonly BenchHost[], executable: string | undefined) {
     super({ executable });
@@ -55,8 +58,11 @@ export class BenchCluster extends ProcessFixture {
       const args = ["up", "--id", id, "--size", String(hosts.length)];
       args.push("--data-dir", join(directory, cluster.cluster, id));
       if (cluster.isLoopback && !hasLargeDatagrams) args.push("--mtu", "1200");
-      if (etcdPorts !== undefined) args.push("--etcd", `${address}:${etcdPorts[i]}`);
-      if (etcdPorts !== undefined && !cluster.isLoopback) args.push("--etcd-insecure");
+      if (etcdPorts !== undefined) {
+        const server = new EtcdEndpoint(etcdPorts[i]!, () => cluster.node(i + 1), address);
+        cluster.servers.push(server);
+        args.push("--etcd", server.address, ...(cluster.isLoopback ? [] : ["--etcd-insecure"]));
+      }
       if (httpPorts !== undefined) {
         const tokenFile = join(cluster.directory, `http-token-${id}`);
         writeFileSync(tokenFile, HTTP_TOKEN, { mode: 0o600 });
@@ -65,6 +71,25 @@ export class BenchCluster extends ProcessFixture {
       cluster.start(args, { wrapper });
     }
     return cluster;
+  }
+
+  /**
+   * Waits until the new nodes and their etcd servers are ready. The servers of a large cluster start
+   * one at a time, because nine that connect at once can overload a small machine for a minute.
+   */
+  async waitUntilStarted(): Promise<void> {
+    if (this.servers.length > 3) await Promise.all(this.servers.map((server) => server.pause()));
+    await this.ready();
+    for (const server of this.servers) {
+      server.resume();
+      await server.ready();
+    }
+  }
+
+  override end(): Promise<void> {
+    // A paused server would not notice that its node has ended.
+    for (const server of this.servers) server.resume();
+    return super.end();
   }
 
   override client(options: Partial<ClientOptions> = {}): Promise<RaftClient> {

@@ -55,9 +55,13 @@ export async function measureSyscalls(
 ): Promise<number> {
   if (noSyscallsReason !== null) return NaN;
   const perf = await startPerf(pids);
-  const operations = await load()
-    .finally(() => waitUntilIdle(pids))
-    .finally(() => perf.end());
+  let operations: number;
+  try {
+    operations = await load();
+    await waitUntilIdle(pids);
+  } finally {
+    perf.end();
+  }
   await perf.exited;
   const [, count] = await perf.waitForLine(/^(\d+),.*sys_enter/);
   return Number(count) / operations;

@@ -131,7 +131,7 @@ function createResources(
     const hosts = addHosts(options.nodes ?? 3);
     const cluster = BenchCluster.start(directory, hosts, { ...options, ...build });
     defer(() => cluster.end());
-    await cluster.ready();
+    await cluster.waitUntilStarted();
     return cluster;
   };
   /** Runs every cleanup, and returns their errors. */

@@ -47,7 +47,7 @@ const GO_DRIVER = join(import.meta.dirname, "../../../build/out/bench-driver");
 const TIMEOUT_MARGIN_MS = 60_000;
 const FILL_REQUEST: DriverRequest = {
   call: "fill",
-  outstanding: 8,
+  outstanding: 24,
   clients: 1,
   connections: 1,
   seconds: 600,

@@ -103,16 +103,16 @@ async function startSystems(
   systems: readonly ComparedSystem[],
 ): Promise<Turn[]> {
   const apis = allRows.map(({ api }) => api);
-  const started = await Promise.all(
-    systems.map(async (system) => {
-      const deployments = await system.start(context, allRows[0]!.setup, apis);
-      context.reportProgress(`${system.name} is ready`);
-      return deployments.map((deployment) => ({ system: system.name, deployment }));
-    }),
-  );
+  const started: { system: string; deployment: Deployment }[] = [];
+  // Start one system at a time, because an overloaded machine causes elections.
+  for (const system of systems) {
+    for (const deployment of await system.start(context, allRows[0]!.setup, apis))
+      started.push({ system: system.name, deployment });
+    context.reportProgress(`${system.name} is ready`);
+  }
   const groups = Map.groupBy(allRows, ({ load }) => JSON.stringify(load));
   return [...groups.values()].flatMap((group) =>
-    started.flat().flatMap(({ system, deployment }) => {
+    started.flatMap(({ system, deployment }) => {
       const rows = group.filter(({ api }) => deployment.apis.includes(api));
       const series = { system, rows, samples: [], syscalls: NaN, failure: null };
       return rows.length === 0 ? [] : [{ deployment, load: rows[0]!.load, series }];

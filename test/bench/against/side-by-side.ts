@@ -24,7 +24,7 @@
  *     --watchers N        Watchers, spread over the keys. Only puts through the etcd API are
  *                         then measured, each until all of its events have arrived.
  *     --growth            Measure 3, 5 and 9 nodes, 1,000 watchers and a million keys in turn,
- *                         by default with 64 in flight and 3 rounds (etcd only)
+ *                         by default with 64 puts in flight and 3 rounds (etcd only)
  *     --size B            Size of an entry or value, 16 to 1048576 bytes (default: 100). At most
  *                         64 MiB may be in flight, which limits --outstanding and --clients.
  *     --runs N            Number of rounds in which the systems take turns (default: 5)
@@ -228,7 +228,10 @@ function selectRows(flags: Flags, hasEtcd: boolean): readonly Row[] {
   checkBytesInFlight("--clients", clients, setup.size);
   const knownApis = flags.http === true ? ["http"] : ["log", ...(hasEtcd ? ["kv", "etcd"] : [])];
   const apis = parseNames("--api", flags.api ?? knownApis.join(), knownApis) as Api[];
-  const calls = parseNames("--call", flags.call ?? "put,get", ["put", "get"]) as Load["call"][];
+  const calls = parseNames("--call", flags.call ?? (isGrowth ? "put" : "put,get"), [
+    "put",
+    "get",
+  ]) as Load["call"][];
   const rows = (isGrowth ? GROWTH_STEPS : [{}]).flatMap((step) =>
     planRows({ ...setup, ...step }, { apis, calls, outstanding, clients }),
   );

@@ -1,5 +1,5 @@
 /** Starts the key-value store, or a real etcd, on the benchmark's network. */
-import { EtcdEndpoint } from "../../support/etcd/etcd-fixture.ts";
+import type { EtcdEndpoint } from "../../support/etcd/etcd-fixture.ts";
 import { startRealEtcd } from "../../support/etcd/real-etcd.ts";
 import type { BenchCluster, BenchClusterOptions } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
@@ -12,11 +12,7 @@ export async function startStore(
 ): Promise<{ cluster: BenchCluster; servers: readonly EtcdEndpoint[] }> {
   const etcdPorts = await freePorts(options.nodes ?? 3);
   const cluster = await context.startCluster({ ...options, etcdPorts });
-  const servers = etcdPorts.map(
-    (port, i) => new EtcdEndpoint(port, () => cluster.node(i + 1), cluster.hosts[i]!.address),
-  );
-  await Promise.all(servers.map((server) => server.ready()));
-  return { cluster, servers };
+  return { cluster, servers: cluster.servers };
 }
 
 /** Starts a real etcd that stops when the run ends. `leader` is a position among the members. */
