@@ -22,7 +22,8 @@ export function endpointUrls(
   hasTls: boolean,
   machineHosts: readonly string[],
 ): readonly string[] {
-  // A URL may have been remembered before the cluster had a key.
+  // A port with TLS rejects plain HTTP, so an `http:` URL would be useless to clients. The node may
+  // have remembered such a URL before the cluster had a key, when the port was still plain.
   if (advertised.length > 0)
     return advertised.map((url) => (hasTls ? url.replace(/^http:/, "https:") : url));
   const hosts = host === ALL_ADDRESSES ? mostReachableHosts(machineHosts) : [host];
