@@ -5,6 +5,7 @@ import type { Http2Server, ServerHttp2Session, ServerHttp2Stream } from "node:ht
 import type { Socket } from "node:net";
 import type { Clock } from "../../os/clock.ts";
 import type { AccessCheck } from "../../service/access.ts";
+import { ConnectionCounts } from "../../service/connection-counts.ts";
 import { type CallRegistry, REQUEST_TIMEOUT_MS } from "./call.ts";
 import { createGrpcServer } from "./grpc.ts";
 import { createJsonServer } from "./json.ts";
@@ -39,7 +40,7 @@ export class Connections {
   readonly #json: HttpServer;
   /** The connections, oldest first. */
   readonly #open = new Map<Socket, Connection>();
-  readonly #countsByClient = new Map<string, number>();
+  readonly #counts = new ConnectionCounts();
   #callCount = 0;
 
   constructor(
@@ -91,7 +92,7 @@ export class Connections {
       lastCall: 0,
     };
     this.#open.set(socket, connection);
-    this.#countsByClient.set(client, (this.#countsByClient.get(client) ?? 0) + 1);
+    this.#counts.add(client);
     socket.on("close", () => this.#destroy(connection));
     this.#selectProtocol(connection, Buffer.alloc(0));
   }
@@ -112,7 +113,7 @@ export class Connections {
    * calls.
    */
   #rankVictims(newClient: string): Connection[] {
-    const dominant = this.#countsByClient
+    const dominant = this.#counts.byHost
       .entries()
       .find(([, count]) => count > this.#open.size / 2)?.[0];
     const candidates = [...this.#open.values()].filter(
@@ -176,9 +177,7 @@ export class Connections {
 
   #destroy({ socket, client, cancelTimer }: Connection): void {
     if (!this.#open.delete(socket)) return;
-    const count = this.#countsByClient.get(client)! - 1;
-    if (count === 0) this.#countsByClient.delete(client);
-    else this.#countsByClient.set(client, count);
+    this.#counts.remove(client);
     cancelTimer();
     socket.destroy();
   }

@@ -6,6 +6,7 @@
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../os/clock.ts";
+import { ConnectionCounts } from "../connection-counts.ts";
 import type { Credentials } from "./credentials.ts";
 import { reasonOf, type RejectionLog, type RejectionReason } from "./rejections.ts";
 
@@ -35,7 +36,7 @@ export class Handshakes {
   readonly #rejections: RejectionLog;
   /** The handshakes in progress by `connectionId`, oldest first. */
   readonly #pending = new Map<string, Handshake>();
-  readonly #countsByHost = new Map<string, number>();
+  readonly #counts = new ConnectionCounts();
   /** The connections whose first message waits to be handled. */
   readonly #queue = new Set<Socket>();
   #isScheduled = false;
@@ -72,7 +73,7 @@ export class Handshakes {
       this.#reject(id, "timeout"),
     );
     this.#pending.set(id, { socket, host, onAuthenticated, cancelTimeout });
-    this.#countsByHost.set(host, (this.#countsByHost.get(host) ?? 0) + 1);
+    this.#counts.add(host);
     let hasData = false;
     socket.on("close", () => {
       if (this.#pending.get(id)?.socket !== socket) return;
@@ -126,9 +127,9 @@ export class Handshakes {
 
   /** Closes the oldest handshake of the host that has the most, so a flood displaces itself. */
   #evict(): void {
-    const highest = Math.max(...this.#countsByHost.values());
+    const highest = Math.max(...this.#counts.byHost.values());
     for (const [id, { host }] of this.#pending)
-      if (this.#countsByHost.get(host) === highest) return this.#reject(id, "flood");
+      if (this.#counts.byHost.get(host) === highest) return this.#reject(id, "flood");
   }
 
   #reject(id: string, reason: RejectionReason, code?: string): void {
@@ -145,9 +146,7 @@ export class Handshakes {
     cancelTimeout();
     this.#pending.delete(id);
     this.#queue.delete(socket);
-    const count = this.#countsByHost.get(host)! - 1;
-    if (count === 0) this.#countsByHost.delete(host);
-    else this.#countsByHost.set(host, count);
+    this.#counts.remove(host);
     return handshake;
   }
 }
