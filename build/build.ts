@@ -132,6 +132,8 @@ function compile(options: CompileOptions): void {
     "--compile",
     "--bytecode",
     "--format=esm",
+    // Make each `import()` a separate module, or else every command would load all the bytecode.
+    "--splitting",
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
     `--define=RAFT_COMMIT=${JSON.stringify(sourceCommit())}`,
