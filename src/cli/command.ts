@@ -46,8 +46,6 @@ export interface CommandContext {
 /** The declaration of one subcommand: its help text, its syntax and its implementation. */
 export interface RaftCommand {
   readonly name: string;
-  /** A one-line description for `raft --help`: imperative, capitalized and without a period. */
-  readonly summary: string;
   readonly positionals: PositionalSyntax;
   /** Example command lines for the help, without the executable, each with an explanation. */
   readonly examples: readonly (readonly [command: string, meaning: string])[];
@@ -85,6 +83,12 @@ export interface RaftCommand {
    * @throws {CommandError} If the command fails.
    */
   readonly run: (args: ArgumentReader, context: CommandContext) => Promise<number>;
+}
+
+/** A command together with its summary from the registry. */
+export interface ListedCommand extends RaftCommand {
+  /** A one-line description for `raft --help`: imperative, capitalized and without a period. */
+  readonly summary: string;
 }
 
 /**

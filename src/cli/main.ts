@@ -19,7 +19,7 @@ import { OLD_WATCHDOG_ARGUMENT, WATCHDOG_ARGUMENT } from "../supervisor/watchdog
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
-import { formatSudoAdvice, type CommandContext, type RaftCommand } from "./command.ts";
+import { formatSudoAdvice, type CommandContext, type ListedCommand } from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
 import { formatCommandHelp, formatMainHelp, formatShortHelp } from "./help/usage.ts";
@@ -107,7 +107,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
       return await runAsWatchdog();
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatShortHelp(context.executable, version));
-    if (first === "--help" || first === "-h") return print(await formatOverview());
+    if (first === "--help" || first === "-h") return print(formatOverview());
     if (first === "help") return print(await formatHelpTopic(rest[0]));
     const command = await loadCommand(first);
     if (command === null) throw unknownCommandError(first, rest);
@@ -133,7 +133,7 @@ async function runAsWatchdog(): Promise<ExitCode> {
 
 /** Validates the arguments in `rest`, runs `command`, and returns its exit code. */
 async function runCommand(
-  command: RaftCommand,
+  command: ListedCommand,
   invocation: string,
   rest: readonly string[],
 ): Promise<number> {
@@ -151,7 +151,7 @@ async function runCommand(
 }
 
 /** Runs `command` until it ends, or until Ctrl-C or a closed output ends the wait for it. */
-function runUntilAborted(command: RaftCommand, args: ArgumentReader): Promise<number> {
+function runUntilAborted(command: ListedCommand, args: ArgumentReader): Promise<number> {
   const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
   hasSideEffects = command.hasSideEffects === true && !isReadOnly;
   const outcomes: Promise<number>[] = [];
@@ -281,13 +281,11 @@ async function formatManual(): Promise<string> {
   const topics = await Promise.all(
     GUIDE_NAMES.map((name) => formatGuide(name, context.executable)),
   );
-  return [await formatOverview(), ...commands, ...topics]
-    .map((text) => text?.trimEnd())
-    .join("\n\n\n");
+  return [formatOverview(), ...commands, ...topics].map((text) => text?.trimEnd()).join("\n\n\n");
 }
 
-async function formatOverview(): Promise<string> {
-  return formatMainHelp(context.executable, version, await loadAllCommands(), GUIDES);
+function formatOverview(): string {
+  return formatMainHelp(context.executable, version, GUIDES);
 }
 
 function print(text: string): ExitCode {

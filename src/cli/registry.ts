@@ -1,65 +1,159 @@
 /** Lists the commands of the executable and loads them on demand. */
 
-import type { RaftCommand } from "./command.ts";
+import type { ListedCommand, RaftCommand } from "./command.ts";
 
-type CommandLoader = () => Promise<RaftCommand>;
+interface CommandEntry extends Pick<ListedCommand, "summary"> {
+  readonly load: () => Promise<RaftCommand>;
+}
 
 /**
  * All commands, in the groups and order of `raft --help`. A command's code is loaded only when it
- * is needed, so that startup stays fast.
+ * is needed, so that startup stays fast. The summaries are here so that `raft --help` loads none.
  *
  * This table replaces citty's `subCommands`, which would parse the whole command line once more for
  * the parent command, discard the exit code, and load every command after a typo.
  */
-const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> = {
+const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> = {
   "Basic commands": {
-    up: async () => (await import("./commands/up.ts")).upCommand,
-    send: async () => (await import("./commands/send.ts")).sendCommand,
-    log: async () => (await import("./commands/log.ts")).logCommand,
-    kv: async () => (await import("./commands/kv.ts")).kvCommand,
-    status: async () => (await import("./commands/status.ts")).statusCommand,
-    stop: async () => (await import("./commands/stop.ts")).stopCommand,
+    up: {
+      summary: "Start a node",
+      load: async () => (await import("./commands/up.ts")).upCommand,
+    },
+    send: {
+      summary: "Append entries to the log",
+      load: async () => (await import("./commands/send.ts")).sendCommand,
+    },
+    log: {
+      summary: "Print or follow the log",
+      load: async () => (await import("./commands/log.ts")).logCommand,
+    },
+    kv: {
+      summary: "Read, write and watch the key-value store",
+      load: async () => (await import("./commands/kv.ts")).kvCommand,
+    },
+    status: {
+      summary: "Show the state of each node and the health of the cluster",
+      load: async () => (await import("./commands/status.ts")).statusCommand,
+    },
+    stop: {
+      summary: "Stop a node",
+      load: async () => (await import("./commands/stop.ts")).stopCommand,
+    },
   },
   "Cluster management": {
-    members: async () => (await import("./commands/members.ts")).membersCommand,
-    leader: async () => (await import("./commands/leader.ts")).leaderCommand,
-    "transfer-leader": async () => (await import("./commands/leader.ts")).transferLeaderCommand,
-    clusters: async () => (await import("./commands/clusters.ts")).clustersCommand,
-    key: async () => (await import("./commands/key.ts")).keyCommand,
+    members: {
+      summary: "List, add, promote, remove or replace members",
+      load: async () => (await import("./commands/members.ts")).membersCommand,
+    },
+    leader: {
+      summary: "Show the current leader",
+      load: async () => (await import("./commands/leader.ts")).leaderCommand,
+    },
+    "transfer-leader": {
+      summary: "Transfer leadership to another voter",
+      load: async () => (await import("./commands/leader.ts")).transferLeaderCommand,
+    },
+    clusters: {
+      summary: "List the clusters discovered on this network",
+      load: async () => (await import("./commands/clusters.ts")).clustersCommand,
+    },
+    key: {
+      summary: "Create, show or rotate the cluster key",
+      load: async () => (await import("./commands/key.ts")).keyCommand,
+    },
   },
   "Data management": {
-    retention: async () => (await import("./commands/retention.ts")).retentionCommand,
-    trim: async () => (await import("./commands/trim.ts")).trimCommand,
-    backup: async () => (await import("./commands/backup.ts")).backupCommand,
-    restore: async () => (await import("./commands/restore.ts")).restoreCommand,
-    recover: async () => (await import("./commands/recover.ts")).recoverCommand,
-    resume: async () => (await import("./commands/resume.ts")).resumeCommand,
-    verify: async () => (await import("./commands/verify.ts")).verifyCommand,
-    wipe: async () => (await import("./commands/wipe.ts")).wipeCommand,
+    retention: {
+      summary: "Show or set the retention policy",
+      load: async () => (await import("./commands/retention.ts")).retentionCommand,
+    },
+    trim: {
+      summary: "Delete all entries before a given index",
+      load: async () => (await import("./commands/trim.ts")).trimCommand,
+    },
+    backup: {
+      summary: "Back up the log incrementally to a directory",
+      load: async () => (await import("./commands/backup.ts")).backupCommand,
+    },
+    restore: {
+      summary: "Create a new cluster from a backup",
+      load: async () => (await import("./commands/restore.ts")).restoreCommand,
+    },
+    recover: {
+      summary:
+        "Create a new cluster from a surviving node after permanent loss of quorum (may lose acknowledged entries)",
+      load: async () => (await import("./commands/recover.ts")).recoverCommand,
+    },
+    resume: {
+      summary: "Put the original cluster back into service after an unwanted restore or recovery",
+      load: async () => (await import("./commands/resume.ts")).resumeCommand,
+    },
+    verify: {
+      summary: "Check a data directory or backup for corruption",
+      load: async () => (await import("./commands/verify.ts")).verifyCommand,
+    },
+    wipe: {
+      summary: "Delete the data of a stopped node",
+      load: async () => (await import("./commands/wipe.ts")).wipeCommand,
+    },
   },
   Coordination: {
-    lock: async () => (await import("./commands/lock.ts")).lockCommand,
-    once: async () => (await import("./commands/lock.ts")).onceCommand,
-    consume: async () => (await import("./commands/lock.ts")).consumeCommand,
-    "state-machine": async () => (await import("./commands/state-machine.ts")).stateMachineCommand,
+    lock: {
+      summary: "Run a command while holding a cluster-wide lock",
+      load: async () => (await import("./commands/lock.ts")).lockCommand,
+    },
+    once: {
+      summary: "Run a command at most once per key across the cluster",
+      load: async () => (await import("./commands/lock.ts")).onceCommand,
+    },
+    consume: {
+      summary: "Run a command for each entry, resuming from a saved offset",
+      load: async () => (await import("./commands/lock.ts")).consumeCommand,
+    },
+    "state-machine": {
+      summary: "List or delete replicated state machines",
+      load: async () => (await import("./commands/state-machine.ts")).stateMachineCommand,
+    },
   },
   Tools: {
-    ui: async () => (await import("./commands/ui.ts")).uiCommand,
-    http: async () => (await import("./commands/http.ts")).httpCommand,
-    etcd: async () => (await import("./commands/etcd.ts")).etcdCommand,
-    bench: async () => (await import("./commands/bench.ts")).benchCommand,
-    simulate: async () => (await import("./commands/simulate.ts")).simulateCommand,
-    completion: async () =>
-      (await import("./commands/completion.ts")).createCompletionCommand(loadAllCommands),
-    version: async () => (await import("./commands/version.ts")).versionCommand,
+    ui: {
+      summary: "Watch the cluster in a browser, and replay its elections",
+      load: async () => (await import("./commands/ui.ts")).uiCommand,
+    },
+    http: {
+      summary: "Serve the HTTP API",
+      load: async () => (await import("./commands/http.ts")).httpCommand,
+    },
+    etcd: {
+      summary: "Serve a key-value store to etcd clients",
+      load: async () => (await import("./commands/etcd.ts")).etcdCommand,
+    },
+    bench: {
+      summary: "Measure the throughput and latency of a running cluster",
+      load: async () => (await import("./commands/bench.ts")).benchCommand,
+    },
+    simulate: {
+      summary: "Run a deterministic simulation with injected faults",
+      load: async () => (await import("./commands/simulate.ts")).simulateCommand,
+    },
+    completion: {
+      summary: "Print a shell completion script",
+      load: async () =>
+        (await import("./commands/completion.ts")).createCompletionCommand(loadAllCommands),
+    },
+    version: {
+      summary: "Print version information",
+      load: async () => (await import("./commands/version.ts")).versionCommand,
+    },
   },
 };
 
 const COMMANDS = new Map(Object.values(GROUPS).flatMap((group) => Object.entries(group)));
 
-/** The headings of `raft --help`, each with the names of its commands. */
+/** The headings of `raft --help`, each with the names and summaries of its commands. */
 export const COMMAND_GROUPS = Object.entries(GROUPS).map(([title, group]) => {
-  return { title, names: Object.keys(group) };
+  const commands = Object.entries(group).map(([name, { summary }]) => ({ name, summary }));
+  return { title, commands };
 });
 
 /** Alternative command names, each mapped to the name of the command that it runs. */
@@ -72,12 +166,17 @@ export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()];
 export const NAMES_AND_ALIASES: readonly string[] = [...COMMAND_NAMES, ...Object.keys(ALIASES)];
 
 /** Loads the command with the given name or alias. Returns null if there is no such command. */
-export async function loadCommand(nameOrAlias: string): Promise<RaftCommand | null> {
+export async function loadCommand(nameOrAlias: string): Promise<ListedCommand | null> {
   const name = Object.hasOwn(ALIASES, nameOrAlias) ? ALIASES[nameOrAlias] : nameOrAlias;
-  return (await COMMANDS.get(name ?? "")?.()) ?? null;
+  const entry = COMMANDS.get(name ?? "");
+  return entry === undefined ? null : loadEntry(entry);
 }
 
-/** Loads all commands, which the help and the shell completion need. */
-export async function loadAllCommands(): Promise<readonly RaftCommand[]> {
-  return Promise.all([...COMMANDS.values()].map((load) => load()));
+/** Loads all commands, which `raft help --all` and the shell completion need. */
+export async function loadAllCommands(): Promise<readonly ListedCommand[]> {
+  return Promise.all([...COMMANDS.values()].map(loadEntry));
+}
+
+async function loadEntry({ summary, load }: CommandEntry): Promise<ListedCommand> {
+  return { ...(await load()), summary };
 }

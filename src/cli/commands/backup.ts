@@ -40,7 +40,6 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 /** The declaration of `raft backup`. */
 export const backupCommand: RaftCommand = {
   name: "backup",
-  summary: "Back up the log incrementally to a directory",
   notes: [
     "The first backup to DIR copies the entire log from the running cluster. Each later backup copies only the new entries. If a backup is interrupted, the next one continues where it stopped.",
     "Each backup adds files to DIR and never changes existing files, so you can safely copy DIR with tools such as rsync. If you no longer need the oldest entries, you can delete the oldest files in DIR.",

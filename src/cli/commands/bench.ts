@@ -26,7 +26,6 @@ import { type Column, formatTable, right } from "../output/table.ts";
 /** The declaration of `raft bench`. */
 export const benchCommand: RaftCommand = {
   name: "bench",
-  summary: "Measure the throughput and latency of a running cluster",
   notes: [
     "The benchmark appends real entries, which remain in the log of every node until the log is trimmed. If the log already has entries and standard input is a terminal, the benchmark asks for confirmation first, unless --yes is given.",
     "By default, the benchmark keeps a fixed number of entries in flight: each acknowledgment triggers the next append. Latency is the time from the append to its acknowledgment.",

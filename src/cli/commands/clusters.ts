@@ -22,7 +22,6 @@ import { type Column, left, formatTable } from "../output/table.ts";
 /** The declaration of `raft clusters`. */
 export const clustersCommand: RaftCommand = {
   name: "clusters",
-  summary: "List the clusters discovered on this network",
   notes: [
     "The list includes other people's clusters, and clusters for which you have no cluster key.",
     "If several clusters have the same name and cluster key, clients cannot tell which one to use. This command then shows the voters and the last log index of each, so that you can choose one to keep, and prints the commands that remove the others.",

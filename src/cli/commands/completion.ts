@@ -4,14 +4,14 @@
  */
 
 import type { FlagDefinition } from "../args/options.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import type { CommandContext, ListedCommand, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { GUIDE_NAMES } from "../help/guides.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
 
 /** The parts of a command's declaration that shell completion needs. */
-type CommandSyntax = Pick<RaftCommand, "name" | "summary" | "positionals" | "args">;
+type CommandSyntax = Pick<ListedCommand, "name" | "summary" | "positionals" | "args">;
 
 /**
  * Creates the declaration of `raft completion`.
@@ -20,11 +20,10 @@ type CommandSyntax = Pick<RaftCommand, "name" | "summary" | "positionals" | "arg
  *   because importing the registry here would create an import cycle.
  */
 export function createCompletionCommand(
-  loadAllCommands: () => Promise<readonly RaftCommand[]>,
+  loadAllCommands: () => Promise<readonly ListedCommand[]>,
 ): RaftCommand {
   return {
     name: "completion",
-    summary: "Print a shell completion script",
     notes: [
       "The script lets your shell complete commands and options when you press Tab.",
       "For bash, add this line to ~/.bashrc: `source <(raft completion bash)`",

@@ -26,7 +26,6 @@ import { startTls } from "../up/service-tls.ts";
 /** The declaration of `raft etcd`. */
 export const etcdCommand: RaftCommand = {
   name: "etcd",
-  summary: "Serve a key-value store to etcd clients",
   notes: [
     "Starts a server that speaks version 3 of etcd's API, over gRPC and JSON. The server is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a server together with a node, use `raft up --etcd` instead.",
     "PORT 0 means any free port. All servers of a cluster serve the same keys.",

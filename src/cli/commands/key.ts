@@ -48,7 +48,6 @@ const CHOOSE_ANOTHER_PATH =
 /** The declaration of `raft key`. */
 export const keyCommand: RaftCommand = {
   name: "key",
-  summary: "Create, show or rotate the cluster key",
   notes: [
     "Without a cluster key, a cluster has no authentication: anyone on the network can read, write and falsify its data. With a cluster key, all traffic is encrypted and authenticated.",
     "The cluster key is stored in a file named raft.key. Copy the same file to every machine, into the directory of the raft executable. The file also contains the cluster name, so you do not need --cluster.",

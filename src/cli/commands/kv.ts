@@ -31,7 +31,6 @@ const ACTIONS = {
 /** The declaration of `raft kv`. */
 export const kvCommand: RaftCommand = {
   name: "kv",
-  summary: "Read, write and watch the key-value store",
   notes: [
     "This command works on any machine that can reach the cluster, and needs the cluster key or a client key if the cluster has one. The first write creates the store. If a node fails, the command retries through another node, and a write is still applied only once. See `raft help kv`.",
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, including any final newline. Every change to the store gets the next revision number.",

@@ -28,7 +28,6 @@ const MAX_ATTEMPT_MS = 4 * DEFAULT_CALL_TIMEOUT_MS;
 /** The declaration of `raft leader`. */
 export const leaderCommand: RaftCommand = {
   name: "leader",
-  summary: "Show the current leader",
   notes: [
     "The output is the leader's node ID, followed by its term and address. Leadership can change at any time, so the result may already be out of date when you use it. Each new leader has a higher term than the previous one.",
     "If the cluster has no leader, the command exits with code 4. Use --wait to wait until a leader is elected.",
@@ -102,7 +101,6 @@ export const leaderCommand: RaftCommand = {
 /** The declaration of `raft transfer-leader`. */
 export const transferLeaderCommand: RaftCommand = {
   name: "transfer-leader",
-  summary: "Transfer leadership to another voter",
   notes: [
     "Without an ID, the leader chooses the reachable voter whose log is most up to date. Appends wait briefly during the transfer, and no entries are lost.",
     "The command returns when the new leader has been elected, and prints its node ID, term and address.",

@@ -68,7 +68,6 @@ const REQUEST_TIMEOUT_FLAG = customFlag(
 /** The declaration of `raft lock`. */
 export const lockCommand: RaftCommand = {
   name: "lock",
-  summary: "Run a command while holding a cluster-wide lock",
   notes: [
     "If you run `raft lock` with the same NAME on several machines, one machine runs COMMAND and the others wait. When COMMAND exits or its machine fails, a waiting machine acquires the lock and runs its own COMMAND.",
     "Without arguments, `raft lock` lists the locks that are currently held.",
@@ -112,7 +111,6 @@ export const lockCommand: RaftCommand = {
 /** The declaration of `raft once`. */
 export const onceCommand: RaftCommand = {
   name: "once",
-  summary: "Run a command at most once per key across the cluster",
   notes: [
     "KEY is a name that you choose for the job. If several machines run `raft once` with the same KEY, for example from their crontabs, only the first machine runs COMMAND. The others exit with code 0 without running it.",
     "Without arguments, `raft once` lists the jobs and their results.",
@@ -157,7 +155,6 @@ export const onceCommand: RaftCommand = {
 /** The declaration of `raft consume`. */
 export const consumeCommand: RaftCommand = {
   name: "consume",
-  summary: "Run a command for each entry, resuming from a saved offset",
   notes: [
     "COMMAND runs once for each log entry, in order. It receives the entry on standard input, and the index of the entry in the environment variable RAFT_INDEX.",
     "An entry counts as processed when COMMAND has exited with code 0 and any background processes that it started have exited too. If COMMAND fails, raft retries the same entry after 1 s. The delay doubles after each failure, up to one minute.",

@@ -22,7 +22,6 @@ const WRITE_BATCH_BYTES = 64 * 1_024;
 /** The declaration of `raft log`. */
 export const logCommand: RaftCommand = {
   name: "log",
-  summary: "Print or follow the log",
   notes: [
     "Each line shows the index of an entry and then its text. Control characters are escaped, unless you use --raw.",
     "Reads are linearizable: the output includes every entry that was acknowledged before the command started. With --stale, a node answers from its own copy of the log, which works without a leader but may omit the newest entries.",

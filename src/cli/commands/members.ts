@@ -28,7 +28,6 @@ type MemberAction = (typeof ACTIONS)[number];
 /** The declaration of `raft members`. */
 export const membersCommand: RaftCommand = {
   name: "members",
-  summary: "List, add, promote, remove or replace members",
   notes: [
     "`members list` shows the members in the same table as `raft status`. It is the default if you give no subcommand.",
     "`members add ID` adds a node to the cluster. Start the node first. It copies the log as a joining member and becomes a voter automatically when it has caught up. With --learner, it receives the log but does not vote.",

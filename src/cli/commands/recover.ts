@@ -73,8 +73,6 @@ const SPLIT_BRAIN_WARNING =
 /** The declaration of `raft recover`. */
 export const recoverCommand: RaftCommand = {
   name: "recover",
-  summary:
-    "Create a new cluster from a surviving node after permanent loss of quorum (may lose acknowledged entries)",
   notes: [
     "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node. It shows the state of the remaining nodes and asks for confirmation.",
     "The surviving node becomes the only member of a new cluster, and keeps its data directory and all of its entries. If this machine has several nodes, raft chooses the one with the most up-to-date log.",

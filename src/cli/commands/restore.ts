@@ -55,7 +55,6 @@ import {
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {
   name: "restore",
-  summary: "Create a new cluster from a backup",
   notes: [
     "DIR is a backup, or the data directory of a stopped node. The command copies its entries into an empty data directory on this machine, and does not change DIR.",
     "The restored cluster starts with one member, whose ID you choose with --id. Start that node with `raft up`. For each other node, delete its old data with `raft wipe`, start it, and add it with `raft members add`. For the full procedure, see `raft help operations`.",

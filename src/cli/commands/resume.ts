@@ -38,7 +38,6 @@ const RISKS = [
 /** The declaration of `raft resume`. */
 export const resumeCommand: RaftCommand = {
   name: "resume",
-  summary: "Put the original cluster back into service after an unwanted restore or recovery",
   notes: [
     "`raft restore` and `raft recover` create a replacement cluster, which takes the place of the original cluster. If the original cluster has no leader and its nodes discover a replacement with the same name, they stop voting so that only one cluster accepts writes. Restarting them does not undo this.",
     "If you created a replacement cluster by mistake and have deleted it, `raft resume` lets the nodes of the original cluster, which had stopped voting, elect a leader and accept writes again. It deletes nothing: the original cluster keeps its ID and every acknowledged entry.",

@@ -30,7 +30,6 @@ const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 /** The declaration of `raft retention`. */
 export const retentionCommand: RaftCommand = {
   name: "retention",
-  summary: "Show or set the retention policy",
   notes: [
     "The retention policy limits the size of the log, the age of its entries, or both. The leader trims the oldest entries when either limit is exceeded. Until you set a policy, user entries are never trimmed automatically.",
     "A log that holds only state machines, and no user entry, has a default size limit of 256 MB, or a quarter of the disk space if that is less. A user entry, a consumer or any policy, including `unlimited`, turns that default off.",

@@ -27,7 +27,6 @@ const REPLACEMENT_CHARACTER = "\uFFFD";
 /** The declaration of `raft send`. */
 export const sendCommand: RaftCommand = {
   name: "send",
-  summary: "Append entries to the log",
   notes: [
     "Each argument is one entry. Several entries are appended atomically, at consecutive indexes. Once a quorum of voters has synced the entries to disk, the command prints one line per entry, starting with its index.",
     "`raft send -` reads standard input and appends each line as one entry, including empty lines. Lines may end in LF or CRLF.",

@@ -58,7 +58,6 @@ interface CompletedRun {
 /** The declaration of `raft simulate`. */
 export const simulateCommand: RaftCommand = {
   name: "simulate",
-  summary: "Run a deterministic simulation with injected faults",
   positionals: {
     usage: "",
     min: 0,

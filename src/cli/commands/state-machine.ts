@@ -18,7 +18,6 @@ import { terminalColumns } from "../output/terminal.ts";
 /** The declaration of `raft state-machine`. */
 export const stateMachineCommand: RaftCommand = {
   name: "state-machine",
-  summary: "List or delete replicated state machines",
   notes: [
     "A state machine is created by the first program that replicates it with the client library. This command only manages existing ones. To learn how to write one, read the guide `raft help state-machines`.",
     "`state-machine list` shows the state machines, oldest first. It is the default if you give no subcommand. ID is the log index at which the state machine was created. VERSION is the highest version with which a replica has started; older replicas cannot run. SNAPSHOT and AGE are the size and the age of its latest snapshot. RETAINED LOG is the part of the log that cannot be trimmed until a replica writes a newer snapshot. All state machines share one log, so these sizes overlap.",

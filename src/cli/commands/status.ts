@@ -22,7 +22,6 @@ const ERASE_LINE_END = "\u001b[K";
 /** The declaration of `raft status`. */
 export const statusCommand: RaftCommand = {
   name: "status",
-  summary: "Show the state of each node and the health of the cluster",
   notes: [
     `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it. With --check, the exit code is 0 if the cluster is healthy, 6 if it is degraded, and 4 in the other three states.`,
     "The cluster is degraded if it has a leader but a voter is unreachable, is cut off from another voter, is not allowed to vote, or has a full disk or a corrupt log. A voter that lags behind makes the cluster degraded only if it has stored no new entry for 3 seconds.",

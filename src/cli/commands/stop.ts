@@ -33,7 +33,6 @@ const LOCAL_STATUS_TIMEOUT_MS = 2_000;
 /** The declaration of `raft stop`. */
 export const stopCommand: RaftCommand = {
   name: "stop",
-  summary: "Stop a node",
   notes: [
     "Without an argument, the command stops the node that runs on this machine. `stop ID` stops the node with that ID and `stop leader` stops the current leader, even on another machine. `stop all` stops all of your nodes of this cluster on this machine; nodes on other machines keep running.",
     "A leader transfers leadership before it shuts down, so the cluster does not have to wait for an election timeout. With --kill, the node exits immediately, as in a crash. Acknowledged entries are not lost in either case.",

@@ -15,7 +15,6 @@ import {
 /** The declaration of `raft trim`. */
 export const trimCommand: RaftCommand = {
   name: "trim",
-  summary: "Delete all entries before a given index",
   notes: [
     "The entry at the --before index is kept, and must already be committed. The command shows which entries it will delete and asks for confirmation. It warns you if a consumer (see `raft consume`) has not processed them yet.",
     "Entries that a state machine needs cannot be trimmed. Those are the entries after its latest snapshot.",

@@ -18,7 +18,6 @@ import { isChildService, prepareService } from "../up/service-command.ts";
 /** The declaration of `raft ui`. */
 export const uiCommand: RaftCommand = {
   name: "ui",
-  summary: "Watch the cluster in a browser, and replay its elections",
   notes: [
     "Serves a web page that shows the nodes, their logs and the health of the cluster, and that steps through recent events, such as an election. The command prints the address of the page, opens it in your browser, and runs until you press Ctrl-C. The nodes need no option and no restart, and they may start later.",
     "Only this machine can reach the page. Over SSH, the command opens no browser, and prints the `ssh` command that forwards the page to your own machine.",

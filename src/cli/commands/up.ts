@@ -67,7 +67,6 @@ import { tlsRequiredWarning } from "../up/service-tls.ts";
 /** The declaration of `raft up`. */
 export const upCommand: RaftCommand = {
   name: "up",
-  summary: "Start a node",
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",

@@ -34,7 +34,6 @@ import { type Column, left, formatTable } from "../output/table.ts";
 /** The declaration of `raft verify`. */
 export const verifyCommand: RaftCommand = {
   name: "verify",
-  summary: "Check a data directory or backup for corruption",
   notes: [
     "This command reads the files on this machine and verifies their checksums. It changes nothing. It exits with code 7 if it finds corruption.",
     "If a node is running, the command skips the log file that the node is still writing to. It checks the older log files and the file that stores the identity of the node.",

@@ -7,7 +7,6 @@ import type { RaftCommand } from "../command.ts";
 /** The declaration of `raft version`. */
 export const versionCommand: RaftCommand = {
   name: "version",
-  summary: "Print version information",
   notes: ["`raft --version` is the same as `raft version`."],
   positionals: { usage: "", min: 0, max: 0 },
   args: { json: FLAGS.json },

@@ -37,7 +37,6 @@ import { optionsPath, readOptionsFile } from "../up/options-file.ts";
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
   name: "wipe",
-  summary: "Delete the data of a stopped node",
   notes: [
     "This permanently deletes the node's copy of the log, its term and vote, and its identity. It affects only data on this machine; the other nodes keep their copies. If there is no other copy, the entries are lost. The command shows what it will delete and asks for confirmation.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID`. That command works only while the other voters form a quorum.",

@@ -3,7 +3,7 @@
 
 import { OFFLOAD_VARIABLE } from "../../os/udp-offload.ts";
 import { FLAG_VARIABLES, type FlagDefinition, variableOf } from "../args/options.ts";
-import type { JsonHelp, RaftCommand } from "../command.ts";
+import type { JsonHelp, ListedCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
 import { COMMAND_GROUPS } from "../registry.ts";
 
@@ -30,19 +30,13 @@ export function formatShortHelp(executable: string, version: string): string {
 export function formatMainHelp(
   executable: string,
   version: string,
-  commands: readonly RaftCommand[],
   guides: readonly { readonly name: string; readonly description: string }[],
 ): string {
+  const commands = COMMAND_GROUPS.flatMap((group) => group.commands);
   const width = Math.max(...[...commands, ...guides].map(({ name }) => name.length));
-  const groups = COMMAND_GROUPS.map(({ title, names }) => {
-    const members = commands.filter(({ name }) => names.includes(name));
-    return formatSection(
-      title,
-      formatTwoColumns(
-        members.map(({ name, summary }) => [name, summary]),
-        width,
-      ),
-    );
+  const groups = COMMAND_GROUPS.map((group) => {
+    const rows = group.commands.map(({ name, summary }): Pair => [name, summary]);
+    return formatSection(group.title, formatTwoColumns(rows, width));
   });
   const topics = guides.map(({ name, description }): Pair => [name, description]);
   return [
@@ -72,7 +66,7 @@ export function formatMainHelp(
 }
 
 /** Returns the text of `raft COMMAND --help`. */
-export function formatCommandHelp(executable: string, command: RaftCommand): string {
+export function formatCommandHelp(executable: string, command: ListedCommand): string {
   const { name, positionals, summary, notes = [], examples, args, json, list } = command;
   const flags = Object.entries(args);
   const options = flags.map(([flag, definition]): Pair => [

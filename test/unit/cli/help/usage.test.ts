@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { FLAG_VARIABLES, FLAGS } from "../../../../src/cli/args/options.ts";
-import type { RaftCommand } from "../../../../src/cli/command.ts";
+import type { ListedCommand } from "../../../../src/cli/command.ts";
 import { GUIDES } from "../../../../src/cli/help/guides.ts";
 import { formatCommandHelp, formatMainHelp } from "../../../../src/cli/help/usage.ts";
 import { COMMAND_NAMES, loadCommand, NAMES_AND_ALIASES } from "../../../../src/cli/registry.ts";
@@ -21,7 +21,7 @@ function splitArguments(line: string): string[] {
 }
 
 describe("raft --help", () => {
-  const help = formatMainHelp("./raft", "1.0.0", commands, GUIDES);
+  const help = formatMainHelp("./raft", "1.0.0", GUIDES);
   it("lists every command", () => {
     for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
   });
@@ -50,7 +50,7 @@ describe("raft --help", () => {
 
 describe.each(commands.map((command) => [command.name, command] as const))(
   "raft %s --help",
-  (_name, command: RaftCommand) => {
+  (_name, command: ListedCommand) => {
     const help = formatCommandHelp("./raft", command);
 
     it("fits 80 columns and never breaks a quoted command across lines", () => {

@@ -316,7 +316,7 @@ describe("chooseNode", () => {
 });
 
 describe("withVariables", () => {
-  const help = formatCommandHelp("raft", upCommand);
+  const help = formatCommandHelp("raft", { ...upCommand, summary: "" });
 
   it.each(Object.keys(upCommand.args))("reads --%s from the variable of the same name", (name) => {
     const variable = `RAFT_${name.split("-").join("_").toUpperCase()}`;
