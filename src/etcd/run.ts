@@ -23,7 +23,7 @@ import { ApiGate } from "./gate.ts";
 import { RequestMeter } from "./request-meter.ts";
 import type { ServerIdentity } from "./server/membership.ts";
 import { EtcdServer } from "./server/server.ts";
-import { type EtcdListener, listenEtcd } from "./transport/listener.ts";
+import type { EtcdListener } from "./transport/listener.ts";
 import type { Overload } from "./transport/overload.ts";
 
 /** The time after which a starting server reports that the cluster does not respond. */
@@ -181,6 +181,8 @@ export class StoreService implements Service {
   async #listen(): Promise<void> {
     const { endpoint, tls, isStandalone, onEvent } = this.#options;
     if (endpoint === null) return;
+    // Import lazily, because a service without a port needs neither HTTP nor etcd's messages.
+    const { listenEtcd } = await import("./transport/listener.ts");
     const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
     try {
       this.#listener = await listenEtcd({
