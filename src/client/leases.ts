@@ -6,6 +6,7 @@
  * response may be lost after an earlier attempt has already taken effect.
  */
 
+import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
 import {
@@ -19,18 +20,12 @@ import {
   type Lease,
   truncateUserHost,
   UNKNOWN_OUTCOME,
-  DEFAULT_TTL_MS,
-  MAX_TTL_MS,
 } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
-import {
-  type CallOptions,
-  CALL_OPTION_RULES,
-  CHANGE_TIMEOUT_MS,
-  DEFAULT_CALL_TIMEOUT_MS,
-} from "./options.ts";
+import { type CallOptions, CALL_OPTION_RULES } from "./options.ts";
 import type { RpcOptions, RpcClient } from "./rpc.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, CHANGE_TIMEOUT_MS } from "./timeouts.ts";
 import {
   checkArgument,
   checkOptions,

@@ -6,9 +6,9 @@ import type { Entropy } from "../os/entropy.ts";
 import { RaftError } from "./errors.ts";
 import { notAppendedError } from "./failures.ts";
 import { GapFiller } from "./gap-filler.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
 import type { Submission } from "./send-queue.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "./timeouts.ts";
 
 /**
  * The largest number of unacknowledged entries in one client. Further appends are rejected and are

@@ -8,11 +8,12 @@
  * cannot stop a function from outside.
  */
 
+import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { sleep, sleepAwareClock } from "../os/clock.ts";
 import { type Entropy, randomId } from "../os/entropy.ts";
-import { DEFAULT_TTL_MS, formatHolder, type Lease, MAX_TTL_MS } from "../protocol/leases.ts";
+import { formatHolder, type Lease } from "../protocol/leases.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError, reworded } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
 import { LeaseDeadlines, TERMINATE_FRACTION } from "./lease-deadlines.ts";

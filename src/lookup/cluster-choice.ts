@@ -12,9 +12,8 @@ import {
 } from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
+import { DEFAULT_CLUSTER } from "./variables.ts";
 
-/** The default name of a cluster. */
-export const DEFAULT_CLUSTER = "raft";
 /** The default name of a cluster that `up --local N` starts. */
 export const LOCAL_CLUSTER = "local";
 

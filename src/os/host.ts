@@ -1,7 +1,6 @@
 /** Information about the local machine: its names, its network interfaces and its CPU time. */
 
-import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
@@ -157,16 +156,4 @@ export function cpuTimeMs(): number {
  */
 export function machineBootId(): string | null {
   return orNull(() => readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
-}
-
-/**
- * Returns a text that is equal for the processes that share a loopback interface. On Linux, it
- * distinguishes containers and machines that have the same host name.
- */
-export function loopbackId(): string {
-  const machineId = orNull(() => readFileSync("/etc/machine-id", "utf8"));
-  const namespace = orNull(() => readlinkSync("/proc/self/ns/net"));
-  // Hash the parts, because machine-id(5) must not be exposed on the network.
-  const hash = createHash("sha256").update(`raft ${hostname()} ${machineId} ${namespace}`);
-  return hash.digest("hex").slice(0, 16);
 }

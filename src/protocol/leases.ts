@@ -6,6 +6,7 @@
  * a lease are in state/lease-table.ts.
  */
 
+import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
 import {
   choice,
   transform,
@@ -31,10 +32,6 @@ import { printable } from "../base/text.ts";
  */
 const MAX_NAME_BYTES = 64;
 const MAX_USER_HOST_BYTES = 40;
-/** The default time to live of a lease, which is also the minimum. */
-export const DEFAULT_TTL_MS = 5_000;
-/** The longest time to live that a client can request. */
-export const MAX_TTL_MS = 600_000;
 
 /**
  * The number of finished run-once jobs that the cluster remembers. The key of an older job can run

@@ -1,6 +1,6 @@
 /** Opens the TCP port of a service, and explains a failure. */
 
-import { createServer, type Server, type Socket } from "node:net";
+import type { Server, Socket } from "node:net";
 import { type Address, formatAddress } from "../base/hosts.ts";
 
 /** The number of connections that may wait in the kernel until the service accepts them. */
@@ -44,6 +44,8 @@ export function listenTcp(
   { host, port }: Address,
   accept: (socket: Socket) => void,
 ): Promise<Server> {
+  // Load lazily, because every command imports this file for `ListenError`.
+  const { createServer } = process.getBuiltinModule("node:net");
   return new Promise((resolve, reject) => {
     // Nagle's algorithm would delay a response until the previous one has been acknowledged.
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_DELAY_MS };

@@ -1,12 +1,13 @@
 /** Runs a command for each log entry and saves the offset in the cluster, for `raft consume`. */
 
+import { DEFAULT_TTL_MS } from "../base/limits.ts";
 import type { LogIndex } from "../base/types.ts";
 import { ignoreRaftError } from "../client/errors.ts";
 import type { LogEntry } from "../client/types.ts";
 import { sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
 import { userAtHost } from "../os/host.ts";
-import { type Lease, DEFAULT_TTL_MS } from "../protocol/leases.ts";
+import { type Lease } from "../protocol/leases.ts";
 import { firstIndexAfterTrim, isNameConflict } from "./client-errors.ts";
 import { HeldLease } from "./held-lease.ts";
 import { OffsetTracker } from "./offset-tracker.ts";

@@ -1,6 +1,6 @@
 /** Runs a command at most once per key across the cluster, for `raft once`. */
 
-import { DEFAULT_TTL_MS } from "../protocol/leases.ts";
+import { DEFAULT_TTL_MS } from "../base/limits.ts";
 import { HeldLease } from "./held-lease.ts";
 import type { Supervisor } from "./supervisor.ts";
 import type { SupervisorOutcome } from "./types.ts";

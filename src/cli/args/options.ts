@@ -5,16 +5,25 @@
 
 import type { ArgDef } from "citty";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
-import { MAX_ENTRY_BYTES, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
+import {
+  MAX_ENTRY_BYTES,
+  MAX_MEMBERS,
+  MAX_NODE_ID,
+  DEFAULT_TTL_MS,
+  MAX_TTL_MS,
+} from "../../base/limits.ts";
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
 import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entry-format.ts";
-import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
-import { CLUSTER_VARIABLE, KEY_FILE_VARIABLE, PEERS_VARIABLE } from "../../lookup/variables.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
+import {
+  CLUSTER_VARIABLE,
+  KEY_FILE_VARIABLE,
+  PEERS_VARIABLE,
+  DEFAULT_CLUSTER,
+} from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
-import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../protocol/leases.ts";
 import { SCENARIO_NAMES } from "../../sim/scenarios/names.ts";
 
 /** An option, declared as a citty argument. Values remain text until a command reads them. */

@@ -1,12 +1,11 @@
 /** Parsers for the values of options and positional arguments. */
 
 import { type Address, parseAddress } from "../../base/hosts.ts";
-import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
+import { isClusterName, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { validateClusterName } from "../../transport/key.ts";
 import { DEFAULT_ETCD_PORT, OFF } from "./options.ts";
 
 const MAX_ADVERTISED_URLS = 8;
@@ -61,7 +60,7 @@ export function parseSeconds(text: string, min: number, max: number): Parsed<num
 
 /** Validates a cluster name and returns it unchanged. */
 export function parseClusterName(text: string): Parsed<string> {
-  if (validateClusterName(text) === null) return { ok: true, value: text };
+  if (isClusterName(text)) return { ok: true, value: text };
   return parseFailure(
     "a cluster name must have 1 to 32 letters, digits, dots, underscores or hyphens, and start with a letter or digit",
   );

@@ -5,15 +5,11 @@
 
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
-import {
-  chooseCluster,
-  DEFAULT_CLUSTER,
-  LOCAL_CLUSTER,
-  onlyInstalledCluster,
-} from "../../lookup/cluster-choice.ts";
+import { chooseCluster, LOCAL_CLUSTER, onlyInstalledCluster } from "../../lookup/cluster-choice.ts";
 import { findKey } from "../../lookup/key-file.ts";
 import { candidateClusters } from "../../lookup/own-nodes.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import type { ClusterKey } from "../../transport/key.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags } from "../args/options.ts";

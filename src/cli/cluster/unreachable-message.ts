@@ -5,7 +5,7 @@
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { MIN_DISCOVERY_MS } from "../../client/failures.ts";
-import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";

@@ -4,7 +4,7 @@ import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
 import { parsePeers } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
-import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, CHANGE_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { savedPeerAddresses } from "../../lookup/node-directories.ts";

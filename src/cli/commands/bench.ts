@@ -9,7 +9,7 @@ import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../bench/ent
 import type { Verification } from "../../bench/entry-tracker.ts";
 import { LoadGenerator } from "../../bench/load-generator.ts";
 import type { LoadStats } from "../../bench/types.ts";
-import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";

@@ -5,7 +5,7 @@ import { publicAuth } from "../../client/json.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { formatClusterState } from "../cluster/unreachable-message.ts";

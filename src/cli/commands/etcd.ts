@@ -3,11 +3,11 @@
 
 import { hostname } from "node:os";
 import type { RaftError } from "../../client/errors.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { EtcdEvent } from "../../etcd/run.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
-import { loopbackId } from "../../os/host.ts";
+import { loopbackId } from "../../os/loopback-id.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { customFlag, DEFAULT_ETCD_PORT, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseEtcdAddress } from "../args/values.ts";
@@ -65,7 +65,7 @@ export const etcdCommand: RaftCommand = {
     const { target, connect } = readClientSettings(args, context, { defaultTimeoutMs });
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
-    // Import lazily, because the help and the shell completion load every command.
+    // Import lazily, because `raft help --all` and the shell completion load every command.
     const { StoreService } = await import("../../etcd/run.ts");
     const service = await StoreService.start({
       endpoint: port,

@@ -2,7 +2,7 @@
  *  process (see up/services.ts). */
 
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
-import { DEFAULT_SEND_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../../http/gateway.ts";
 import type { ParentNode, ParentStatus } from "../../http/parent-node.ts";

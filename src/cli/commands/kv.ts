@@ -2,7 +2,7 @@
 
 import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";

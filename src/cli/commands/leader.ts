@@ -6,7 +6,7 @@
 import { formatAddress } from "../../base/hosts.ts";
 import { parseTimeout } from "../../base/parse.ts";
 import { leaderJson } from "../../client/json.ts";
-import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { LeaderInfo } from "../../client/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";

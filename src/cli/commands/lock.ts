@@ -8,6 +8,7 @@
  * This file reads their options and lists the existing leases. src/supervisor runs the program.
  */
 
+import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { holderJson } from "../../client/json.ts";
@@ -18,8 +19,6 @@ import {
   hasUnknownOutcome,
   type LeaseKind,
   type Lease,
-  DEFAULT_TTL_MS,
-  MAX_TTL_MS,
 } from "../../protocol/leases.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { moveConsumer, runConsumer } from "../../supervisor/consumer.ts";

@@ -12,9 +12,9 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { installedClusters } from "../../lookup/key-file.ts";
 import { absolutePath } from "../../lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { isRegularFile } from "../../os/file-system.ts";

@@ -6,7 +6,8 @@
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { parseInteger } from "../../base/parse.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import { type SendOptions, DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { type SendOptions } from "../../client/options.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { AppendResult } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";

@@ -2,8 +2,8 @@
 
 import { join } from "node:path";
 import { UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { isDirectory, isRegularFile, listDirectories } from "../../os/file-system.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import {

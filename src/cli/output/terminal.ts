@@ -1,12 +1,13 @@
 /**
  * Gives a command access to its standard streams. Results go to standard output, and messages for
  * the user go to standard error.
+ *
+ * Every command loads this file, so it loads the modules for prompts and threads on first use.
  */
 
-import { createInterface } from "node:readline";
 import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import { formatCount, formatDay, labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords, truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { type Clock, systemClock } from "../../os/clock.ts";
@@ -87,6 +88,7 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
       if (stderrIsTerminal) stderr().write(`\r\u001b[K${truncateToWidth(text, columns())}`);
     },
     async prompt(question) {
+      const { createInterface } = process.getBuiltinModule("node:readline");
       stderr().write(question);
       const lines = createInterface({ input: process.stdin });
       const { value } = await lines[Symbol.asyncIterator]().next();
@@ -203,12 +205,17 @@ export function formatDroppedNotice(count: number): string {
  */
 export class OutputThread {
   readonly #counts = new Int32Array(new SharedArrayBuffer(8));
-  readonly #thread = new Worker(`(${runOutputWorker})()`, { eval: true, workerData: this.#counts });
+  readonly #thread: Worker;
   #deadlineMs: number | null = null;
   readonly #formatDropped: (count: number) => string;
 
   constructor(formatDropped = (count: number) => labeled("warning", formatDroppedNotice(count))) {
     this.#formatDropped = formatDropped;
+    const threads = process.getBuiltinModule("node:worker_threads");
+    this.#thread = new threads.Worker(`(${runOutputWorker})()`, {
+      eval: true,
+      workerData: this.#counts,
+    });
     this.#thread.unref();
     process.once("exit", () => this.flush());
   }

@@ -1,8 +1,8 @@
 /** Connects the page of `raft ui` to the cluster that the command's options select. */
 
 import type { NodeId } from "../../base/types.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../os/clock.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
 import { type ActionDependencies, performAction } from "../../ui/actions.ts";
 import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../../ui/portable/api.ts";
 import { Collector } from "../../ui/collector.ts";

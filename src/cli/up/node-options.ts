@@ -6,15 +6,16 @@ import { parseDuration } from "../../base/parse.ts";
 import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/options.ts";
+import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { DEFAULT_CLUSTER, LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import {
   absolutePath,
   type HostEnvironment,
   platformPath,
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { localHosts } from "../../os/host.ts";

@@ -20,6 +20,7 @@
  * old holder has therefore stopped before the next one starts, without any comparison of clocks.
  */
 
+import { MAX_TTL_MS } from "../../base/limits.ts";
 import { groupBy } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
@@ -30,7 +31,6 @@ import {
   type LeaseChange,
   leaseChange,
   type Lease,
-  MAX_TTL_MS,
   UNKNOWN_OUTCOME,
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";

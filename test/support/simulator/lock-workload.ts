@@ -7,13 +7,14 @@
  * reports that the lock is lost, or if no renewal has succeeded for TTL/2.
  */
 
+import { DEFAULT_TTL_MS } from "../../../src/base/limits.ts";
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { AcquireResult, AcquireOptions } from "../../../src/client/leases.ts";
 import { MIN_TTL_ELECTION_TIMEOUTS } from "../../../src/node/replica/lease-manager.ts";
-import { type HeldLock, type Lease, DEFAULT_TTL_MS } from "../../../src/protocol/leases.ts";
+import { type HeldLock, type Lease } from "../../../src/protocol/leases.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";

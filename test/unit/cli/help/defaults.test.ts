@@ -9,7 +9,7 @@ import { readLogSettings } from "../../../../src/cli/output/logger.ts";
 import { loadAllCommands } from "../../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../../../src/client/client.ts";
-import { DEFAULT_CALL_TIMEOUT_MS } from "../../../../src/client/options.ts";
+import { DEFAULT_CALL_TIMEOUT_MS } from "../../../../src/client/timeouts.ts";
 import { datagramSizeLimits } from "../../../../src/os/host.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { outcomeOf, parseLine } from "../../../support/cli/run-command.ts";
