@@ -8,6 +8,7 @@ import { kvScenarios } from "./kv.ts";
 import { longLogScenarios } from "./long-logs.ts";
 import { slowMachinesScenario } from "./slow-machines.ts";
 import { soakScenario } from "./soak.ts";
+import { startScenario } from "./start.ts";
 import { stateMachineScenarios } from "./state-machines.ts";
 import { stressScenarios } from "./stress.ts";
 import { throughputScenarios } from "./throughput.ts";
@@ -19,6 +20,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...throughputScenarios,
   ...longLogScenarios,
   waitsScenario,
+  startScenario,
   idleScenario,
   ...stressScenarios,
   slowMachinesScenario,
