@@ -7,6 +7,8 @@ export interface ProcessUse {
   readonly cpuSeconds: number;
   /** The current resident memory. */
   readonly rssBytes: number;
+  /** The resident memory without mapped files such as the executable, which processes share. */
+  readonly privateBytes: number;
   /** The highest resident memory since the process started. */
   readonly rssPeakBytes: number;
 }
@@ -43,6 +45,7 @@ export function processUse(pid: number): ProcessUse {
   return {
     cpuSeconds: ticks / TICKS_PER_SECOND,
     rssBytes: parseField(status, "VmRSS") * 1_024,
+    privateBytes: parseField(status, "RssAnon") * 1_024,
     rssPeakBytes: parseField(status, "VmHWM") * 1_024,
   };
 }

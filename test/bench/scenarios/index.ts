@@ -3,7 +3,7 @@
  */
 import type { Scenario } from "../scenario.ts";
 import { baselineScenario } from "./baselines.ts";
-import { idleScenario } from "./idle.ts";
+import { idleScenarios } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
 import { longLogScenarios } from "./long-logs.ts";
 import { slowMachinesScenario } from "./slow-machines.ts";
@@ -21,7 +21,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...longLogScenarios,
   waitsScenario,
   startScenario,
-  idleScenario,
+  ...idleScenarios,
   ...stressScenarios,
   slowMachinesScenario,
   soakScenario,
