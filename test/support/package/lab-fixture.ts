@@ -44,6 +44,7 @@ const ANY_WINNER = /Any\snode\scan\swin/;
 const REPEATABLE = /^raft (status|log|leader|transfer-leader)\b[^;]*$/;
 /** The timeout of a command that should succeed. The defaults are too short for a busy machine. */
 const BUSY_TIMEOUT = "20s";
+const CRASH_LEADER = "raft stop leader --kill";
 const FOLDER = "seats";
 
 /** Returns the titles of the exercises that need the npm package, or of those that do not. */
@@ -72,7 +73,10 @@ export async function runExercise(
   const exercise = sectionOf(LAB_GUIDE, title);
   const steps = parseSteps(exercise + sectionOf(LAB_GUIDE, "Reset"));
   project?.write(FOLDER, solvedPrograms(exercise));
-  for (const nodeFlags of NODE_FLAGS_BY_ATTEMPT) {
+  // Beside other tests, a vote can take longer than the default election timeout, which costs a
+  // term. An exercise that crashes several leaders has too many elections to rely on the default.
+  const leaderCrashes = steps.filter((step) => "line" in step && step.line === CRASH_LEADER).length;
+  for (const nodeFlags of NODE_FLAGS_BY_ATTEMPT.slice(leaderCrashes > 1 ? 1 : 0)) {
     const lab = new LabFixture(ANY_WINNER.test(exercise), nodeFlags, project);
     onTestFinished(() => lab.end());
     try {
@@ -84,7 +88,9 @@ export async function runExercise(
     } catch (error) {
       const isLastAttempt = signal.aborted || nodeFlags === NODE_FLAGS_BY_ATTEMPT.at(-1);
       if (isLastAttempt || !(lab.hadUnplannedElection || lab.hadPause)) throw error;
-      console.log(`slow: the machine was too busy for "${title}", so it starts again`);
+      const cause = lab.hadUnplannedElection ? "an additional election" : "a pause of a node";
+      const [failure] = String(error).split("\n");
+      console.log(`slow: "${title}" starts again after ${cause} (${failure})`);
       await lab.end();
     }
   }
