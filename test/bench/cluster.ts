@@ -74,7 +74,7 @@ export class BenchCluster extends ProcessFixture {
   }
 
   /**
-   * Waits until the new nodes and their etcd servers are ready. The servers of a large cluster start
+   * Waits until the nodes and their etcd servers are ready. The servers of a large cluster start
    * one at a time, because nine that connect at once can overload a small machine for a minute.
    */
   async waitUntilStarted(): Promise<void> {
