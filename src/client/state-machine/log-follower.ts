@@ -7,6 +7,7 @@ import { RaftError } from "../errors.ts";
 import type { RecordPage, RecordsResponse } from "../read-cursor.ts";
 import { followRecords } from "../reader.ts";
 import type { RpcClient } from "../rpc.ts";
+import type { PollPacer } from "./poll-pacer.ts";
 
 /** The pause after a failed request. Some errors occur immediately, without any network delay. */
 const RETRY_DELAY_MS = 100;
@@ -19,6 +20,8 @@ export interface FollowLogOptions {
   readonly signal: AbortSignal;
   /** Reports whether to retry after a transient error, such as a timeout, or to end the read. */
   readonly shouldRetry: () => boolean;
+  /** Decides when each request for new entries is sent. */
+  readonly pacer: Pick<PollPacer, "pace">;
 }
 
 /**
@@ -29,16 +32,13 @@ export interface FollowLogOptions {
 export function followLog(
   rpc: RpcClient,
   from: LogIndex,
-  { timeoutMs, signal, shouldRetry }: FollowLogOptions,
+  { timeoutMs, signal, shouldRetry, pacer }: FollowLogOptions,
 ): AsyncGenerator<RecordPage, void> {
   const { clock } = rpc;
   let isIdle = false;
   const send = (request: ReadRequest, target: "leader" | "any"): Promise<RecordsResponse> =>
     rpc.request(request, target, clock.monotonicMs() + timeoutMs + request.waitMs, { signal });
-  const fetchPage = async (request: ReadRequest): Promise<RecordsResponse> => {
-    // Without `waitMs`, the reader asks for entries that it knows to be committed. Any node can
-    // serve those, and the reader handles a failure itself.
-    if (request.waitMs === 0) return send(request, "any");
+  const poll = async (request: ReadRequest): Promise<RecordsResponse> => {
     for (;;) {
       try {
         // Committed entries are the same on every node, so a busy replica saves the round of
@@ -54,6 +54,10 @@ export function followLog(
       }
     }
   };
+  // Without `waitMs`, the reader asks for entries that it knows to be committed. Any node can serve
+  // those, and the reader handles a failure itself.
+  const fetchPage = (request: ReadRequest): Promise<RecordsResponse> =>
+    request.waitMs === 0 ? send(request, "any") : pacer.pace(() => poll(request));
   return followRecords(fetchPage, from);
 }
 

@@ -63,6 +63,11 @@ export class Proposals<Result> {
     this.#timer = new CallTimer(this.#clock, (nowMs) => this.#expire(nowMs));
   }
 
+  /** Whether any proposal still has no result. */
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
+  }
+
   /**
    * Appends a command, and calls `resolve` or `reject` later.
    *

@@ -50,6 +50,11 @@ export class ReadBarrier {
     this.#timer = new CallTimer(rpc.clock, (nowMs) => this.#expire(nowMs));
   }
 
+  /** Whether any read is waiting. */
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
+  }
+
   /** Calls exactly one of the waiter's callbacks, after this method has returned. */
   add(waiter: BarrierWaiter): void {
     const { clock } = this.#rpc;

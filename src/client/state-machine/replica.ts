@@ -15,6 +15,7 @@ import { checkArgument, checkOptions, RULES } from "../validation.ts";
 import { Applier } from "./applier.ts";
 import { invalidCommandError, readFailedError, replicaClosedError } from "./errors.ts";
 import { followLog } from "./log-follower.ts";
+import { PollPacer } from "./poll-pacer.ts";
 import { Proposals } from "./proposals.ts";
 import { ReadBarrier } from "./read-barrier.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
@@ -85,6 +86,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
   readonly #applier: Applier<State, Command, Result>;
   readonly #proposals: Proposals<Result>;
   readonly #barrier: ReadBarrier;
+  readonly #pacer: PollPacer;
   readonly #snapshots: SnapshotWriter<State>;
   /** Aborted when the replica stops, with a `RaftError` as the reason. */
   readonly #stopped = new AbortController();
@@ -119,6 +121,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     this.#proposals = proposals;
     this.#applier = applier;
     this.#barrier = new ReadBarrier(group.rpc, () => applier.appliedIndex);
+    this.#pacer = new PollPacer(group, options.canLag ?? (() => false));
     this.#snapshots = new SnapshotWriter({
       definition,
       applier,
@@ -184,6 +187,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       this.#throwIfRefusing();
       this.#validate(command);
       this.#proposals.add(command, options, resolve, reject);
+      this.#pacer.release();
     });
   }
 
@@ -294,7 +298,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     const { signal } = this.#stopped;
     const isReady = (): boolean => applier.appliedIndex >= readyIndex;
     if (isReady()) onReady();
-    const options = { timeoutMs, signal, shouldRetry: isReady };
+    const options = { timeoutMs, signal, shouldRetry: isReady, pacer: this.#pacer };
     for await (const page of followLog(this.#group.rpc, applier.appliedIndex + 1, options)) {
       if (signal.aborted) return;
       this.#lastContactMs = this.#group.rpc.clock.monotonicMs();
@@ -310,6 +314,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       if (!isReady()) continue;
       if (!wasReady) onReady();
       this.#barrier.handleProgress();
+      if (this.#proposals.hasPending || this.#barrier.hasPending) this.#pacer.release();
       this.#snapshots.maybeSchedule();
     }
   }
@@ -326,6 +331,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       };
       const { timeoutMs = this.#group.timeoutMs, signal } = options;
       this.#barrier.add({ onReached, onFailed: reject, timeoutMs, signal });
+      this.#pacer.release();
     });
   }
 

@@ -176,6 +176,15 @@ export interface ReplicateOptions {
    * @internal
    */
   readonly mustExist?: boolean;
+  /**
+   * Reports whether the replica may currently apply the commands of other replicas up to 20 ms
+   * late, to save polls. Proposals and linearizable reads are not delayed. By default it may not,
+   * because a program may be watching the state. The key-value store knows its watches, and sets
+   * this option.
+   *
+   * @internal
+   */
+  readonly canLag?: () => boolean;
 }
 
 /** The options of `StateMachineReplica.propose`. */
@@ -239,6 +248,7 @@ export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
   onSnapshotError: RULES.function,
   allowReserved: RULES.boolean,
   mustExist: RULES.boolean,
+  canLag: RULES.function,
 };
 
 /** The validation rules for `StateReadOptions`. */

@@ -95,6 +95,11 @@ export class ConcurrencyServices implements ConcurrencyApi {
     this.#clock = clock;
   }
 
+  /** Whether any call is waiting for a key to change. */
+  get isWatching(): boolean {
+    return this.#subscriptions.size > 0;
+  }
+
   async lock(request: LockRequest, call: EtcdCall): Promise<LockResponse> {
     const { header, leader } = await this.#acquire(request, null, call);
     return { header, key: leader.key };

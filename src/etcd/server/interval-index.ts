@@ -15,6 +15,11 @@ export class IntervalIndex<Item extends KeyInterval> {
   /** The other intervals, by the length of their prefix and then by the prefix. */
   readonly #byPrefix = new Map<number, Map<KeyString, Set<Item>>>();
 
+  /** The number of items. */
+  get size(): number {
+    return this.#items.size;
+  }
+
   /** Adds an item. Several items may have the same interval. */
   add(item: Item): void {
     this.#items.add(item);

@@ -114,6 +114,12 @@ const IGNORING_HANDLER: StreamHandler<unknown> = {
   handleClose: () => {},
 };
 
+/**
+ * The time after a serializable read or a native query in which the replica does not lag, because
+ * more such requests are likely to follow.
+ */
+const PROMPT_AFTER_QUERY_MS = 1_000;
+
 /** The options of {@link EtcdServer.start}. The library's options apply to the replica. */
 export interface EtcdServerOptions extends ReplicateOptions {
   /** The client that runs the replica. The server does not close it. */
@@ -153,6 +159,9 @@ export class EtcdServer implements EtcdApi {
   readonly #leaderMonitor: LeaderMonitor;
   readonly #onProgress: EtcdServerOptions["onProgress"];
   readonly #streams = new Set<OpenStream>();
+  readonly #clock: Clock;
+  /** The time of the latest serializable read or batch of native queries. */
+  #lastQueryMs = -Infinity;
   #pendingCalls = 0;
   #pendingBytes = 0;
   #isStopped = false;
@@ -164,6 +173,7 @@ export class EtcdServer implements EtcdApi {
     options: EtcdServerOptions,
   ) {
     const { clock, identity, client } = options;
+    this.#clock = clock;
     this.#replica = replica;
     this.#store = store;
     this.#onProgress = options.onProgress;
@@ -213,6 +223,7 @@ export class EtcdServer implements EtcdApi {
     const replica = await client.replicate(RESERVED_NAME, definition, {
       ...replicateOptions,
       allowReserved: true,
+      canLag: () => server !== null && server.#canLag(),
     });
     try {
       await upgradeNewStore(replica, client, options.signal);
@@ -259,6 +270,7 @@ export class EtcdServer implements EtcdApi {
     body: Uint8Array,
     readIndex: LogIndex | null = null,
   ): Promise<Uint8Array | null> {
+    this.#lastQueryMs = this.#clock.monotonicMs();
     return this.#isStopped ? null : this.#native.handleBatch(body, readIndex);
   }
 
@@ -445,6 +457,7 @@ export class EtcdServer implements EtcdApi {
     stale = false,
   ): Promise<Response> {
     this.#throwIfRefusing(call);
+    if (stale) this.#lastQueryMs = this.#clock.monotonicMs();
     // A stale read never waits, so an overloaded server still reports its status.
     if (!stale && this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
     this.#pendingCalls++;
@@ -522,6 +535,12 @@ export class EtcdServer implements EtcdApi {
   #header(revision: Revision = this.#store.revision): ResponseHeader {
     const raftTerm = this.#replica.appliedTerm;
     return { clusterId: this.#clusterId, memberId: this.#membership.id, revision, raftTerm };
+  }
+
+  /** Reports whether no client would notice if the replica applied commands slightly late. */
+  #canLag(): boolean {
+    const isWatched = this.#watches.size + this.#polls.size > 0 || this.concurrency.isWatching;
+    return !isWatched && this.#clock.monotonicMs() - this.#lastQueryMs >= PROMPT_AFTER_QUERY_MS;
   }
 
   #refusalOf(call: EtcdCall): EtcdError | null {

@@ -1,0 +1,58 @@
+/**
+ * Decides when a replica that has caught up asks the leader for new entries.
+ *
+ * Normally it asks at once, which costs two datagrams and two wake-ups per commit. During a steady
+ * stream of commits, the poll is held back instead, until a caller needs the new entries. A replica
+ * without callers then gets many commits per poll, and the poll of a proposer shares the datagram
+ * of its next command.
+ */
+
+import type { MonotonicMs } from "../../base/types.ts";
+import { CallTimer } from "../call-timer.ts";
+import type { SessionGroup } from "../session-group.ts";
+
+/** The longest time for which a poll is held back. A stale read can lag by this much more. */
+const MAX_HOLD_MS = 20;
+/** The number of consecutive polls, each answered within `MAX_HOLD_MS`, that are not held back. */
+const PROMPT_POLLS = 32;
+
+/** Holds back the polls of one replica, which has at most one at a time. */
+export class PollPacer {
+  readonly #group: Pick<SessionGroup, "rpc" | "defer">;
+  readonly #canLag: () => boolean;
+  readonly #timer: CallTimer;
+  /** The function that sends the poll that is being held back, or null if there is none. */
+  #held: (() => void) | null = null;
+  #sentAtMs: MonotonicMs = -Infinity;
+  /** The number of consecutive polls that have ended within `MAX_HOLD_MS`. */
+  #shortPolls = 0;
+
+  /** @param canLag - See `ReplicateOptions.canLag`. */
+  constructor(group: Pick<SessionGroup, "rpc" | "defer">, canLag: () => boolean) {
+    this.#group = group;
+    this.#canLag = canLag;
+    this.#timer = new CallTimer(group.rpc.clock, () => this.release());
+  }
+
+  /** Calls `poll` now, at the next `release`, or within `MAX_HOLD_MS`, and returns its result. */
+  pace<T>(poll: () => Promise<T>): Promise<T> {
+    const { clock } = this.#group.rpc;
+    const nowMs = clock.monotonicMs();
+    this.#shortPolls = nowMs - this.#sentAtMs < MAX_HOLD_MS ? this.#shortPolls + 1 : 0;
+    const send = (): Promise<T> => {
+      this.#sentAtMs = clock.monotonicMs();
+      return poll();
+    };
+    if (this.#shortPolls < PROMPT_POLLS || !this.#canLag()) return send();
+    this.#timer.fireBy(nowMs + MAX_HOLD_MS);
+    return new Promise((resolve) => {
+      this.#held = () => resolve(send());
+    });
+  }
+
+  /** Sends the poll that is held back, if any, together with the commands that are queued. */
+  release(): void {
+    if (this.#held !== null) this.#group.defer(this.#held);
+    this.#held = null;
+  }
+}
