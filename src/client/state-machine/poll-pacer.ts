@@ -13,7 +13,9 @@ import type { SessionGroup } from "../session-group.ts";
 
 /** The longest time for which a poll is held back. A stale read can lag by this much more. */
 const MAX_HOLD_MS = 20;
-/** The number of consecutive polls, each answered within `MAX_HOLD_MS`, that are not held back. */
+/** The time without a commit that ends a steady stream. */
+const STREAM_GAP_MS = 100;
+/** The number of polls at the start of a stream that are not held back. */
 const PROMPT_POLLS = 32;
 
 /** Holds back the polls of one replica, which has at most one at a time. */
@@ -24,7 +26,7 @@ export class PollPacer {
   /** The function that sends the poll that is being held back, or null if there is none. */
   #held: (() => void) | null = null;
   #sentAtMs: MonotonicMs = -Infinity;
-  /** The number of consecutive polls that have ended within `MAX_HOLD_MS`. */
+  /** The number of consecutive polls that have ended within `STREAM_GAP_MS`. */
   #shortPolls = 0;
 
   /** @param canLag - See `ReplicateOptions.canLag`. */
@@ -38,7 +40,7 @@ export class PollPacer {
   pace<T>(poll: () => Promise<T>): Promise<T> {
     const { clock } = this.#group.rpc;
     const nowMs = clock.monotonicMs();
-    this.#shortPolls = nowMs - this.#sentAtMs < MAX_HOLD_MS ? this.#shortPolls + 1 : 0;
+    this.#shortPolls = nowMs - this.#sentAtMs < STREAM_GAP_MS ? this.#shortPolls + 1 : 0;
     const send = (): Promise<T> => {
       this.#sentAtMs = clock.monotonicMs();
       return poll();
