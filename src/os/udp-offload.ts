@@ -5,6 +5,8 @@
  * on first use, because a process that sends only small messages never needs it.
  */
 
+import type * as Ffi from "bun:ffi";
+
 /** The environment variable that disables offload if it is "off". */
 export const OFFLOAD_VARIABLE = "RAFT_UDP_OFFLOAD";
 
@@ -33,7 +35,7 @@ export function setSegmentSize(socket: object, bytes: number): boolean {
 function bindSetsockopt() {
   if (process.platform !== "linux" || process.env[OFFLOAD_VARIABLE] === "off") return null;
   try {
-    const { dlopen } = process.getBuiltinModule("bun:ffi") as typeof import("bun:ffi");
+    const { dlopen } = process.getBuiltinModule("bun:ffi") as typeof Ffi;
     const signature = { args: ["i32", "i32", "i32", "ptr", "u32"], returns: "i32" } as const;
     return dlopen("libc.so.6", { setsockopt: signature }).symbols.setsockopt;
   } catch {

@@ -11,7 +11,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
-import { decode, encode, type Schema } from "../../../src/base/schema.ts";
+import { decode, encode } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import {
@@ -319,10 +319,6 @@ function requestSample(request: Request): Sample {
 function responseSample(response: Response): Sample {
   const name = `response ${GOLDEN_LABELS[response.type] ?? response.type}`;
   return { name, value: response, written: encodeResponse(response), read: decodeResponse };
-}
-
-function schemaSample<T>(name: string, schema: Schema<T>, value: NoInfer<T>): Sample {
-  return { name, value, written: encode(schema, value), read: (input) => decode(schema, input) };
 }
 
 function queriesSample(value: readonly StoreQuery[]): Sample {
