@@ -95,7 +95,10 @@ export interface LogStoreOptions {
   readonly limits: LogLimits;
   /** The time at which the log is opened. */
   readonly nowMs: MonotonicMs;
-  /** The clock that measures the duration of syncs. Without a clock, `syncLatency` stays empty. */
+  /**
+   * The clock that times syncs. Without a clock, `syncLatency` stays empty, and the delay of a sync
+   * marker starts at the last tick.
+   */
   readonly clock?: () => MonotonicMs;
   /**
    * Reports whether the log may use `bytes` more bytes of disk space. By default there is no limit.

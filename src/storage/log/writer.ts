@@ -469,10 +469,12 @@ export class LogWriter {
     if (this.isStopped) return;
     this.inflight = null;
     const { clock } = this.options;
-    if (clock !== undefined && !inflight.isSyncMarker) this.syncLatency.add(clock() - startedMs);
+    // Prefer the clock, because `tick` runs only at deadlines and its time may be old.
+    const nowMs = clock?.() ?? this.lastTickMs;
+    if (clock !== undefined && !inflight.isSyncMarker) this.syncLatency.add(nowMs - startedMs);
     this.syncMarkerDueMs = this.endsWithSyncMarker
       ? Number.POSITIVE_INFINITY
-      : this.lastTickMs + SYNC_MARKER_DELAY_MS;
+      : nowMs + SYNC_MARKER_DELAY_MS;
     try {
       if (inflight.startsSegment) this.deleteObsoleteSegments();
     } catch (thrown) {
