@@ -2,8 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import type { WatchResponse } from "../../src/protocol/kv/messages.ts";
+import { ANY_STORE } from "../../src/protocol/kv/queries.ts";
+import { encodeQueries } from "../../src/protocol/kv/query-codec.ts";
 import { countDatagrams } from "../support/etcd/datagram-counts.ts";
-import { createWatch } from "../support/etcd/fake-response-stream.ts";
+import { createWatch, FakeResponseStream } from "../support/etcd/fake-response-stream.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { putRequest, rangeRequest } from "../support/etcd/store-fixture.ts";
 
@@ -59,9 +62,42 @@ describe("a server beside one that receives a steady stream of writes", () => {
     expect(other.api.usage().keys).toBe(keys);
   });
 
+  it("starts a new watch after the writes that it has yet to fetch", async () => {
+    const { sim, other, writeUntilLagging } = await startServers();
+    await writeUntilLagging();
+    const stream = new FakeResponseStream<WatchResponse>();
+    const handler = other.api.watch(stream, DEFAULT_CALL);
+    for (let ms = 0; ms < 3 && stream.isPaused; ms++) await sim.runFor(1);
+    expect(stream.isPaused).toBe(false);
+    handler.handleRequest(createWatch("a", "z"));
+    await sim.runFor(50);
+    expect(stream.take()).toMatchObject([{ created: true }]);
+  });
+
+  it("starts a new watch even if it cannot catch up", async () => {
+    const { sim, other, writeUntilLagging } = await startServers();
+    await writeUntilLagging();
+    sim.isolate(other);
+    const stream = new FakeResponseStream<WatchResponse>();
+    other.api.watch(stream, DEFAULT_CALL);
+    await sim.runFor(300);
+    expect(stream).toMatchObject({ isPaused: false, outcome: null });
+  });
+
+  it("returns a result to client.kv without waiting for its next poll", async () => {
+    const { etcd, sim, writer, other, writeUntilLagging } = await startServers();
+    await writeUntilLagging();
+    const index = (await sim.wait(writer.api.metrics())).appliedIndex;
+    const body = encodeQueries([{ type: "result", storeId: ANY_STORE, index, skip: 0 }]);
+    const startMs = etcd.nowMs;
+    expect(await sim.wait(other.api.handleNative(body))).not.toBeNull();
+    expect(etcd.nowMs - startMs).toBeLessThan(3);
+  });
+
   it("does not lag while it has a watch", async () => {
-    const { etcd, other, writeUntilLagging } = await startServers();
+    const { etcd, sim, other, writeUntilLagging } = await startServers();
     etcd.watch(other, createWatch("a"));
+    await sim.runFor(1_000);
     expect(await writeUntilLagging()).toBe(200);
   });
 

@@ -28,12 +28,18 @@ export class PollPacer {
   #sentAtMs: MonotonicMs = -Infinity;
   /** The number of consecutive polls that have ended within `STREAM_GAP_MS`. */
   #shortPolls = 0;
+  #isLagging = false;
 
   /** @param canLag - See `ReplicateOptions.canLag`. */
   constructor(group: Pick<SessionGroup, "rpc" | "defer">, canLag: () => boolean) {
     this.#group = group;
     this.#canLag = canLag;
     this.#timer = new CallTimer(group.rpc.clock, () => this.release());
+  }
+
+  /** Whether the current poll has been held back, even if it has been sent since. */
+  get isLagging(): boolean {
+    return this.#isLagging;
   }
 
   /** Calls `poll` now, at the next `release`, or within `MAX_HOLD_MS`, and returns its result. */
@@ -45,7 +51,8 @@ export class PollPacer {
       this.#sentAtMs = clock.monotonicMs();
       return poll();
     };
-    if (this.#shortPolls < PROMPT_POLLS || !this.#canLag()) return send();
+    this.#isLagging = this.#shortPolls >= PROMPT_POLLS && this.#canLag();
+    if (!this.#isLagging) return send();
     this.#timer.fireBy(nowMs + MAX_HOLD_MS);
     return new Promise((resolve) => {
       this.#held = () => resolve(send());

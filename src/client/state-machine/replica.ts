@@ -164,6 +164,15 @@ export class StateMachineReplica<State extends object, Command, Result> {
   }
 
   /**
+   * Whether the replica may be behind because of `canLag`. A linearizable read makes it catch up.
+   *
+   * @internal
+   */
+  get isLagging(): boolean {
+    return this.#pacer.isLagging;
+  }
+
+  /**
    * Appends a command to the log, and resolves with the result of `apply` once this replica has
    * applied the command. The client retries after packet loss or a leader change, and the command
    * is still applied only once.

@@ -128,7 +128,9 @@ export class NativeQueries {
     const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
     if (queries.some(isLinearizableRead)) await this.#catchUp(readIndex);
     else if (lastIndex > replica.appliedIndex)
-      await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
+      await (replica.isLagging
+        ? this.#catchUp(null)
+        : results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS));
     return (query) => this.#evaluate(query);
   }
 

@@ -115,10 +115,12 @@ const IGNORING_HANDLER: StreamHandler<unknown> = {
 };
 
 /**
- * The time after a serializable read or a native query in which the replica does not lag, because
- * more such requests are likely to follow.
+ * The time after a serializable read, a Watch call or a native query in which the replica does not
+ * lag, because more such requests are likely to follow.
  */
 const PROMPT_AFTER_QUERY_MS = 1_000;
+/** The longest wait of a new Watch call for a lagging replica. As in etcd, it needs no leader. */
+const WATCH_CATCH_UP_MS = 250;
 
 /** The options of {@link EtcdServer.start}. The library's options apply to the replica. */
 export interface EtcdServerOptions extends ReplicateOptions {
@@ -160,7 +162,7 @@ export class EtcdServer implements EtcdApi {
   readonly #onProgress: EtcdServerOptions["onProgress"];
   readonly #streams = new Set<OpenStream>();
   readonly #clock: Clock;
-  /** The time of the latest serializable read or batch of native queries. */
+  /** The time of the latest serializable read, Watch call or batch of native queries. */
   #lastQueryMs = -Infinity;
   #pendingCalls = 0;
   #pendingBytes = 0;
@@ -315,6 +317,13 @@ export class EtcdServer implements EtcdApi {
   }
 
   watch(stream: ResponseStream<WatchResponse>, call: EtcdCall): StreamHandler<WatchRequest> {
+    this.#lastQueryMs = this.#clock.monotonicMs();
+    if (this.#replica.isLagging) {
+      // Catch up first, or else a watch from "now" would report writes that are already complete.
+      const resume = (): void => stream.setPaused(false);
+      stream.setPaused(true);
+      catchUp(this.#replica, WATCH_CATCH_UP_MS).then(resume, resume);
+    }
     return this.#open(stream, call, () => new WatchStream(this.#watches, stream));
   }
 
