@@ -31,7 +31,8 @@ export class RequestMeter {
   }
 
   /**
-   * Starts to time requests that have arrived together. Each call of the result counts one.
+   * Starts to time requests that have arrived together. The caller must call the returned function
+   * once for each request that should count.
    *
    * @param method - A label, which must not contain text that a client has chosen.
    */

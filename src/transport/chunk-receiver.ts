@@ -20,7 +20,7 @@ import {
 import type { FlowControl, InboundStream } from "./flow-control.ts";
 
 /** The flags in the acknowledgment of a finished stream. */
-const FLAGS = Uint8Array.of(1 << ACCEPTS_RUNS_BIT);
+const FINAL_ACK_FLAGS = Uint8Array.of(1 << ACCEPTS_RUNS_BIT);
 const EMPTY = new Uint8Array(0);
 
 /** The state of a frame whose chunks are still arriving. */
@@ -146,7 +146,13 @@ export class ChunkReceiver {
           bits: ackBitmap(stream),
         });
       else if (this.#isFinished(id))
-        emit({ type: "chunkAck", stream: id, base: ALL_CHUNKS, windowBytes: 0, bits: FLAGS });
+        emit({
+          type: "chunkAck",
+          stream: id,
+          base: ALL_CHUNKS,
+          windowBytes: 0,
+          bits: FINAL_ACK_FLAGS,
+        });
     }
     this.#toAcknowledge.clear();
     this.#wasWholeRun = false;

@@ -68,7 +68,7 @@ const MIN_RUN_CHUNKS = TAIL_PROBE_CHUNKS + 1;
 const MAX_RUN_BYTES = 60_000;
 /**
  * The number of chunks that are sent singly after a loss. A network that loses more than about one
- * datagram in this many is thus rarely sent a run.
+ * datagram in this many thus rarely carries a run.
  */
 const SINGLE_CHUNKS_AFTER_LOSS = 512;
 /**
@@ -365,8 +365,7 @@ export class ChunkSender {
     return count >= MIN_RUN_CHUNKS ? count : 1;
   }
 
-  /** Marks `count` chunks from index `first` on as sent, and returns the frame that carries
-   *  them. */
+  /** Marks `count` chunks from index `first` on as sent, and returns their frame. */
   #takeChunks(stream: OutboundStream, first: number, count: number, nowMs: MonotonicMs): Chunk {
     for (let index = first; index < first + count; index++) {
       this.#setState(stream, index, IN_FLIGHT);

@@ -224,7 +224,8 @@ class DgramSocket implements UdpSocket {
    */
   #trySend(bytes: Uint8Array, segmentBytes: number, to: Address, resends = MAX_RESENDS): boolean {
     if (this.#closed || this.#paused) return false;
-    // A send that fits into one segment is correct with any setting.
+    // If the size cannot be changed, we can still send a single datagram that is too small to be
+    // split.
     if (
       !this.#trySetSegmentSize(segmentBytes) &&
       (segmentBytes > 0 || bytes.length > this.#segmentBytes)

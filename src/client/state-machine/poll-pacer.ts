@@ -2,9 +2,9 @@
  * Decides when a replica that has caught up asks the leader for new entries.
  *
  * Normally it asks at once, which costs two datagrams and two wake-ups per commit. During a steady
- * stream of commits, the poll is held back instead, until a caller needs the new entries. A replica
- * without callers then gets many commits per poll, and the poll of a proposer shares the datagram
- * of its next command.
+ * stream of commits, a replica that may lag holds the poll back instead, until a caller needs the
+ * new entries or `MAX_HOLD_MS` has passed. A replica without callers then gets many commits per
+ * poll, and the poll of a proposer shares the datagram of its next command.
  */
 
 import type { MonotonicMs } from "../../base/types.ts";
@@ -16,7 +16,7 @@ const MAX_HOLD_MS = 20;
 /** The time without a commit that ends a steady stream. */
 const STREAM_GAP_MS = 100;
 /** The number of polls at the start of a stream that are not held back. */
-const PROMPT_POLLS = 32;
+const POLLS_BEFORE_HOLDING = 32;
 
 /** Holds back the polls of one replica, which has at most one at a time. */
 export class PollPacer {
@@ -24,7 +24,7 @@ export class PollPacer {
   readonly #canLag: () => boolean;
   readonly #timer: CallTimer;
   /** The function that sends the poll that is being held back, or null if there is none. */
-  #held: (() => void) | null = null;
+  #sendHeldPoll: (() => void) | null = null;
   #sentAtMs: MonotonicMs = -Infinity;
   /** The number of consecutive polls that have ended within `STREAM_GAP_MS`. */
   #shortPolls = 0;
@@ -51,17 +51,17 @@ export class PollPacer {
       this.#sentAtMs = clock.monotonicMs();
       return poll();
     };
-    this.#isLagging = this.#shortPolls >= PROMPT_POLLS && this.#canLag();
+    this.#isLagging = this.#shortPolls >= POLLS_BEFORE_HOLDING && this.#canLag();
     if (!this.#isLagging) return send();
     this.#timer.fireBy(nowMs + MAX_HOLD_MS);
     return new Promise((resolve) => {
-      this.#held = () => resolve(send());
+      this.#sendHeldPoll = () => resolve(send());
     });
   }
 
   /** Sends the poll that is held back, if any, together with the commands that are queued. */
   release(): void {
-    if (this.#held !== null) this.#group.defer(this.#held);
-    this.#held = null;
+    if (this.#sendHeldPoll !== null) this.#group.defer(this.#sendHeldPoll);
+    this.#sendHeldPoll = null;
   }
 }

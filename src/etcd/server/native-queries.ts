@@ -100,13 +100,13 @@ export class NativeQueries {
   #startTiming(
     queries: readonly StoreQuery[],
   ): (query: StoreQuery, failure: GrpcStatus | null) => void {
-    const records = new Map<StoreQuery["type"], RecordResult>();
+    const recorders = new Map<StoreQuery["type"], RecordResult>();
     // The poll of a watch and a further page of a result do not count as requests.
     for (const { type } of queries)
-      if (type !== "watch" && !records.has(type))
-        records.set(type, this.#deps.meter.start("native", METHOD_LABELS[type]));
+      if (type !== "watch" && !recorders.has(type))
+        recorders.set(type, this.#deps.meter.start("native", METHOD_LABELS[type]));
     return (query, failure) => {
-      if (query.type !== "result" || query.skip === 0) records.get(query.type)?.(failure);
+      if (query.type !== "result" || query.skip === 0) recorders.get(query.type)?.(failure);
     };
   }
 

@@ -118,7 +118,7 @@ const IGNORING_HANDLER: StreamHandler<unknown> = {
  * The time after a serializable read, a Watch call or a native query in which the replica does not
  * lag, because more such requests are likely to follow.
  */
-const PROMPT_AFTER_QUERY_MS = 1_000;
+const NO_LAG_AFTER_QUERY_MS = 1_000;
 /** The longest wait of a new Watch call for a lagging replica. As in etcd, it needs no leader. */
 const WATCH_CATCH_UP_MS = 250;
 
@@ -549,7 +549,7 @@ export class EtcdServer implements EtcdApi {
   /** Reports whether no client would notice if the replica applied commands slightly late. */
   #canLag(): boolean {
     const isWatched = this.#watches.size + this.#polls.size > 0 || this.concurrency.isWatching;
-    return !isWatched && this.#clock.monotonicMs() - this.#lastQueryMs >= PROMPT_AFTER_QUERY_MS;
+    return !isWatched && this.#clock.monotonicMs() - this.#lastQueryMs >= NO_LAG_AFTER_QUERY_MS;
   }
 
   #refusalOf(call: EtcdCall): EtcdError | null {

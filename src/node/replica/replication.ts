@@ -27,10 +27,10 @@ import { assertStoredTermMatches, assertTermMatches } from "./term-check.ts";
 /** The space in a datagram for its header, authentication tag, timestamps and message fields. */
 const APPEND_OVERHEAD_BYTES = 160;
 /**
- * The size up to which an AppendEntries message is filled even if datagrams are smaller, because a
- * message costs the same for one record as for many. The transport splits the message.
+ * The size up to which an AppendEntries message is filled even if datagrams are smaller, because
+ * much of the cost is per message, not per record. The transport splits the message.
  */
-const MIN_APPEND_LIMIT_BYTES = 32_768;
+const TARGET_APPEND_BYTES = 32_768;
 
 type RaftFrame = Extract<Frame, { type: "raft" }>;
 
@@ -92,8 +92,8 @@ export class Replication {
       connection === undefined ? 0 : maxDatagramBytes(connection.remote.address);
     // A congested link drops the end of a large message, which would delay all of its records.
     const isCongested = connection !== undefined && endpoint.isCongested(connection);
-    const minLimitBytes = isCongested && !isBackground ? 0 : MIN_APPEND_LIMIT_BYTES;
-    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, minLimitBytes);
+    const targetBytes = isCongested && !isBackground ? 0 : TARGET_APPEND_BYTES;
+    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, targetBytes);
     const limitBytes = Math.min(action.maxBytes, appendBytes);
     // Send single records to a follower that is too old for the log. It then rejects the format
     // entry, which names the release that it needs, and not a later record of an unknown kind.
