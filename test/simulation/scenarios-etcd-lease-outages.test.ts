@@ -168,3 +168,20 @@ describe("the checkpoints of leases", () => {
     expect(etcd.lastIndex - lastIndex).toBeLessThan(5);
   });
 });
+
+describe("a lease that is renewed through a server with a long queue of writes", () => {
+  it("is not expired by another server", async () => {
+    const other = await etcd.startServer();
+    const id = await etcd.grant(server, 2);
+    await renewFor(id, 5_000);
+    const { network } = etcd.sim.scenario.cluster;
+    for (const { host } of machines())
+      network.setQuality(server.simClient.host, host, { ...network.quality, bytesPerMs: 2_500 });
+    // These writes take about five seconds.
+    const request = putRequest("large", "x".repeat(140_000));
+    for (let i = 0; i < 80; i++) server.api.put(request, DEFAULT_CALL).catch(() => {});
+    await renewFor(id, 3_500);
+    const lease = await etcd.sim.wait(other.api.leaseTimeToLive({ id, keys: false }, DEFAULT_CALL));
+    expect(lease.grantedTtl).toBe(2);
+  });
+});

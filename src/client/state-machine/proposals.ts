@@ -47,7 +47,10 @@ export class Proposals<Result> {
   readonly #replicaId: number;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  readonly #group: SessionGroup;
   readonly #session: Session;
+  /** The session of the commands that overtake the others, or null before the first of them. */
+  #urgentSession: Session | null = null;
   readonly #timer: CallTimer;
   /** The pending proposals by counter. */
   readonly #pending = new Map<number, Proposal<Result>>();
@@ -59,6 +62,7 @@ export class Proposals<Result> {
     this.#replicaId = randomSenderId(group.entropy);
     this.#clock = group.rpc.clock;
     this.#timeoutMs = group.timeoutMs;
+    this.#group = group;
     this.#session = new Session(group, "command");
     this.#timer = new CallTimer(this.#clock, (nowMs) => this.#expire(nowMs));
   }
@@ -71,6 +75,7 @@ export class Proposals<Result> {
   /**
    * Appends a command, and calls `resolve` or `reject` later.
    *
+   * @param isUrgent - Whether the command overtakes those that are still queued.
    * @throws {RaftError} `INVALID_ARGUMENT` if the command is not plain data or is too large.
    */
   add(
@@ -78,6 +83,7 @@ export class Proposals<Result> {
     options: ProposeOptions | undefined,
     resolve: (result: Result) => void,
     reject: (error: Error) => void,
+    isUrgent = false,
   ): void {
     const content = encodeCommand(command);
     const counter = this.#nextCounter++;
@@ -99,7 +105,10 @@ export class Proposals<Result> {
     };
     this.#pending.set(counter, proposal);
     if (options?.signal !== undefined) this.#watchAbortSignal(options.signal, proposal);
-    this.#session.send(encodePrefixed(prefix, content), options).then(
+    const session = isUrgent
+      ? (this.#urgentSession ??= new Session(this.#group, "command"))
+      : this.#session;
+    session.send(encodePrefixed(prefix, content), options).then(
       ({ index }) => this.#awaitResult(proposal, index),
       (error: RaftError) => {
         const mayBeInLog = error.code === "OUTCOME_UNKNOWN" || error.code === "REQUEST_ID_EXPIRED";
@@ -130,6 +139,7 @@ export class Proposals<Result> {
     for (const counter of this.#pending.keys())
       this.#take(counter)?.reject(isKnown ? reason : unknownProposalError(summary, reason));
     this.#session.close();
+    this.#urgentSession?.close();
     this.#timer.cancel();
   }
 

@@ -191,11 +191,28 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
    */
   propose(command: Command, options?: ProposeOptions): Promise<Result> {
+    return this.#propose(command, options, false);
+  }
+
+  /**
+   * Works like `propose`, but overtakes the commands that are still queued in this process.
+   *
+   * @internal
+   */
+  proposeUrgently(command: Command, options?: ProposeOptions): Promise<Result> {
+    return this.#propose(command, options, true);
+  }
+
+  #propose(
+    command: Command,
+    options: ProposeOptions | undefined,
+    isUrgent: boolean,
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (options !== undefined) checkOptions(options, PROPOSE_OPTION_RULES);
       this.#throwIfRefusing();
       this.#validate(command);
-      this.#proposals.add(command, options, resolve, reject);
+      this.#proposals.add(command, options, resolve, reject, isUrgent);
       this.#pacer.release();
     });
   }

@@ -339,12 +339,14 @@ export class EtcdServer implements EtcdApi {
     stream: ResponseStream<LeaseTtlResponse>,
     call: EtcdCall,
   ): StreamHandler<LeaseIdRequest> {
-    // The client's timeout is for the whole stream. Renewals bypass the limit on pending calls,
-    // because an overloaded server must not let leases expire, and each stream has its own limit.
+    // The client's timeout is for the whole stream. Renewals bypass the queued writes and their
+    // limit, because an overloaded server must not let leases expire, and each stream has its own
+    // limit.
     const renewalCall = { ...call, timeoutMs: null };
     const renew = (id: bigint): Promise<LeaseTtlResponse> => {
       const record = this.#meter.start("etcd", "LeaseKeepAlive");
-      const renewal = this.#propose<"renew">(encodeCommand({ type: "renew", id }), renewalCall);
+      const command = encodeCommand({ type: "renew", id });
+      const renewal = this.#propose<"renew">(command, renewalCall, "proposeUrgently");
       renewal.then(
         () => record(null),
         (error) => record(error instanceof EtcdError ? error.status : GRPC_STATUS.internal),
@@ -528,8 +530,9 @@ export class EtcdServer implements EtcdApi {
   #propose<Type extends StoreCommand["type"]>(
     encoded: Uint8Array,
     call: EtcdCall,
+    method: "propose" | "proposeUrgently" = "propose",
   ): Promise<StoreResponses[Type]> {
-    return this.#replica.propose(encoded, { timeoutMs: timeoutOf(call) }).then(
+    return this.#replica[method](encoded, { timeoutMs: timeoutOf(call) }).then(
       (result) => this.#respond(result as StoreResult<Type>),
       (error: unknown) => Promise.reject(toEtcdError(error, call)),
     );
