@@ -14,7 +14,7 @@ describe("NativeQueries", () => {
   it("reports progress for each query of a batch", async () => {
     const onProgress = vi.fn<() => void>();
     const deps = stub<NativeQueriesDependencies>({
-      replica: stub<StoreReplica>({ id: 2, read: async () => undefined as never }),
+      replica: stub<StoreReplica>({ id: 2, read: async (select) => select(stub<Store>({})) }),
       store: stub<Store>({ lease: () => null }),
       meter: { start: () => () => {} },
       leaseTimers: { remainingMs: () => 0 },
