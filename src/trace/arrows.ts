@@ -12,7 +12,8 @@ const MAX_LABEL_LENGTH = 12;
 export function arrowsOf(events: readonly TraceEvent[]): readonly Arrow[] {
   return drawnMessagesOf(events).map((event) => {
     const [from, to] = endsOf(event);
-    return { from, to, label: formatLabel(event.message), phase: phaseOf(event) };
+    const isPreVote = event.message.type === "preVote" || event.message.type === "preVoteReply";
+    return { from, to, label: formatLabel(event.message), phase: phaseOf(event), isPreVote };
   });
 }
 
@@ -42,6 +43,7 @@ function phaseOf(event: MessageEvent): Arrow["phase"] {
 }
 
 const VOTE_LABELS = { granted: "yes", rejected: "no", deferred: "not now" } as const;
+const PRE_VOTE_LABELS = { ...VOTE_LABELS, granted: "would vote", rejected: "would not" } as const;
 
 function formatLabel(message: TracedMessage): string {
   switch (message.type) {
@@ -50,6 +52,7 @@ function formatLabel(message: TracedMessage): string {
     case "vote":
       return "vote?";
     case "preVoteReply":
+      return PRE_VOTE_LABELS[message.result];
     case "voteReply":
       return VOTE_LABELS[message.result];
     case "append": {

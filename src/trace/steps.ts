@@ -83,6 +83,8 @@ export interface Arrow {
   readonly label: string;
   /** Whether the message is in flight, has arrived, or was dropped by the network. */
   readonly phase: "sent" | "received" | "dropped";
+  /** True for a pre-vote and its reply, which bind no node and must not look like a vote. */
+  readonly isPreVote?: boolean;
 }
 
 /** A part of the timeline in which the cluster has one leader, or none. */

@@ -87,10 +87,13 @@ const CLAIMS: readonly Claim[] = [
     },
   ],
   [/^Node \d+ votes for node (\d+)/, ({ state }, id) => state.votedFor === id],
-  [/^Node \d+ (?:votes|would vote) for/, (evidence) => !hasArrow(evidence, /^(no|not now)$/)],
+  [
+    /^Node \d+ (?:votes|would vote) for/,
+    (evidence) => !hasArrow(evidence, /^(no|would not|not now)$/),
+  ],
   [
     /^Node \d+ (?:rejects|declines) (?:the|a delayed) (?:pre-)?vote/,
-    (evidence) => !hasArrow(evidence, /^yes$/),
+    (evidence) => !hasArrow(evidence, /^(yes|would vote)$/),
   ],
   [/^Node \d+ rejects (?:entr|the log)/, (evidence) => !hasArrow(evidence, /^ok/)],
   [/^Node \d+ (?:appends|finds that its log already)/, (evidence) => !hasArrow(evidence, /^no$/)],

@@ -208,7 +208,7 @@ function ArrowLine({ arrow, curve }: PlacedArrow): VNode {
   const { control, end } = curve;
   const degrees = (Math.atan2(end.y - control.y, end.x - control.x) * 180) / Math.PI;
   return (
-    <g class="arrow" data-phase={arrow.phase}>
+    <g class="arrow" data-phase={arrow.phase} data-pre-vote={arrow.isPreVote}>
       <path class="arrow-line" d={pathOf(curve)} />
       <path
         class="arrow-tip"
@@ -227,7 +227,12 @@ function ArrowLabel({ arrow, curve, label }: PlacedArrow): VNode | null {
   };
   return (
     <g transform={`translate(${label.x} ${label.y})`}>
-      <g class="arrow-label" data-phase={arrow.phase} style={origin}>
+      <g
+        class="arrow-label"
+        data-phase={arrow.phase}
+        data-pre-vote={arrow.isPreVote}
+        style={origin}
+      >
         <Pill text={arrow.label} {...LABEL} />
       </g>
     </g>
