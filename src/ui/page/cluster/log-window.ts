@@ -5,7 +5,7 @@ import type { NodeState } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Scene } from "../../../trace/steps.ts";
 
-/** The narrowest legible column, in rem. It is used if the whole logs then fit. */
+/** The narrowest legible column, in rem. It is used if the whole logs and their texts then fit. */
 const NARROW_COLUMN_REM = 3.1;
 /** The narrowest column that still shows the term of each entry, as in Figure 7, in rem. */
 const TERM_COLUMN_REM = 1.3;
@@ -13,6 +13,8 @@ const TERM_COLUMN_REM = 1.3;
 const PHONE_WIDTH_REM = 24;
 /** The width of a column if only a part of the logs fits, in rem. */
 const WIDE_COLUMN_REM = 5.5;
+/** The most characters that fit into a narrow column. A longer text needs a wide one, and wraps. */
+export const MAX_SHORT_TEXT_LENGTH = 6;
 
 /** How safe an entry is, as far as the node that has it knows. */
 export type EntryStatus = "committed" | "on disk" | "in memory";
@@ -25,6 +27,8 @@ export interface WindowOptions {
   readonly highestIndex: LogIndex;
   /** An index that must be visible, or null to follow the end of the leader's log. */
   readonly focus: LogIndex | null;
+  /** Returns the number of characters of the longest text that any log has at an index. */
+  readonly textLengthAt: (index: LogIndex) => number;
 }
 
 /** Returns the consecutive indexes to show. The list is never empty. */
@@ -38,7 +42,11 @@ export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] 
   const total = Math.max(highest, options.highestIndex);
   const isPhoneReplay = widthRem < PHONE_WIDTH_REM && options.highestIndex > 0;
   const minColumnRem = isPhoneReplay ? TERM_COLUMN_REM : NARROW_COLUMN_REM;
-  if (total <= widthRem / minColumnRem) return range(1, Math.max(total, wideCount - 2, 3));
+  const hasRoomForText = (index: LogIndex) =>
+    total <= wideCount || options.textLengthAt(index) <= MAX_SHORT_TEXT_LENGTH;
+  const fitsWhole =
+    total <= widthRem / minColumnRem && (isPhoneReplay || range(1, total).every(hasRoomForText));
+  if (fitsWhole) return range(1, Math.max(total, wideCount - 2, 3));
 
   // An old leader can have many more entries than the leader, but they must not hide the action.
   const half = Math.floor(wideCount / 2);

@@ -10,7 +10,13 @@ import { termAt } from "../../../trace/node-state.ts";
 import type { ComparedEntry, NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
 import { formatRole, termColor } from "./describe.ts";
-import { chooseColumns, type EntryStatus, overwrittenTermAt, statusAt } from "./log-window.ts";
+import {
+  chooseColumns,
+  type EntryStatus,
+  MAX_SHORT_TEXT_LENGTH,
+  overwrittenTermAt,
+  statusAt,
+} from "./log-window.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
@@ -38,7 +44,11 @@ export function LogTable(props: LogTableProps): VNode {
   const { scene, labelOf, actor = null, compared = [], focus = null, highestIndex = 0 } = props;
   const root = useRef<HTMLDivElement>(null);
   const widthRem = useWidthRem(root) - NODE_COLUMN_REM;
-  const columns = chooseColumns(scene, { widthRem, highestIndex, focus });
+  const textLengthAt = (index: LogIndex) => {
+    const terms = scene.nodes.flatMap(({ state }) => (state && termAt(state, index)) ?? []);
+    return Math.max(0, ...terms.map((term) => formatLabel(labelOf(index, term)).length));
+  };
+  const columns = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
   const sizes = {
     "--rows": String(scene.nodes.length),
     "--node-column": `${NODE_COLUMN_REM}rem`,
@@ -110,11 +120,20 @@ function Cells({ node, labelOf, columns, comparedIndex }: CellsProps): VNode {
       </td>
     );
   }
+  const repeatsTerm = (index: LogIndex) =>
+    index !== columns[0] &&
+    index !== comparedIndex &&
+    overwrittenTermAt(node, index) === undefined &&
+    termAt(node.state!, index) === termAt(node.state!, index - 1);
   return (
     <>
       {columns.map((index) => (
         <td key={index} data-index={index}>
-          <div class="cell" data-compared={index === comparedIndex}>
+          <div
+            class="cell"
+            data-compared={index === comparedIndex}
+            data-repeats-term={repeatsTerm(index)}
+          >
             <Cell node={node} labelOf={labelOf} index={index} />
           </div>
         </td>
@@ -167,15 +186,16 @@ interface EntryProps {
 }
 
 function Entry({ label, term, status }: EntryProps): VNode {
-  const text = label === undefined ? "" : formatLabel(label);
+  const text = formatLabel(label);
   return (
     <div
       class="entry"
       data-status={status}
+      data-is-long={text.length > MAX_SHORT_TEXT_LENGTH}
       data-term-color={termColor(term)}
       title={[text, `term ${term}`, status].filter(Boolean).join(", ")}
     >
-      <span class="entry-text" data-is-internal={label?.kind !== "entry"}>
+      <span class="entry-text" data-is-internal={label?.kind !== "entry" && !label?.text}>
         {text}
       </span>{" "}
       <span class="entry-term">
@@ -192,7 +212,7 @@ function Entry({ label, term, status }: EntryProps): VNode {
 function Legend(): VNode {
   return (
     <ul class="log-legend" aria-hidden="true">
-      {["in memory", "on disk", "committed"].map((status) => (
+      {["in memory", "on disk", "committed", "overwritten"].map((status) => (
         <li key={status}>
           <span class="entry" data-status={status}>
             {status === "committed" && <Icon name="check" />}
@@ -200,14 +220,12 @@ function Legend(): VNode {
           {status}
         </li>
       ))}
-      <li>
-        <s>overwritten</s>
-      </li>
     </ul>
   );
 }
 
-function formatLabel(label: EntryLabel): string {
+function formatLabel(label: EntryLabel | undefined): string {
+  if (label === undefined) return "";
   if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
   return label.kind === "noop" ? "no-op" : label.kind;
 }

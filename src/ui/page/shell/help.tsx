@@ -20,10 +20,15 @@ const LEGEND: Definitions = [
     "Arrow",
     "A message. Its label is outlined when sent, filled when received, and crossed out if lost.",
   ],
+  ["would vote", "A reply to a pre-vote. It is dashed, because it is not a vote."],
   ["ok up to 4", "A follower has the leader's log up to index 4 on disk."],
   ["1 -> 2 …", "A message of this step, with the field names of the paper's Figure 2."],
   ["Dotted line", "Two nodes that cannot communicate."],
-  ["Cell", "A log entry, colored by its term. The cluster's own entries are in italics."],
+  [
+    "Cell",
+    "A log entry, colored by its term. The first cell of each term names it. The cluster's own entries are in italics.",
+  ],
+  ["Hatched cell", "An entry that a leader has just overwritten."],
   [
     "Filled cell",
     "This node knows that the entry is committed. Followers learn that after the leader. Any node that restarts must learn it again.",

@@ -11,7 +11,13 @@ import { sceneOf } from "../../../support/browser/scenes.ts";
 
 /** Returns the first and last index in a width that holds 7 wide or 13 narrow columns. */
 function windowOf(scene: Scene, options: Partial<WindowOptions> = {}): unknown[] {
-  const columns = chooseColumns(scene, { widthRem: 42, highestIndex: 0, focus: null, ...options });
+  const columns = chooseColumns(scene, {
+    widthRem: 42,
+    highestIndex: 0,
+    focus: null,
+    textLengthAt: () => 6,
+    ...options,
+  });
   return [columns[0], columns.at(-1)];
 }
 
@@ -22,6 +28,11 @@ describe("chooseColumns", () => {
 
   it("shows the whole logs if they fit into narrow columns", () => {
     expect(windowOf(sceneOf({ lastIndex: 12 }, { lastIndex: 4 }))).toEqual([1, 12]);
+  });
+
+  it("shows fewer columns instead of cutting a text", () => {
+    const textLengthAt = (index: number) => (index === 8 ? "pay ana 10".length : 3);
+    expect(windowOf(sceneOf({ lastIndex: 12 }), { textLengthAt })).toEqual([6, 12]);
   });
 
   it("reserves the columns that later steps will fill", () => {
