@@ -19,7 +19,7 @@ import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { delayReason, rejectionOf } from "./failures.ts";
 import { StoreClient } from "./kv/store-client.ts";
 import type { KvClient } from "./kv/types.ts";
-import { systemEnvironment } from "./network.ts";
+import { systemEnvironment } from "./system.ts";
 import {
   type CallOptions,
   type ClientOptions,

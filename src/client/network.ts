@@ -9,17 +9,11 @@ import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryEnvironment,
-  systemDiscovery,
 } from "../discovery/discovery.ts";
-import { type Clock, systemClock } from "../os/clock.ts";
-import { datagramSizeLimits } from "../os/host.ts";
+import type { Clock } from "../os/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import { isNode, type UdpSocket } from "../transport/types.ts";
-import {
-  type OpenUdpResult,
-  openUdpSocket,
-  type UdpSocketOptions,
-} from "../transport/udp-socket.ts";
+import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
 import { EndpointDriver } from "./endpoint-driver.ts";
 import type { NetworkListener, ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError, SAFE_TO_RETRY } from "./errors.ts";
@@ -30,7 +24,7 @@ import type { ClientOptions } from "./options.ts";
 /**
  * The system services on which a client's network is built. `discovery` also supplies the entropy.
  */
-interface NetworkDependencies {
+export interface NetworkDependencies {
   readonly clock: Clock;
   readonly discovery: DiscoveryEnvironment;
   readonly maxDatagramBytes: (address: Address) => number;
@@ -49,22 +43,6 @@ export function createEnvironment(dependencies: () => NetworkDependencies): Clie
     openNetwork: (options, listener) => openNetwork(dependencies(), options, listener),
   };
 }
-
-/**
- * The real clock, entropy and sockets of the local host. The network interfaces are read when a
- * client connects.
- */
-export const systemNetworkDependencies: NetworkDependencies = {
-  clock: systemClock,
-  discovery: systemDiscovery,
-  maxDatagramBytes: datagramSizeLimits(),
-  openUdpSocket,
-};
-
-/** The default environment of a client, which uses the real clock and network. */
-export const systemEnvironment: ClientEnvironment = createEnvironment(
-  () => systemNetworkDependencies,
-);
 
 async function openNetwork(
   dependencies: NetworkDependencies,

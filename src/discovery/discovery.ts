@@ -8,7 +8,7 @@
 
 import { type Address, formatAddress, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { type Entropy, randomId, systemEntropy } from "../os/entropy.ts";
+import { type Entropy, randomId } from "../os/entropy.ts";
 import {
   type Beacon,
   decodeDiscovery,
@@ -20,10 +20,10 @@ import {
 import { evictOldest } from "./bounded-map.ts";
 import { DiscoveredNodes, type DiscoveredNode } from "./discovered-nodes.ts";
 import { MulticastProbe } from "./multicast-probe.ts";
-import { type Lan, type LanOptions, openLan } from "./multicast-socket.ts";
+import type { Lan, LanOptions } from "./multicast-socket.ts";
 import { expandPeer, parsePeers } from "./peer-addresses.ts";
 import { TokenBucket, HostRateLimiter } from "./rate-limiter.ts";
-import { type Resolve, systemResolve } from "./resolver.ts";
+import type { Resolve } from "./resolver.ts";
 
 /**
  * What discovery has tried and found so far. Error messages use it to explain why a cluster was not
@@ -109,13 +109,6 @@ export interface DiscoveryEnvironment {
   readonly openLan: (options: LanOptions) => Promise<Lan>;
   readonly resolve: Resolve;
 }
-
-/** The real random source, sockets and host name resolver. */
-export const systemDiscovery: DiscoveryEnvironment = {
-  entropy: systemEntropy,
-  openLan,
-  resolve: systemResolve,
-};
 
 /**
  * Discovers nodes and announces this node. Network errors and invalid datagrams never cause an

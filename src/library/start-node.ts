@@ -87,7 +87,7 @@ export async function startNode(options: StartOptions): Promise<RunningNode> {
   if (process.versions.bun === undefined) throw new StartError("UNSUPPORTED_RUNTIME", NEEDS_BUN);
   const nodeOptions = withDefaults(options);
   // A static import would make Node.js fail on a `bun:` module before the check above has run.
-  const { startNode: startWithAllOptions } = await import("../node/start.ts");
+  const { startNode: startWithAllOptions } = await import("../node/system.ts");
   try {
     return await startWithAllOptions(nodeOptions);
   } catch (error) {

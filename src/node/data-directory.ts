@@ -9,10 +9,10 @@ import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "..
 import {
   formatCorruption,
   formatFileRemoved,
-  formatDirectoryLocked,
   formatIdentityProblem,
   formatNoFreeSpace,
   type DirectoryRequest,
+  type NodeOfCluster,
   rejoinAdvice,
   UNSUPPORTED_FORMAT_ADVICE,
   explainUnusable,
@@ -42,7 +42,7 @@ import {
   writeIdentityUnlessFull,
 } from "../storage/directory/identity.ts";
 import type { LockHolder } from "../storage/directory/lock-holder.ts";
-import type { acquireLock, DirectoryLock } from "../storage/directory/lock.ts";
+import type { DirectoryLock } from "../storage/directory/lock.ts";
 import { wipeDisk } from "../storage/directory/wipe.ts";
 import { listSegmentNames } from "../storage/log/file-names.ts";
 import { inspectDisk } from "../storage/offline/inspect.ts";
@@ -64,7 +64,7 @@ export interface StorageEnvironment {
    *
    * @throws {DiskFailure} If the directory is not writable.
    */
-  readonly lock: (path: string, holder: LockHolderInfo) => ReturnType<typeof acquireLock>;
+  readonly lock: (path: string, holder: LockHolderInfo) => LockAttempt;
   /** Opens a directory, and creates it if it does not exist. */
   readonly openDisk: (path: string) => Disk;
   readonly isNetworkDisk: (path: string) => boolean;
@@ -79,6 +79,14 @@ export interface StorageEnvironment {
    */
   readonly syncProblem: string | null;
 }
+
+/** The lock on a data directory, or a function that tells the user which process holds it. */
+type LockAttempt =
+  | { readonly ok: true; readonly lock: DirectoryLock }
+  | {
+      readonly ok: false;
+      readonly explain: (request: DirectoryRequest, owner: NodeOfCluster) => string;
+    };
 
 /**
  * The interval at which a node checks that its files still exist and saves changed peer addresses.
@@ -115,9 +123,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
       throw new StartError(
         "DATA_DIR_LOCKED",
         `data directory ${path} is in use by another process`,
-        {
-          message: formatDirectoryLocked(acquired.holder, options, owner),
-        },
+        { message: acquired.explain(options, owner) },
       );
     }
     lock = acquired.lock;

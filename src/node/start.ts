@@ -9,22 +9,13 @@ import type { Clock } from "../os/clock.ts";
 import { randomId } from "../os/entropy.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
 import { openDataSocket, type DataSocket } from "./data-socket.ts";
-import { type NodeEnvironment, systemEnvironment } from "./environment.ts";
+import type { NodeEnvironment } from "./environment.ts";
 import type { Emit, NodeEvent } from "./events.ts";
 import { RaftNode } from "./node.ts";
-import { commandSuggestionsFor, type NodeOptions, type RunningNode } from "./types.ts";
+import { commandSuggestionsFor, type NodeOptions } from "./types.ts";
 
 /** The interval at which a node checks whether its network address is available. */
 const NETWORK_CHECK_INTERVAL_MS = 10_000;
-
-/**
- * Starts a node on this machine. The node runs until it is stopped or killed, or until it fails.
- *
- * @throws {StartError} If the data directory or the UDP port cannot be used.
- */
-export function startNode(options: NodeOptions): Promise<RunningNode> {
-  return startNodeIn(systemEnvironment, options);
-}
 
 /**
  * Starts a node like `startNode`, but in the given environment. The simulator uses this function to

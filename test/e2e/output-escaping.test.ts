@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { unauthenticatedKey } from "../../src/index.ts";
 import { DEFAULT_TIMINGS } from "../../src/server.ts";
-import { systemEnvironment } from "../../src/node/environment.ts";
+import { systemEnvironment } from "../../src/node/system.ts";
 import { startNodeIn } from "../../src/node/start.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 

@@ -1,6 +1,6 @@
 /** Tests that a flood of requests from one client delays neither Raft nor the other clients. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { systemEnvironment } from "../../src/client/network.ts";
+import { systemEnvironment } from "../../src/client/system.ts";
 import { unauthenticatedKey } from "../../src/index.ts";
 import { encodeRequest } from "../../src/protocol/request-codec.ts";
 import type { Request } from "../../src/protocol/requests.ts";

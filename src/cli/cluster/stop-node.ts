@@ -3,7 +3,7 @@
 import type { NodeId } from "../../base/types.ts";
 import { isRaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { formatSuspended } from "../../diagnostics/directory-errors.ts";
+import { formatSuspended } from "../../diagnostics/lock-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

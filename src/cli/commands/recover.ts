@@ -9,7 +9,8 @@ import type { NodeId } from "../../base/types.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { formatCorruption, isOnAnotherMachine } from "../../diagnostics/directory-errors.ts";
+import { formatCorruption } from "../../diagnostics/directory-errors.ts";
+import { isOnAnotherMachine } from "../../diagnostics/lock-errors.ts";
 import {
   advice,
   formatDayAndTime,

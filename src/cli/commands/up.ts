@@ -14,7 +14,7 @@ import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
 import { platformPath } from "../../lookup/paths.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
-import { startNode } from "../../node/start.ts";
+import { startNode } from "../../node/system.ts";
 import type { NodeOptions, RunningNode } from "../../node/types.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import {

@@ -10,7 +10,7 @@ import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
-import { inspectStateMachines } from "../../storage/offline/inspect.ts";
+import { inspectStateMachines } from "../../storage/offline/real-directory.ts";
 import {
   type DirectoryReport,
   type FileReport,

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import type { NodeOfCluster } from "../../diagnostics/directory-errors.ts";
 import {
   formatDirectoryLocked,
   isOnAnotherMachine,
-  type NodeOfCluster,
   formatSuspended,
-} from "../../diagnostics/directory-errors.ts";
+} from "../../diagnostics/lock-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { listCustomDirectories } from "../../lookup/custom-directories.ts";
 import { listNodeDirectories } from "../../lookup/node-directories.ts";
@@ -33,8 +33,8 @@ import type { Identity } from "../../storage/directory/identity-file.ts";
 import { tryReadIdentity } from "../../storage/directory/identity.ts";
 import type { LockHolder } from "../../storage/directory/lock-holder.ts";
 import { acquireLock, type DirectoryLock, lockHolder } from "../../storage/directory/lock.ts";
-import { hasNoNodeData } from "../../storage/directory/wipe.ts";
-import { inspect, type Inspection } from "../../storage/offline/inspect.ts";
+import type { Inspection } from "../../storage/offline/inspect.ts";
+import { hasNoNodeData, inspect } from "../../storage/offline/real-directory.ts";
 import { parseNodeId } from "../args/values.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { userDataDirectory } from "./paths.ts";

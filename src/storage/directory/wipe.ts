@@ -4,30 +4,11 @@
  */
 
 import type { Disk } from "../../os/disk.ts";
-import { openRealDisk } from "../../os/real-disk.ts";
 import { parseHeaderCopyName } from "../log/file-names.ts";
 import { isNodeFile } from "./files.ts";
-import { removeLock } from "./lock.ts";
 
 /** The marker file that exists while a wipe is in progress. */
-const WIPING_FILE = "wiping";
-
-/**
- * Deletes a node's data and the lock file, but no unrelated files. The caller must hold the
- * directory lock or know that no node is running.
- *
- * @throws {DiskFailure} If a file cannot be deleted.
- */
-export function wipeDirectory(directory: string): void {
-  wipeDisk(openRealDisk(directory, false));
-  removeLock(directory);
-}
-
-/** Reports whether a directory is free of node data. The lock files do not count as data. */
-export function hasNoNodeData(directory: string): boolean {
-  const names = openRealDisk(directory, false).list();
-  return !names.some((name) => isNodeFile(name) || name === WIPING_FILE);
-}
+export const WIPING_FILE = "wiping";
 
 /** Deletes all files of a node from an open directory, except for the lock files. */
 export function wipeDisk(disk: Disk): void {

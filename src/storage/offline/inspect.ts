@@ -5,8 +5,6 @@
 
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../os/disk.ts";
-import { isDirectory } from "../../os/file-system.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity } from "../directory/identity.ts";
@@ -42,14 +40,6 @@ export interface Inspection {
   readonly lastUsedMs: WallMs | null;
 }
 
-/**
- * Summarizes a directory. Returns null if it does not exist or has no raft data. If a node is
- * running in the directory, its most recent entries may not be counted.
- */
-export function inspect(directory: string): Inspection | null {
-  return isDirectory(directory) ? inspectDisk(openOfflineDisk(directory)) : null;
-}
-
 /** Summarizes an open directory. Returns null if it has no identity file and no log. */
 export function inspectDisk(disk: Disk): Inspection | null {
   if (!disk.exists(IDENTITY_FILE) && listSegmentNames(disk).length === 0) return null;
@@ -72,15 +62,7 @@ export interface StoredStateMachines {
   readonly firstIndex: LogIndex;
 }
 
-/**
- * Returns the state machines in a data directory or backup. Returns null if the log is empty or its
- * end cannot be read, which `verifyDirectory` explains.
- */
-export function inspectStateMachines(directory: string): StoredStateMachines | null {
-  return orNull(() => inspectDiskStateMachines(openOfflineDisk(directory)));
-}
-
-/** Returns the state machines in an open directory. See {@link inspectStateMachines}. */
+/** Returns the state machines in an open directory, or null if its log is empty or unreadable. */
 export function inspectDiskStateMachines(
   disk: Disk,
   limits = LOG_LIMITS,

@@ -4,8 +4,9 @@
  */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { createEnvironment, systemNetworkDependencies } from "../../../src/client/network.ts";
-import { systemDiscovery } from "../../../src/discovery/discovery.ts";
+import { createEnvironment } from "../../../src/client/network.ts";
+import { systemNetworkDependencies } from "../../../src/client/system.ts";
+import { systemDiscovery } from "../../../src/discovery/system.ts";
 import { openLan } from "../../../src/discovery/multicast-socket.ts";
 import { RaftClient } from "../../../src/index.ts";
 import { systemClock } from "../../../src/os/clock.ts";

@@ -8,8 +8,8 @@ import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryEnvironment,
-  systemDiscovery,
 } from "../../../src/discovery/discovery.ts";
+import { systemDiscovery } from "../../../src/discovery/system.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 

@@ -15,9 +15,9 @@ import {
 } from "../../../src/diagnostics/diagnostics.ts";
 import {
   formatFileRemoved,
-  formatDirectoryLocked,
   formatIdentityProblem,
 } from "../../../src/diagnostics/directory-errors.ts";
+import { formatDirectoryLocked } from "../../../src/diagnostics/lock-errors.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { localTime, suggestions, LAB_NODES } from "../../support/cli/sample-data.ts";
 

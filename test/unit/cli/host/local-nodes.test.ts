@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { summarizeLocalNodes } from "../../../../src/cli/cluster/client-failure.ts";
 import { listDefaultNodesChecked, findLocalNodes } from "../../../../src/cli/host/local-nodes.ts";
-import { wipeDirectory } from "../../../../src/storage/directory/wipe.ts";
+import { wipeDirectory } from "../../../../src/storage/offline/real-directory.ts";
 import { fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { suggestions } from "../../../support/cli/sample-data.ts";

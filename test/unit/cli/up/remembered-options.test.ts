@@ -24,7 +24,7 @@ import { optionsPath } from "../../../../src/cli/up/options-file.ts";
 import { resolveOptions, saveOptions } from "../../../../src/cli/up/remembered-options.ts";
 import { recordCustomDirectory } from "../../../../src/lookup/custom-directories.ts";
 import { systemClock } from "../../../../src/os/clock.ts";
-import { wipeDirectory } from "../../../../src/storage/directory/wipe.ts";
+import { wipeDirectory } from "../../../../src/storage/offline/real-directory.ts";
 import { formatKeyFile } from "../../../../src/transport/key-file.ts";
 import { generateKey } from "../../../../src/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";

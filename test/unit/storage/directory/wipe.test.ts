@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../../../src/os/real-disk.ts";
 import { openIdentity } from "../../../../src/storage/directory/identity.ts";
-import { wipeDirectory, wipeDisk } from "../../../../src/storage/directory/wipe.ts";
+import { wipeDisk } from "../../../../src/storage/directory/wipe.ts";
+import { wipeDirectory } from "../../../../src/storage/offline/real-directory.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   failThenCutPower,

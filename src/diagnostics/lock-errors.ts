@@ -1,0 +1,69 @@
+/** Explains which process has locked a data directory, after inspecting it on this machine. */
+
+import { formatHourAndMinute } from "../os/clock.ts";
+import { machineBootId } from "../os/host.ts";
+import { isSuspended } from "../os/process.ts";
+import type { LockHolder } from "../storage/directory/lock-holder.ts";
+import { clusterFlag } from "./command-suggestions.ts";
+import type { DirectoryRequest, NodeOfCluster } from "./directory-errors.ts";
+import { advice } from "./format.ts";
+
+/**
+ * Explains that another process has locked a data directory. That process may be running or
+ * suspended on this machine, or running on another machine that shares the directory.
+ *
+ * @param owner - The node that the directory belongs to, which may not be the requested one.
+ * @param action - What the user tried to do, such as "recover". Omit it for starting the node.
+ */
+export function formatDirectoryLocked(
+  holder: LockHolder | null,
+  { path, cluster, id, suggestions }: DirectoryRequest,
+  owner: NodeOfCluster,
+  action?: string,
+): string {
+  const failed = action === undefined ? "" : `cannot ${action}: `;
+  const inUse = `${failed}data directory ${path} is in use`;
+  if (holder === null)
+    return `${inUse} by another process\nThe process cannot be identified. Try again after it has exited.`;
+  const { host, address, pid, sinceMs } = holder;
+  if (isOnAnotherMachine(holder)) {
+    const holderMachine = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
+    const shared = `${inUse} on another machine, ${holderMachine}\nThe two machines share this directory, for example as part of a network home directory.`;
+    return action === undefined
+      ? `${shared}\n${advice("Each machine needs its own node ID. To start a different node on this machine:", suggestions.up(id + 1))}`
+      : `${shared}\nStop the node on that machine first.`;
+  }
+  const isRequestedNode = owner.id === id && owner.cluster === cluster;
+  const node = `node ${owner.id} of cluster "${owner.cluster}"`;
+  const subject = isRequestedNode ? `${failed}${node}` : `${inUse} by ${node}, which`;
+  const suspended = formatSuspended(holder);
+  if (suspended !== null) return `${subject} is ${suspended}`;
+  const flag = clusterFlag(owner.cluster);
+  const state = isRequestedNode && action === undefined ? "already running" : "running";
+  const processText = pid === null ? "in another PID namespace, such as a container" : `PID ${pid}`;
+  return [
+    `${subject} is ${state} on this machine (${processText}, since ${formatHourAndMinute(sinceMs)})`,
+    advice("To see its status:", `${suggestions.executable} status${flag}`),
+    advice("To stop it:", `${suggestions.executable} stop ${owner.id}${flag}`),
+  ].join("\n");
+}
+
+/**
+ * Reports whether the process that locked a data directory runs on another machine that shares the
+ * directory.
+ */
+export function isOnAnotherMachine({ machineBootId: holderBootId }: LockHolder): boolean {
+  return holderBootId !== null && holderBootId !== machineBootId();
+}
+
+/**
+ * Explains how to resume the process that locked a data directory, if it is suspended on this
+ * machine. The text continues a message that begins with "node 1 is". Returns null if the process
+ * is not suspended.
+ */
+export function formatSuspended(holder: LockHolder | null): string | null {
+  const pid = holder?.pid ?? null;
+  if (pid === null || !isSuspended(pid)) return null;
+  const next = advice('To resume it, run "fg" in its terminal. To kill it:', `kill -9 ${pid}`);
+  return `suspended (Ctrl-Z, PID ${pid})\n${next}`;
+}

@@ -1,0 +1,86 @@
+/** Runs a node on this machine's clock, disk and network. The simulator never loads this file. */
+
+import type { CallbackRunner } from "../base/types.ts";
+import { formatDirectoryLocked } from "../diagnostics/lock-errors.ts";
+import { systemDiscovery } from "../discovery/system.ts";
+import { systemClock } from "../os/clock.ts";
+import { queryDiskSpace } from "../os/disk-space.ts";
+import { isNetworkDisk } from "../os/file-system.ts";
+import {
+  datagramSizeLimits,
+  localHosts,
+  cpuTimeMs,
+  userAtHost,
+  machineBootId,
+} from "../os/host.ts";
+import { hasFullSync, openRealDisk } from "../os/real-disk.ts";
+import { acquireLock } from "../storage/directory/lock.ts";
+import { LOG_LIMITS } from "../storage/types.ts";
+import { openUdpSocket } from "../transport/udp-socket.ts";
+import type { NodeEnvironment } from "./environment.ts";
+import { startNodeIn } from "./start.ts";
+import type { NodeOptions, RunningNode } from "./types.ts";
+
+const NO_FULL_SYNC_TEXT =
+  "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
+
+/**
+ * Starts a node on this machine. The node runs until it is stopped or killed, or until it fails.
+ *
+ * @throws {StartError} If the data directory or the UDP port cannot be used.
+ */
+export function startNode(options: NodeOptions): Promise<RunningNode> {
+  return startNodeIn(systemEnvironment, options);
+}
+
+/**
+ * Returns the environment of this machine.
+ *
+ * @param enter - Runs every timer, network and disk callback, so that the node can catch its
+ *   errors.
+ */
+export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
+  return {
+    clock: {
+      ...systemClock,
+      after: (delayMs, run) => systemClock.after(delayMs, () => enter(run)),
+      defer: (run) => systemClock.defer(() => enter(run)),
+    },
+    discovery: {
+      ...systemDiscovery,
+      openLan: (options) =>
+        systemDiscovery.openLan({
+          ...options,
+          onDatagram: (...args) => enter(() => options.onDatagram(...args)),
+        }),
+    },
+    userHost: userAtHost(),
+    localHosts,
+    datagramSizeLimits,
+    cpuTimeMs,
+    openUdpSocket: (options) =>
+      openUdpSocket({
+        ...options,
+        onDatagram: (...args) => enter(() => options.onDatagram(...args)),
+      }),
+    storage: {
+      lock: (path, holder) => {
+        const attempt = acquireLock(path, {
+          ...holder,
+          pid: process.pid,
+          machineBootId: machineBootId(),
+        });
+        if (attempt.ok) return attempt;
+        return {
+          ok: false,
+          explain: (request, owner) => formatDirectoryLocked(attempt.holder, request, owner),
+        };
+      },
+      openDisk: (path) => openRealDisk(path, true, enter),
+      isNetworkDisk,
+      queryDiskSpace: (path, done) => queryDiskSpace(path, (space) => enter(() => done(space))),
+      limits: LOG_LIMITS,
+      syncProblem: hasFullSync() ? null : NO_FULL_SYNC_TEXT,
+    },
+  };
+}

@@ -1,0 +1,50 @@
+/**
+ * Inspects and wipes a directory of this machine, given its path. The logic takes a `Disk` and is
+ * in other files, so that the simulator can load it without the file system.
+ */
+
+import { orNull } from "../../os/disk.ts";
+import { isDirectory } from "../../os/file-system.ts";
+import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
+import { isNodeFile } from "../directory/files.ts";
+import { removeLock } from "../directory/lock.ts";
+import { wipeDisk, WIPING_FILE } from "../directory/wipe.ts";
+import {
+  inspectDisk,
+  inspectDiskStateMachines,
+  type Inspection,
+  type StoredStateMachines,
+} from "./inspect.ts";
+
+/**
+ * Summarizes a directory. Returns null if it does not exist or has no raft data. If a node is
+ * running in the directory, its most recent entries may not be counted.
+ */
+export function inspect(directory: string): Inspection | null {
+  return isDirectory(directory) ? inspectDisk(openOfflineDisk(directory)) : null;
+}
+
+/**
+ * Returns the state machines in a data directory or backup. Returns null if the log is empty or its
+ * end cannot be read, which `verifyDirectory` explains.
+ */
+export function inspectStateMachines(directory: string): StoredStateMachines | null {
+  return orNull(() => inspectDiskStateMachines(openOfflineDisk(directory)));
+}
+
+/**
+ * Deletes a node's data and the lock file, but no unrelated files. The caller must hold the
+ * directory lock or know that no node is running.
+ *
+ * @throws {DiskFailure} If a file cannot be deleted.
+ */
+export function wipeDirectory(directory: string): void {
+  wipeDisk(openRealDisk(directory, false));
+  removeLock(directory);
+}
+
+/** Reports whether a directory is free of node data. The lock files do not count as data. */
+export function hasNoNodeData(directory: string): boolean {
+  const names = openRealDisk(directory, false).list();
+  return !names.some((name) => isNodeFile(name) || name === WIPING_FILE);
+}
