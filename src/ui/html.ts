@@ -3,11 +3,11 @@
 import { createHash } from "node:crypto";
 import type { Recording } from "../trace/events.ts";
 import { PAGE_SIGNATURE, RECORDING_ELEMENT_ID } from "./portable/api.ts";
-import { bundle, readPreactLicense } from "./bundle.ts" with { type: "macro" };
+import type { Bundle } from "./bundle.ts";
+import { bundle } from "./bundle.ts" with { type: "macro" };
 
-const SCRIPT = bundle("main.tsx");
-const STYLE = bundle("style.css");
-const PREACT_LICENSE = readPreactLicense();
+const SCRIPT = bundle("page/main.tsx");
+const STYLE = bundle("page/style.css");
 
 /**
  * The Content-Security-Policy of the page. It permits only the page's own script and style sheet,
@@ -15,8 +15,8 @@ const PREACT_LICENSE = readPreactLicense();
  */
 export const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
-  `script-src '${hashOf(SCRIPT)}'`,
-  `style-src '${hashOf(STYLE)}'`,
+  `script-src '${hashOf(SCRIPT.code)}'`,
+  `style-src '${hashOf(STYLE.code)}'`,
   "img-src data:",
   "connect-src 'self'",
   "base-uri 'none'",
@@ -40,7 +40,7 @@ export function renderPage(recording: Recording | null): string {
     '<meta name="viewport" content="width=device-width, initial-scale=1">',
     '<link rel="icon" href="data:,">',
     "<title>raft</title>",
-    `<style>${STYLE}</style>`,
+    `<style>${STYLE.code}</style>`,
     "</head>",
     "<body>",
     "<noscript>This page needs JavaScript.</noscript>",
@@ -48,13 +48,20 @@ export function renderPage(recording: Recording | null): string {
     ...(recording === null
       ? []
       : [`<script type="application/json" id="${RECORDING_ELEMENT_ID}">${json}</script>`]),
-    `<!-- This page contains code from Preact, under the following license.\n\n${PREACT_LICENSE}-->`,
-    `<script type="module">${SCRIPT}</script>`,
+    ...licenseComments(SCRIPT),
+    `<script type="module">${SCRIPT.code}</script>`,
     "</body>",
     "</html>",
     PAGE_SIGNATURE,
     "",
   ].join("\n");
+}
+
+function licenseComments({ licenses }: Bundle): string[] {
+  return Object.entries(licenses).map(
+    ([name, text]) =>
+      `<!-- This page contains code from ${name}, under this license.\n\n${text}-->`,
+  );
 }
 
 function hashOf(text: string): string {

@@ -120,7 +120,7 @@ describe("raft simulate --html", () => {
     const path = join(fixture.directory, "run.html");
     await fixture.mustRun([...argsOf("--scenario election --html"), path]);
     expect(readFileSync(path, "utf8")).toMatch(
-      /<!-- .*Preact[^>]*Copyright[^>]*Permission[^>]*-->/,
+      /<!-- .*preact[^>]*Copyright[^>]*Permission[^>]*-->/,
     );
   });
 

@@ -17,8 +17,8 @@ export function buildWithPatches(
   ...patches: (readonly [file: string, from: RegExp, to: string])[]
 ): string {
   const directory = temporaryDirectory("changed");
-  cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
-  cpSync(join(root, "package.json"), join(directory, "package.json"));
+  for (const path of ["src", "package.json", "build/browser-bundle.ts"])
+    cpSync(join(root, path), join(directory, path), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
   for (const [file, from, to] of patches) {
     const text = readFileSync(join(directory, file), "utf8");

@@ -1,0 +1,70 @@
+/**
+ * Bundles one file for a browser, and prints the code and the licenses of its libraries as JSON.
+ *
+ *     bun build/browser-bundle.ts src/ui/worker/main.ts
+ *
+ * src/ui/bundle.ts runs this script during the build. It is a separate process, because a macro
+ * cannot call the bundler that runs it.
+ */
+import { readFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
+import { basename, dirname, join, relative, resolve } from "node:path";
+import type { Bundle } from "../src/ui/bundle.ts";
+import { REPLACEMENTS } from "../src/ui/worker/adapter/replacements.ts";
+
+const root = resolve(import.meta.dir, "..");
+const ADAPTER = "src/ui/worker/adapter";
+
+/** Applies the replacements, and rejects the runtime modules that Bun would silently leave
+ *  empty. */
+const adapter: Bun.BunPlugin = {
+  name: "browser adapter",
+  setup(build) {
+    const fileNames = Object.keys(REPLACEMENTS).map((name) => basename(name));
+    build.onResolve(
+      { filter: new RegExp(`^[^.]|(${fileNames.join("|")})$`) },
+      ({ path, importer }) => {
+        const name = path.startsWith(".") ? inProject(resolve(dirname(importer), path)) : path;
+        const replacement = REPLACEMENTS[name];
+        if (replacement !== undefined) return { path: join(root, ADAPTER, replacement) };
+        if (!isBuiltin(path)) return undefined;
+        throw new Error(
+          `${inProject(importer)} imports ${path}, which a browser lacks. ` +
+            `Move that code to a file that the simulator does not import, or extend ${ADAPTER}.`,
+        );
+      },
+    );
+  },
+};
+
+function inProject(path: string): string {
+  return relative(root, path).replaceAll("\\", "/");
+}
+
+/** Returns the license of each package to which one of `files` belongs. */
+function readLicenses(files: readonly string[]): Bundle["licenses"] {
+  const packages = files.flatMap((file) => [
+    ...file.replaceAll("\\", "/").matchAll(/^.*node_modules\/((?:@[^/]+\/)?[^/]+)/g),
+  ]);
+  return Object.fromEntries(
+    packages.map(([folder, name = ""]) => [name, readFileSync(join(folder, "LICENSE"), "utf8")]),
+  );
+}
+
+const { outputs, metafile } = await Bun.build({
+  entrypoints: process.argv.slice(2),
+  target: "browser",
+  // Chromium starts no module worker in a page that was opened from a file.
+  format: "iife",
+  banner: process.argv[2]?.endsWith(".css") ? "" : '"use strict";',
+  minify: true,
+  metafile: true,
+  define: { "process.env.NODE_ENV": '"production"' },
+  jsx: { runtime: "automatic", importSource: "preact", development: false },
+  plugins: [adapter],
+});
+const bundle: Bundle = {
+  code: await outputs[0]!.text(),
+  licenses: readLicenses(Object.keys(metafile!.inputs).toSorted()),
+};
+await Bun.write(Bun.stdout, JSON.stringify(bundle));
