@@ -7,6 +7,7 @@
  */
 
 import { gcm } from "@noble/ciphers/aes.js";
+import { bytesToHex, concatBytes } from "@noble/ciphers/utils.js";
 import { x25519 } from "@noble/curves/ed25519.js";
 import { hkdf } from "@noble/hashes/hkdf.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -19,6 +20,13 @@ const EMPTY: Uint8Array = new Uint8Array(0);
 
 /** The DER header of an X25519 public key in the SPKI format (RFC 8410). */
 const SPKI_PREFIX = Buffer.from("302a300506032b656e032100", "hex");
+
+/**
+ * The results of X25519, by their inputs. Each takes milliseconds to compute, and the playground
+ * repeats the same handshakes whenever the user acts.
+ */
+const curveResults = new Map<string, Uint8Array>();
+const MAX_CURVE_RESULTS = 20_000;
 
 type Data = Uint8Array | string;
 
@@ -67,7 +75,7 @@ export function createPrivateKey(encoded: EncodedKey): Uint8Array {
 
 /** Decodes an X25519 public key, or computes it from a private key. */
 export function createPublicKey(source: EncodedKey | Uint8Array): PublicKey {
-  const bytes = "key" in source ? rawKeyOf(source) : x25519.getPublicKey(source);
+  const bytes = "key" in source ? rawKeyOf(source) : publicKeyOf(source);
   return { bytes, export: () => Buffer.concat([SPKI_PREFIX, bytes]) };
 }
 
@@ -77,7 +85,10 @@ export function createPublicKey(source: EncodedKey | Uint8Array): PublicKey {
  * @throws {Error} If the public key has a low order.
  */
 export function diffieHellman(keys: { privateKey: Uint8Array; publicKey: PublicKey }): Uint8Array {
-  return x25519.getSharedSecret(keys.privateKey, keys.publicKey.bytes);
+  const { privateKey, publicKey } = keys;
+  // Both sides of a handshake run in this worker, and they compute the same secret.
+  const pair = [publicKeyOf(privateKey), publicKey.bytes].map(bytesToHex).toSorted().join();
+  return cached(pair, () => x25519.getSharedSecret(privateKey, publicKey.bytes));
 }
 
 /** Starts to encrypt one message with AES-256-GCM. */
@@ -160,7 +171,7 @@ class Decipher extends GcmMessage {
   update(ciphertext: Uint8Array): Uint8Array {
     const cipher = this.start();
     try {
-      const plaintext = cipher.decrypt(Buffer.concat([ciphertext, this.#tag]));
+      const plaintext = cipher.decrypt(concatBytes(ciphertext, this.#tag));
       this.#isAuthentic = true;
       return plaintext;
     } catch {
@@ -173,6 +184,17 @@ class Decipher extends GcmMessage {
     if (!this.#isAuthentic) throw new Error("the message is not authentic");
     return EMPTY;
   }
+}
+
+function publicKeyOf(privateKey: Uint8Array): Uint8Array {
+  return cached(bytesToHex(privateKey), () => x25519.getPublicKey(privateKey));
+}
+
+function cached(input: string, compute: () => Uint8Array): Uint8Array {
+  const result = curveResults.get(input) ?? compute();
+  if (curveResults.size >= MAX_CURVE_RESULTS) curveResults.clear();
+  curveResults.set(input, result);
+  return result.slice();
 }
 
 function rawKeyOf({ key }: EncodedKey): Uint8Array {
