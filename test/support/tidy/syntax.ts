@@ -33,6 +33,20 @@ export const SYNTAX_RULES: readonly Rule[] = [
     valid: [{ "src/client/a.ts": "const time = new Date(timeMs);" }],
   },
   {
+    title: "no code asks whether it runs in a browser, because the adapter hides the differences",
+    check: forEachFile(/^src\/.*\.tsx?$/, (text) =>
+      findAll(
+        stripCommentsAndStrings(text),
+        /\btypeof (window|document|self|navigator|importScripts|process|Buffer)\s*[!=]=|\bin globalThis\b|\bprocess\.browser\b|WorkerGlobalScope|\buserAgent\b/g,
+      ),
+    ),
+    invalid: [
+      { "src/node/a.ts": 'if (typeof window !== "undefined") return;' },
+      { "src/sim/a.ts": 'const isWorker = "importScripts" in globalThis;' },
+    ],
+    valid: [{ "src/transport/a.ts": "const window = 4;" }],
+  },
+  {
     title: "the web page never inserts text as HTML",
     check: forEachFile(/^src\/ui\/page\/.*\.tsx?$/, (text) =>
       findAll(text, /(inner|outer|insertAdjacent)HTML|document\.write/gi),
