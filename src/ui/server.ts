@@ -8,12 +8,13 @@ import { Hono } from "hono";
 import { type Clock, sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isSameSecret } from "../os/secrets.ts";
-import { bearerToken, checkLocalRequest } from "../service/access.ts";
+import { bearerToken } from "../service/access.ts";
 import { listen } from "../service/listen.ts";
 import type { Recording } from "../trace/events.ts";
 import { parseAction } from "./actions.ts";
 import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
+import { checkSender } from "./sender-check.ts";
 
 const LOOPBACK_HOST = "127.0.0.1";
 /** The size limit of a request body. The largest action is an append of a line of text. */
@@ -49,6 +50,17 @@ export interface LiveSource {
 /** What the page shows: a running cluster, or the recording of a simulation. */
 export type PageContent = { readonly live: LiveSource } | { readonly recording: Recording };
 
+/** The user's choices about where the page can be reached. */
+export interface PageAddress {
+  /**
+   * The TCP port, or null or 0 for a free one. There is no default port, because a browser trusts
+   * whatever has used a port before (see the threat model in the README).
+   */
+  readonly port: number | null;
+  /** The origin of a reverse proxy that may serve the page, or null. */
+  readonly proxyOrigin: string | null;
+}
+
 /** A running server, as returned by {@link openPageServer}. */
 export interface PageServer {
   readonly port: number;
@@ -63,10 +75,14 @@ export interface PageServer {
 /**
  * Starts a server with a new random token.
  *
- * @param port - The TCP port, or 0 for any free port.
- * @throws {ListenError} If the server cannot listen on that port.
+ * @throws {ListenError} If the server cannot listen on the port.
  */
-export function openPageServer(port: number, content: PageContent, clock: Clock): PageServer {
+export function openPageServer(
+  address: PageAddress,
+  content: PageContent,
+  clock: Clock,
+): PageServer {
+  const port = address.port ?? 0;
   const token = randomId(systemEntropy);
   let markVisited = (): void => undefined;
   const visited = new Promise<void>((resolve) => (markVisited = resolve));
@@ -84,7 +100,11 @@ export function openPageServer(port: number, content: PageContent, clock: Clock)
       reusePort: false,
       maxRequestBodySize: MAX_BODY_BYTES,
       async fetch(request, server) {
-        const response = checkSender(request) ?? (await router.fetch(request, { server }));
+        const denial = checkSender(request.headers, hostname(), address.proxyOrigin);
+        const response =
+          denial === null
+            ? await router.fetch(request, { server })
+            : new Response(denial, { status: 403 });
         for (const [name, value] of Object.entries(SECURITY_HEADERS))
           response.headers.set(name, value);
         return response;
@@ -109,15 +129,6 @@ export function openPageServer(port: number, content: PageContent, clock: Clock)
   };
 }
 
-/** Returns the response that rejects a request from elsewhere, or null to accept the request. */
-function checkSender({ headers }: Request): Response | null {
-  // Only browsers use this server, and they always send a Host header.
-  const denial = headers.has("host")
-    ? checkLocalRequest(headers, hostname())
-    : "The Host header is missing.";
-  return denial === null ? null : new Response(denial, { status: 403 });
-}
-
 interface RouterEnvironment {
   readonly Bindings: { readonly server: Pick<Bun.Server<undefined>, "timeout"> };
 }
@@ -127,6 +138,9 @@ function createRouter(
   isToken: (presented: string | undefined) => boolean,
 ): Hono<RouterEnvironment> {
   const router = new Hono<RouterEnvironment>();
+  router.notFound((c) =>
+    c.text("Not found. The page is at /, so a reverse proxy must remove its path prefix.", 404),
+  );
   router.onError((error, c) => c.text(`Internal error: ${error.message}`, 500));
   if ("recording" in content) {
     const page = renderPage(content.recording);

@@ -15,6 +15,7 @@ import {
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
+import { nginxArguments, nginxConfiguration } from "../support/e2e/nginx.ts";
 import { createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
@@ -212,14 +213,9 @@ describe("--http-token-file", () => {
  */
 const proxies = {
   nginx: {
-    args: (file: string) => ["-p", fixture.directory, "-e", "stderr", "-c", file],
-    configuration: (port: number) => `
-      daemon off; master_process off; pid nginx.pid; events {}
-      http {
-        access_log off; gzip on; sendfile on; tcp_nopush on;
-        ${["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`).join(" ")}
-        server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${api.port}; } }
-      }\n`,
+    args: (file: string) => nginxArguments(fixture.directory, file),
+    configuration: (port: number) =>
+      nginxConfiguration(port, `location / { proxy_pass http://127.0.0.1:${api.port}; }`),
   },
   haproxy: {
     args: (file: string) => ["-db", "-f", file],

@@ -200,6 +200,16 @@ export const FLAGS = {
   ui: booleanFlag(
     "Serve the page of `raft ui` to this machine, and log its address. No browser is opened",
   ),
+  "ui-port": valueFlag(
+    "PORT",
+    "With --ui, the TCP port on which to serve the page",
+    "a free port, which changes with every start",
+  ),
+  "proxy-origin": valueFlag(
+    "ORIGIN",
+    "Origin of a reverse proxy on this machine that may serve the page, such as https://lab.example. The page still needs its token",
+    "none",
+  ),
   detach: booleanFlag(
     "Run the node in the background, print its process ID, and write its output to a file next to the data directory",
     "d",

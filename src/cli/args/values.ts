@@ -24,6 +24,13 @@ export function parseSwitch(text: string): Parsed<boolean> {
   return parseFailure("expected on or off");
 }
 
+/** Parses the origin of a web page (RFC 6454), and returns it as a browser would send it. */
+export function parseOrigin(text: string): Parsed<string> {
+  const isOrigin = /^https?:\/\/[^/?#@*\\]+\/?$/i.test(text) && URL.canParse(text);
+  if (isOrigin) return { ok: true, value: new URL(text).origin };
+  return parseFailure("expected one origin without a path, such as https://lab.example:8443");
+}
+
 /** Parses a log index, which is a positive integer. */
 export function parseIndex(text: string): Parsed<LogIndex> {
   return parseInteger(text, "an index", 1, Number.MAX_SAFE_INTEGER);

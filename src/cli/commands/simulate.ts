@@ -21,7 +21,7 @@ import { PAGE_SIGNATURE } from "../../ui/portable/api.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SIMULATE } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
-import { parseFraction } from "../args/values.ts";
+import { parseFraction, parseOrigin } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { UsageError } from "../exit-codes.ts";
 import { checkOutputFile, hasOtherContents, writeOutputFile } from "../host/user-file.ts";
@@ -74,6 +74,10 @@ export const simulateCommand: RaftCommand = {
       "port",
       "With --ui, the TCP port on which to serve the replay",
       "a free port, which changes with every start",
+    ),
+    "proxy-origin": customFlag(
+      "proxy-origin",
+      "With --ui, the origin of a reverse proxy that may serve the page, such as https://lab.example",
     ),
     "no-open": customFlag("no-open", "With --ui, print the address but do not open a browser"),
     ...pickFlags("json", "verbose"),
@@ -216,7 +220,7 @@ function readScenario(args: ArgumentReader): ScenarioName | null {
 function readPageOptions(args: ArgumentReader): PageOptions | null {
   const port = args.readInteger("port", "a port", 0, 65_535);
   if (!args.isEnabled("ui")) {
-    for (const name of ["port", "no-open"] as const)
+    for (const name of ["port", "proxy-origin", "no-open"] as const)
       if (args.isSpecified(name)) args.problems.push(`option --${name} requires --ui`);
     return null;
   }
@@ -224,7 +228,8 @@ function readPageOptions(args: ArgumentReader): PageOptions | null {
     args.problems.push(
       "cannot use --ui together with --json\nTo get both the JSON and a replay, use --html FILE.",
     );
-  return { port, opensBrowser: !args.isEnabled("no-open") };
+  const proxyOrigin = args.read("proxy-origin", parseOrigin, null);
+  return { port, proxyOrigin, opensBrowser: !args.isEnabled("no-open") };
 }
 
 function parseScenarioName(text: string): Parsed<ScenarioName> {

@@ -6,13 +6,14 @@
 import { userAtHost } from "../../os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { type Service, servingAt } from "../../service/service.ts";
+import type { PageAddress } from "../../ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
-import { parseClusterName } from "../args/values.ts";
+import { parseClusterName, parseOrigin } from "../args/values.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { formatForwardingAdvice } from "../ui/browser.ts";
+import { formatForwardingAdvice, formatProxyAdvice } from "../ui/browser.ts";
 import { isChildService, prepareService } from "../up/service-command.ts";
 
 /** The declaration of `raft ui`. */
@@ -20,7 +21,7 @@ export const uiCommand: RaftCommand = {
   name: "ui",
   notes: [
     "Serves a web page that shows the nodes, their logs and the health of the cluster, and that steps through recent events, such as an election. The command prints the address of the page, opens it in your browser, and runs until you press Ctrl-C. The nodes need no option and no restart, and they may start later.",
-    "Only this machine can reach the page. Over SSH, the command opens no browser, and prints the `ssh` command that forwards the page to your own machine.",
+    "Only this machine can reach the page, unless --proxy-origin names a reverse proxy. Over SSH, the command opens no browser, and prints the `ssh` command that forwards the page to your own machine.",
     "The address contains a secret token, which changes with every start. A user of this machine who has the address can read the log, append entries, transfer leadership and stop the leader, as far as your key file permits.",
     "For the parts of the page, its keys and its limits, see `raft help ui`.",
   ],
@@ -36,6 +37,7 @@ export const uiCommand: RaftCommand = {
       "TCP port on which to serve the page",
       "a free port, which changes with every start",
     ),
+    "proxy-origin": FLAGS["proxy-origin"],
     "no-open": FLAGS["no-open"],
     json: customFlag("json", "Print the address, or the error, as one JSON object"),
     ...CLIENT_FLAGS,
@@ -48,20 +50,24 @@ export const uiCommand: RaftCommand = {
   examples: [
     ["ui", "Open the page in your browser"],
     ["ui --no-open --port 8080", "Serve the page on port 8080, and only print its address"],
+    ["ui --port 8100 --proxy-origin https://lab.example", "Serve the page behind a reverse proxy"],
     ["ui --key-file client.key", "Use a client key, with which the page cannot stop a node"],
   ],
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
   async run(args, context) {
-    if (isChildService(context)) return runAsChild(args, context);
-    const port = args.readInteger("port", "a port", 0, 65_535);
+    const address = {
+      port: args.readInteger("port", "a port", 0, 65_535),
+      proxyOrigin: args.read("proxy-origin", parseOrigin, null),
+    };
+    if (isChildService(context)) return runAsChild(address, args, context);
     // Report invalid options and an unusable key before the address.
     readClientSettings(args, context, {});
     const { presentPage } = await import("../ui/serve-page.ts");
-    const { server, service } = await startPage(port, null, args, context);
+    const { server, service } = await startPage(address, null, args, context);
     const options = {
-      port,
+      ...address,
       opensBrowser: !args.isEnabled("no-open"),
       asJson: args.isEnabled("json"),
     };
@@ -73,7 +79,7 @@ export const uiCommand: RaftCommand = {
 
 /** Loads the page and its server, which `raft --help` does not need, and starts to listen. */
 async function startPage(
-  port: number | null,
+  address: PageAddress,
   parent: ParentLink | null,
   args: ArgumentReader,
   context: CommandContext,
@@ -81,7 +87,7 @@ async function startPage(
   const { LiveCluster } = await import("../ui/live-cluster.ts");
   const { openPageServer } = await import("../../ui/server.ts");
   const live = new LiveCluster(args, context);
-  const server = openPageServer(port ?? 0, { live }, context.clock);
+  const server = openPageServer(address, { live }, context.clock);
   const closing = new AbortController();
   const ended = live.run({
     clusterId: parent?.clusterId ?? undefined,
@@ -104,12 +110,18 @@ async function startPage(
 }
 
 /** Serves the page for `raft up --ui`, which logs the address, until the parent process stops. */
-async function runAsChild(args: ArgumentReader, commandContext: CommandContext): Promise<ExitCode> {
+async function runAsChild(
+  address: PageAddress,
+  args: ArgumentReader,
+  commandContext: CommandContext,
+): Promise<ExitCode> {
   const { parent, context, openLog } = await prepareService(args, commandContext);
   const log = openLog(args.text("cluster"));
-  const { server, service } = await startPage(null, parent, args, context);
+  const { server, service } = await startPage(address, parent, args, context);
   const { url, port } = server;
-  const forwarding = formatForwardingAdvice(port, context.machine, userAtHost());
+  const forwarding =
+    formatProxyAdvice(url, address.proxyOrigin) ??
+    formatForwardingAdvice(port, context.machine, userAtHost());
   const message = [`serving the page at ${url}`, ...(forwarding === null ? [] : [forwarding])];
   log({ event: "ui.listening", message: message.join("\n"), fields: { url } });
   await runService(service, parent, context.signal);

@@ -70,7 +70,7 @@ export const upCommand: RaftCommand = {
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
-    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, --ui, and --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it. A node with a cluster key does not remember --etcd-insecure.",
+    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, and --ui, --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it. A node with a cluster key does not remember --etcd-insecure.",
     "--size and --voters are used only to bootstrap a new cluster. --heartbeat-interval and --election-timeout must be the same on every node.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],

@@ -42,6 +42,12 @@ export function formatForwardingAdvice(
   return `${instruction}\nIf that port is in use on your machine, change the first ${port} in the command, and the port in the address.`;
 }
 
+/** Says how to reach the page at `url` through a reverse proxy. Returns null if there is none. */
+export function formatProxyAdvice(url: string, proxyOrigin: string | null): string | null {
+  if (proxyOrigin === null) return null;
+  return `To use the proxy, replace ${new URL(url).origin} in the address with ${proxyOrigin} and the proxy's path prefix.`;
+}
+
 /**
  * Opens `url` in the default browser.
  *

@@ -4,19 +4,14 @@ import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { Recording } from "../../trace/events.ts";
-import { openPageServer, type PageServer } from "../../ui/server.ts";
+import { openPageServer, type PageAddress, type PageServer } from "../../ui/server.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { formatForwardingAdvice, openBrowser } from "./browser.ts";
+import { formatForwardingAdvice, formatProxyAdvice, openBrowser } from "./browser.ts";
 import { protectOutput } from "./secret-output.ts";
 
 /** The user's choices about how to serve the page. */
-export interface PageOptions {
-  /**
-   * The TCP port, or null or 0 for a free one. There is no default port, because a browser trusts
-   * whatever has used a port before (see the threat model in ui/README.md).
-   */
-  readonly port: number | null;
+export interface PageOptions extends PageAddress {
   /** False if the user does not want a browser to open. */
   readonly opensBrowser: boolean;
   /** True to print the address as a JSON object. */
@@ -34,7 +29,7 @@ export async function serveRecording(
   options: PageOptions,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const server = openPageServer(options.port ?? 0, { recording }, context.clock);
+  const server = openPageServer(options, { recording }, context.clock);
   const interrupted = context.signal.aborted ? Promise.resolve() : once(context.signal, "abort");
   await presentPage(server, "the replay", options, context, interrupted);
   await server.close();
@@ -49,13 +44,14 @@ export async function serveRecording(
 export async function presentPage(
   server: PageServer,
   subject: string,
-  { opensBrowser, asJson = false }: PageOptions,
+  { opensBrowser, proxyOrigin, asJson = false }: PageOptions,
   { terminal, machine }: CommandContext,
   finished: Promise<unknown>,
 ): Promise<void> {
   const { url, port } = server;
   const ended = finished.catch(() => undefined);
-  const forwarding = formatForwardingAdvice(port, machine, userAtHost());
+  const forwarding =
+    formatProxyAdvice(url, proxyOrigin) ?? formatForwardingAdvice(port, machine, userAtHost());
   const warning = protectOutput("stdout");
   if (warning !== null) terminal.printMessage(labeled("warning", warning));
   if (!asJson) terminal.printMessage(`Serving ${subject} at this address until you press Ctrl-C:`);

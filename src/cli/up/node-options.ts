@@ -24,7 +24,13 @@ import type { RaftTimings } from "../../raft/types.ts";
 import { endpointUrls } from "../../service/endpoint.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, DEFAULT_ETCD_PORT, FLAGS, OFF, pickFlags } from "../args/options.ts";
-import { parseEtcdAddress, parseHttpAddress, parseNodeId, parseVoters } from "../args/values.ts";
+import {
+  parseEtcdAddress,
+  parseHttpAddress,
+  parseNodeId,
+  parseOrigin,
+  parseVoters,
+} from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
@@ -61,7 +67,7 @@ export const UP_FLAGS = {
   "etcd-insecure": rememberedSwitch("etcd-insecure"),
   ...pickFlags(...TLS_FILE_FLAGS),
   ui: rememberedSwitch("ui"),
-  ...pickFlags("detach", "print-systemd-unit"),
+  ...pickFlags("ui-port", "proxy-origin", "detach", "print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };
@@ -152,6 +158,7 @@ export function readUpSettings(
   const etcd = reader.read("etcd", parseEtcdAddress, null);
   const ports = readPorts(reader, { etcd, http }, context);
   if (reader.isEnabled("ui")) checkUiConflicts(reader, logging.level);
+  const page = readPageArguments(reader);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
   const defaultName = knownCluster ?? (isLocal ? LOCAL_CLUSTER : null);
@@ -194,7 +201,7 @@ export function readUpSettings(
     version: context.version,
   });
   const [first = id, ...others] = isParent ? initialVoters : [id];
-  const wanted = { ...ports, isParent, isChild };
+  const wanted = { ...ports, page, isParent, isChild };
   return {
     nodes: [settingsOf(first), ...others.map(settingsOf)],
     isParent,
@@ -241,10 +248,14 @@ function checkUiConflicts(reader: ArgumentReader, level: LogLevel): void {
 function readServices(
   reader: ArgumentReader,
   machine: HostEnvironment,
-  wanted: Ports & { readonly isParent: boolean; readonly isChild: boolean },
+  wanted: Ports & {
+    readonly page: readonly string[] | null;
+    readonly isParent: boolean;
+    readonly isChild: boolean;
+  },
   target: Omit<ClusterTarget, "reloadKey">,
 ): readonly ServiceSettings[] {
-  const { http, etcd, isParent, isChild } = wanted;
+  const { http, etcd, page, isParent, isChild } = wanted;
   const { cluster, keyPath } = target;
   const clientArgs = [
     `--cluster=${cluster}`,
@@ -270,8 +281,23 @@ function readServices(
     const address = endpointUrls(etcd, etcd.security === "tls", localHosts(false))[0]!;
     services.push({ kind: "store", address, args: [...formatPortArguments(etcd), ...clientArgs] });
   } else if (!isParent) services.push(store);
-  if (reader.isEnabled("ui")) services.push({ kind: "ui", address: null, args: clientArgs });
+  if (page !== null) services.push({ kind: "ui", address: null, args: [...page, ...clientArgs] });
   return services;
+}
+
+/** Returns the options that `--ui` passes on to `raft ui`, or null without `--ui`. */
+function readPageArguments(reader: ArgumentReader): readonly string[] | null {
+  if (!reader.isEnabled("ui")) {
+    for (const name of ["ui-port", "proxy-origin"] as const)
+      if (reader.isSpecified(name)) reader.problems.push(`--${name} has no effect without --ui`);
+    return null;
+  }
+  const port = reader.readInteger("ui-port", "a port", 0, 65_535);
+  const origin = reader.read("proxy-origin", parseOrigin, null);
+  return [
+    ...(port === null ? [] : [`--port=${port}`]),
+    ...(origin === null ? [] : [`--proxy-origin=${origin}`]),
+  ];
 }
 
 /** Reads the node settings that depend only on command-line options, and not on any file. */

@@ -26,6 +26,7 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   if (args.isSpecified("size") || args.isSpecified("voters")) excluded.push("size", "voters");
   if (args.isSpecified("log-level")) excluded.push("verbose");
   if (args.isSpecified("print-systemd-unit")) excluded.push("detach", "ui");
+  if (excluded.includes("ui") || args.text("ui") === OFF) excluded.push("ui-port", "proxy-origin");
   if (args.text("http") === OFF) excluded.push("http-token-file", "http-tls");
   if (args.text("etcd") === OFF) excluded.push("etcd-advertise", "etcd-insecure");
   let result = args;

@@ -34,6 +34,8 @@ export const REMEMBERED_FLAGS = [
   "tls-key",
   "tls-ca",
   "ui",
+  "ui-port",
+  "proxy-origin",
 ] as const;
 
 /** The name of an option that a node remembers. */

@@ -192,6 +192,7 @@ function isSuspended(
   if (name === "http-token-file" || name === "http-tls") return !args.isSpecified("http");
   if (name === "etcd-advertise" || name === "etcd-insecure") return !hasEtcdOnNetwork(args);
   if (name.startsWith("tls-")) return !usesTls(args);
+  if (name === "ui-port" || name === "proxy-origin") return !args.isEnabled("ui");
   const hidesPageAddress =
     level === "warn" || level === "error" || args.isEnabled("print-systemd-unit");
   if (name === "ui" && hidesPageAddress) return true;

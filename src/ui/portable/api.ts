@@ -18,6 +18,12 @@ export const RECORDING_ELEMENT_ID = "recording";
 /** The last line of every page, by which `raft simulate --html` recognizes its own files. */
 export const PAGE_SIGNATURE = "<!-- Written by raft. -->";
 
+/**
+ * The header in which the page names its origin. A browser sends `Origin` only with a POST, so a
+ * page behind an unnamed proxy would otherwise show the cluster, and then fail at every action.
+ */
+export const PAGE_ORIGIN_HEADER = "raft-page-origin";
+
 /** The response to `GET /api/live?cursor=N`. The first request of a page has the cursor 0. */
 export interface LiveUpdate extends ClusterUpdate {
   /**

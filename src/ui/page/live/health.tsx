@@ -84,9 +84,12 @@ function Command({ text }: { readonly text: string }) {
   return (
     <div class="live-command">
       <CommandText command={command} />
-      <button type="button" aria-label={`${label}: ${command}`} onClick={() => void copy()}>
-        {label}
-      </button>
+      {/* Behind a proxy without HTTPS, the browser offers no clipboard. */}
+      {isSecureContext && (
+        <button type="button" aria-label={`${label}: ${command}`} onClick={() => void copy()}>
+          {label}
+        </button>
+      )}
     </div>
   );
 }

@@ -1,6 +1,11 @@
 /** Sends the page's two kinds of request to the server of `raft ui`. */
 
-import type { Action, ActionResult, LiveUpdate } from "../../portable/api.ts";
+import {
+  type Action,
+  type ActionResult,
+  type LiveUpdate,
+  PAGE_ORIGIN_HEADER,
+} from "../../portable/api.ts";
 
 /** The time after which the page gives up on a request for an update. */
 const UPDATE_TIMEOUT_MS = 5_000;
@@ -9,21 +14,49 @@ const UPDATE_TIMEOUT_MS = 5_000;
 const ACTION_TIMEOUT_MS = 60_000;
 
 /**
+ * Returns the address of the page with a final slash. A reverse proxy may serve the page under any
+ * path, and without that slash a relative URL would take the token outside of the path.
+ */
+export function baseUrl(): string {
+  return `${location.origin}${location.pathname.replace(/\/?$/, "/")}`;
+}
+
+/**
+ * Sends a request with the token: a POST if there is a body, and otherwise a GET.
+ *
+ * @param path - The path and query relative to the page, such as "api/live".
+ * @throws If the server does not respond before `signal` is aborted.
+ */
+export function fetchApi(
+  token: string,
+  path: string,
+  signal: AbortSignal,
+  body?: object,
+): Promise<Response> {
+  const headers = {
+    Authorization: `Bearer ${token}`,
+    "Content-Type": "application/json",
+    [PAGE_ORIGIN_HEADER]: location.origin,
+  };
+  const post = body && { method: "POST", body: JSON.stringify(body) };
+  return fetch(new URL(path, baseUrl()), { headers, signal, ...post });
+}
+
+/**
  * Requests the state of the cluster, and the events after `cursor`. Never throws.
  *
- * @returns The update, "rejected" if the server does not accept the token, or "disconnected" if the
- *   server does not respond with an update.
+ * @returns The update, "rejected" if the server does not accept the token, "denied" if it does not
+ *   accept the page's origin, or "disconnected" if it does not respond with an update.
  */
 export async function requestUpdate(
   token: string,
   cursor: number,
-): Promise<LiveUpdate | "rejected" | "disconnected"> {
+): Promise<LiveUpdate | "rejected" | "denied" | "disconnected"> {
   try {
-    const response = await fetch(`/api/live?cursor=${cursor}`, {
-      headers: { Authorization: `Bearer ${token}` },
-      signal: AbortSignal.timeout(UPDATE_TIMEOUT_MS),
-    });
+    const signal = AbortSignal.timeout(UPDATE_TIMEOUT_MS);
+    const response = await fetchApi(token, `api/live?cursor=${cursor}`, signal);
     if (response.status === 401) return "rejected";
+    if (response.status === 403) return "denied";
     return response.ok ? ((await response.json()) as LiveUpdate) : "disconnected";
   } catch {
     return "disconnected";
@@ -41,12 +74,8 @@ export async function requestAction(
   generation: number,
 ): Promise<ActionResult> {
   try {
-    const response = await fetch(`/api/action?generation=${generation}`, {
-      method: "POST",
-      headers: { Authorization: `Bearer ${token}`, "Content-Type": "application/json" },
-      body: JSON.stringify(action),
-      signal: AbortSignal.timeout(ACTION_TIMEOUT_MS),
-    });
+    const signal = AbortSignal.timeout(ACTION_TIMEOUT_MS);
+    const response = await fetchApi(token, `api/action?generation=${generation}`, signal, action);
     if (response.ok) return (await response.json()) as ActionResult;
     return {
       // The server checks a request before it acts, so only its own errors leave a doubt.

@@ -1,8 +1,10 @@
 /** Reads the token that authorizes the page's requests from the address that `raft ui` printed. */
 
 import { useEffect, useState } from "preact/hooks";
+import { baseUrl } from "./requests.ts";
 
-const STORAGE_KEY = "raft-ui-token";
+/** The key contains the path, because one proxy can serve the pages of several servers. */
+const STORAGE_KEY = `raft-ui-token ${baseUrl()}`;
 
 /** The characters that a bearer token may have (RFC 6750). Others would make `fetch` throw. */
 const TOKEN_IN_FRAGMENT = /^#token=([\w.~+/=-]+)$/;

@@ -14,10 +14,16 @@ const SLOW_POLL_INTERVAL_MS = 1_000;
 /** What the page knows about the cluster. */
 export interface LiveState {
   /**
-   * The result of the latest request. "rejected" is final for a token, because every `raft ui`
-   * process has its own.
+   * The result of the latest request. "rejected" and "denied" are final for a token, because every
+   * `raft ui` process has its own.
    */
-  readonly connection: "no token" | "connecting" | "connected" | "disconnected" | "rejected";
+  readonly connection:
+    | "no token"
+    | "connecting"
+    | "connected"
+    | "disconnected"
+    | "rejected"
+    | "denied";
   /** The latest update. It is out of date unless `connection` is "connected". */
   readonly update: LiveUpdate | null;
   /** The browser's wall-clock time when `update` arrived, in milliseconds since 1970. */
@@ -73,7 +79,7 @@ export function useLiveUpdates(token: string | null): LiveState {
           replacedAtMs,
         });
       }
-      if (response === "rejected") return;
+      if (response === "rejected" || response === "denied") return;
       const isSlow = document.hidden || response === "disconnected";
       const intervalMs = isSlow ? SLOW_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
       const isBehind = response !== "disconnected" && response.hasMore;

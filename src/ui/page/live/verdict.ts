@@ -84,6 +84,11 @@ export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
     ]);
   if (connection === "rejected")
     return failure("Token expired", "raft ui no longer accepts this page's token.", TOKEN_EXPIRED);
+  if (connection === "denied")
+    return failure("Access denied", "raft ui does not accept requests through this address.", [
+      text("If this is a reverse proxy that you trust, start raft again with this option:"),
+      { text: `--proxy-origin ${location.origin}`, isCommand: true },
+    ]);
   if (connection === "disconnected")
     return failure("Disconnected", "raft ui does not respond.", [...SERVER_GONE, raftUi]);
   return update === null

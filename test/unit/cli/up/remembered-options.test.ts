@@ -174,6 +174,14 @@ describe("the remembered options", () => {
     expect(await machine.recall("--id 2")).toBe("--port 6 --http 5 --etcd 3");
   });
 
+  it("keep the port and the proxy of the page while the page is off", async () => {
+    const machine = new Machine();
+    const options = "--ui-port 8100 --proxy-origin https://lab.example";
+    await machine.start(`--id 2 --ui ${options}`);
+    expect(await machine.recall("--id 2 --ui off")).not.toMatch(/--ui-port|--proxy-origin/);
+    expect(await machine.recall("--id 2 --ui")).toContain(options);
+  });
+
   it("keep the token while the gateway is off, and --ui while it cannot be used", async () => {
     const { machine } = await startWithAllOptions();
     await machine.start("--id 2 --http off --log-level warn");
