@@ -148,6 +148,17 @@ export class RaftNode implements RunningNode {
     });
   }
 
+  /** Makes the election timer expire now, for the simulator. Returns false if it is not running. */
+  expireElectionTimer(nowMs: MonotonicMs): boolean {
+    const { replica } = this;
+    if (replica === null) return false;
+    replica.recorder.recordOtherChanges();
+    const hasExpired = replica.core.expireElectionTimer(nowMs);
+    replica.recorder.recordTimer();
+    this.#components.scheduler.schedule();
+    return hasExpired;
+  }
+
   /** Shuts the node down gracefully. */
   stop(): Promise<void> {
     return this.#components.shutdown.stop();

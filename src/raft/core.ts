@@ -36,7 +36,7 @@ import {
 import { becomeFollower, countOwnVote } from "./roles.ts";
 import { type CoreState, createState, isSelfVoter } from "./state.ts";
 import { type CoreStatus, statusOf } from "./status.ts";
-import { nextDeadlineMs, tick } from "./timers.ts";
+import { expireElectionTimer, nextDeadlineMs, tick } from "./timers.ts";
 import { beginTransfer, handleTimeoutNow } from "./transfer.ts";
 import type {
   AppendAction,
@@ -192,6 +192,20 @@ export class Core {
     this.#advanceTime(nowMs);
     tick(this.#state);
     assertInvariants(this.#state);
+  }
+
+  /**
+   * Makes the election timer expire now, like `Campaign` in etcd. Safety never depends on timing
+   * (§5.6), so this is allowed at any time.
+   *
+   * @returns True if a pre-vote has started. False if the timer is not running, because this node
+   *   leads, may not campaign or is syncing its vote.
+   */
+  expireElectionTimer(nowMs: MonotonicMs): boolean {
+    this.#advanceTime(nowMs);
+    const hasExpired = expireElectionTimer(this.#state);
+    assertInvariants(this.#state);
+    return hasExpired;
   }
 
   /** Returns the time at which the caller must next call `tick`. */

@@ -40,6 +40,13 @@ export function nextDeadlineMs(state: CoreState): MonotonicMs {
   return Math.min(idleMs, electionDeadlineMs(state));
 }
 
+/** Starts a pre-vote as if the election timer had expired. Returns false if it is not running. */
+export function expireElectionTimer(state: CoreState): boolean {
+  if (state.leadership !== null || isSyncingVote(state) || !canCampaign(state)) return false;
+  becomePreCandidate(state);
+  return true;
+}
+
 function tickLeader(state: CoreState, leadership: LeaderState): void {
   expireTransfer(state, leadership);
   maybeSendTimeoutNow(state, leadership);
