@@ -19,6 +19,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   os: ["base"],
   raft: ["base"],
   trace: ["raft", "base"],
+  playground: ["trace", "base"],
   protocol: ["trace", "raft", "base"],
   state: ["protocol", "raft", "base"],
   storage: ["state", ...FOUNDATION],
@@ -38,11 +39,21 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   recovery: ["node", "client", "storage", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
-  ui: ["service", "client", ...FOUNDATION],
-  sim: ["node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
+  ui: ["sim", "playground", "service", "client", ...FOUNDATION],
+  sim: ["playground", "node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
-    ...["etcd", "ui", "recovery", "service", "storage", "state", ...NETWORK, ...FOUNDATION],
+    ...[
+      "playground",
+      "etcd",
+      "ui",
+      "recovery",
+      "service",
+      "storage",
+      "state",
+      ...NETWORK,
+      ...FOUNDATION,
+    ],
   ],
 };
 
@@ -55,7 +66,15 @@ const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The folders whose code uses neither the runtime nor asynchronous functions. */
-const PURE = ["raft/", "base/", "trace/", "ui/portable/", "etcd/store/", "protocol/kv/"];
+const PURE = [
+  "raft/",
+  "base/",
+  "trace/",
+  "playground/",
+  "ui/portable/",
+  "etcd/store/",
+  "protocol/kv/",
+];
 const BROWSER = ["ui/page/", "ui/portable/"];
 
 const RUNTIME_GLOBALS = [
@@ -156,7 +175,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Take the version as a parameter.",
-    except: ["cli/", "library/"],
+    except: ["cli/", "library/", "playground/link.ts"],
     paths: ["../package.json"],
   },
   {
@@ -180,7 +199,7 @@ const RESTRICTIONS: readonly Restriction[] = [
     message: "The web page may import only code that runs in a browser.",
     within: BROWSER,
     paths: [...entriesIn(""), ...entriesIn("ui/")].filter(
-      (path) => ![...BROWSER, "ui/", "trace/", "base/", "raft/"].includes(path),
+      (path) => ![...BROWSER, "ui/", "playground/", "trace/", "base/", "raft/"].includes(path),
     ),
     modules: packagesExcept("preact", "preact/hooks"),
   },
@@ -189,6 +208,17 @@ const RESTRICTIONS: readonly Restriction[] = [
     within: BROWSER,
     paths: ["raft/"],
     allowTypeImports: true,
+  },
+  {
+    message: "Of src/ui, only the worker may load the simulator.",
+    within: ["ui/"],
+    except: ["ui/worker/"],
+    paths: ["sim/"],
+  },
+  {
+    message: "Only the bundler may select the browser adapter.",
+    except: ["ui/worker/"],
+    paths: ["ui/worker/"],
   },
   {
     message: "Node 20 lacks this function.",

@@ -5,29 +5,27 @@
 
 import type { Random } from "../base/random.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
+import type { RandomFaults } from "../playground/run.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK } from "./network.ts";
 import { pick } from "./random-streams.ts";
-import { Simulation, type SimulationEvent, type SimulationResult } from "./simulation.ts";
+import {
+  Simulation,
+  type SimulationEvent,
+  type SimulationPlan,
+  type SimulationResult,
+} from "./simulation.ts";
 
-/**
- * The size of a `raft simulate` run and the faults to inject. The keys appear in `--json` output.
- */
-export interface DemonstrationOptions {
+/** The seed, the size and the faults of a run. The keys appear in `--json` output. */
+export interface DemonstrationOptions extends RandomFaults {
   readonly seed: number;
-  readonly nodes: number;
-  /** The probability that a datagram between two machines is lost, from 0 to 1. */
-  readonly loss: number;
-  /** The probability that a datagram between two machines is duplicated, from 0 to 1. */
-  readonly duplicate: number;
-  /** The probability that a datagram between two machines is delayed, from 0 to 1. */
-  readonly reorder: number;
-  /** The number of times that a node is killed and restarted. */
-  readonly crashes: number;
-  /** The number of times that a node, usually the leader, is partitioned from the other nodes. */
-  readonly partitions: number;
-  /** The number of entries that the client appends. */
-  readonly entries: number;
+}
+
+/** The means by which `injectRandomFaults` runs a cluster, and learns that it must stop. */
+interface RunControl {
+  /** Runs the cluster as `SimCluster.run` does. */
+  readonly advance: (untilMs: number, isDone: () => boolean) => Promise<void>;
+  readonly isAborted: () => boolean;
 }
 
 /** The callbacks through which `demonstrate` reports its events and learns of an interruption. */
@@ -44,6 +42,7 @@ interface DemonstrationOutput {
 
 /** The time of the first append. The bootstrap and the first election are complete by then. */
 const FIRST_ENTRY_MS = 1_500;
+const FAULTLESS_LINK = { ...HEALTHY_LINK, minDelayMs: 0.2, maxDelayMs: 1 };
 const ENTRY_INTERVAL_MS = 100;
 const MAX_FAULT_DURATION_MS = 2_000;
 const CLIENT_TIMEOUT_MS = 10_000;
@@ -66,17 +65,41 @@ export async function demonstrate(
   options: DemonstrationOptions,
   output: DemonstrationOutput,
 ): Promise<SimulationResult> {
-  const { seed, nodes, loss, duplicate, reorder } = options;
   const { isAborted } = output;
-  const linkQuality = { ...HEALTHY_LINK, minDelayMs: 0.2, maxDelayMs: 1, loss, duplicate, reorder };
-  const plan = { seed, nodes, timings: DEFAULT_TIMINGS, linkQuality };
-  const simulation = new Simulation(plan, output.onEvent);
-  const { cluster, violations } = simulation;
+  const simulation = new Simulation(planRandomFaults(options, options.seed), output.onEvent);
+  await injectRandomFaults(simulation, options, {
+    async advance(untilMs, isDone) {
+      await simulation.cluster.run(untilMs, isDone);
+      await output.flush();
+    },
+    isAborted,
+  });
+  return simulation.finish(!isAborted());
+}
 
+/** Returns the plan of the simulation that `injectRandomFaults` needs. */
+export function planRandomFaults(faults: RandomFaults, seed: number): SimulationPlan {
+  const { nodes, loss, duplicate, reorder } = faults;
+  const linkQuality = { ...FAULTLESS_LINK, loss, duplicate, reorder };
+  return { seed, nodes, timings: DEFAULT_TIMINGS, linkQuality };
+}
+
+/**
+ * Starts the nodes and the client, and injects faults until the run ends (see `demonstrate`). If
+ * the caller lets the cluster run on afterward, no further entry or fault appears, and crashed or
+ * partitioned nodes stay so.
+ */
+export async function injectRandomFaults(
+  simulation: Simulation,
+  options: RandomFaults,
+  { advance, isAborted }: RunControl,
+): Promise<void> {
+  const { cluster, violations } = simulation;
+  let hasEnded = false;
   for (const machine of cluster.machines.values()) simulation.start(machine);
-  const isClientDone = sendEntries(simulation, options.entries);
+  const isClientDone = sendEntries(simulation, options.entries, () => hasEnded);
   const faultPhaseEndMs = FIRST_ENTRY_MS + options.entries * ENTRY_INTERVAL_MS;
-  const injector = new FaultInjector(simulation, cluster.randomStream("trouble"));
+  const injector = new FaultInjector(simulation, cluster.randomStream("trouble"), () => hasEnded);
   injector.schedule(options.crashes, faultPhaseEndMs, () => injector.crash());
   injector.schedule(options.partitions, faultPhaseEndMs, () => injector.partition());
   const isSettled = (): boolean =>
@@ -84,11 +107,11 @@ export async function demonstrate(
   const isDone = (): boolean => isAborted() || violations.length > 0 || isSettled();
   let lastFaultMs = 0;
   while (!isDone() && cluster.nowMs < lastFaultMs + CONVERGENCE_TIMEOUT_MS) {
-    await cluster.run(cluster.nowMs + FLUSH_INTERVAL_MS, isDone);
+    await advance(cluster.nowMs + FLUSH_INTERVAL_MS, isDone);
     if (injector.pendingCount > 0 || cluster.nowMs < faultPhaseEndMs) lastFaultMs = cluster.nowMs;
-    await output.flush();
   }
-  return simulation.finish(!isAborted());
+  hasEnded = true;
+  cluster.network.quality = FAULTLESS_LINK;
 }
 
 /**
@@ -97,13 +120,18 @@ export async function demonstrate(
  *
  * @returns A function that reports whether the client has stopped waiting for every entry.
  */
-function sendEntries(simulation: Simulation, entries: number): () => boolean {
+function sendEntries(
+  simulation: Simulation,
+  entries: number,
+  hasEnded: () => boolean,
+): () => boolean {
   const simClient = simulation.cluster.addClient({ timeoutMs: CLIENT_TIMEOUT_MS });
   let settled = 0;
   void (async () => {
     const client = await simClient.connect();
     for (let number = 1; number <= entries; number++) {
       await simClient.sleep(number === 1 ? FIRST_ENTRY_MS : ENTRY_INTERVAL_MS);
+      if (hasEnded()) return;
       void simulation.append(client, textOf(number - 1)).then(() => (settled += 1));
     }
   })();
@@ -125,10 +153,12 @@ class FaultInjector {
   pendingCount = 0;
   readonly #simulation: Simulation;
   readonly #random: Random;
+  readonly #hasEnded: () => boolean;
   /** The number of further attempts that may crash only a leader. It is 0 after the first crash. */
   #leaderRetries = MAX_LEADER_RETRIES;
 
-  constructor(simulation: Simulation, random: Random) {
+  constructor(simulation: Simulation, random: Random, hasEnded: () => boolean) {
+    this.#hasEnded = hasEnded;
     this.#simulation = simulation;
     this.#random = random;
   }
@@ -142,6 +172,7 @@ class FaultInjector {
     const { scheduler } = this.#simulation.cluster;
     this.pendingCount += count;
     const attempt = (): void => {
+      if (this.#hasEnded()) return;
       if (!inject()) scheduler.at(scheduler.nowMs + FAULT_RETRY_DELAY_MS, attempt);
     };
     for (let i = 0; i < count; i++)
@@ -177,6 +208,7 @@ class FaultInjector {
   #undoAfter(delayMs: number, undo: () => void): void {
     const { scheduler } = this.#simulation.cluster;
     scheduler.at(scheduler.nowMs + delayMs, () => {
+      if (this.#hasEnded()) return;
       undo();
       this.pendingCount -= 1;
     });

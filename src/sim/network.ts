@@ -67,6 +67,12 @@ export type NetworkFault =
   | "queue full"
   | "partitioned";
 
+/**
+ * Decides what happens to a datagram at the end of its link. Returns 0 to deliver it, Infinity to
+ * drop it, or the milliseconds after which the network calls the function again.
+ */
+export type ArrivalCheck = () => number;
+
 interface NetworkObserver {
   /** Called when a socket is opened or closed, so that code that awaits the result can continue. */
   readonly requestMicrotaskFlush: () => void;
@@ -119,6 +125,13 @@ export class SimNetwork {
    * additional delay in milliseconds, or Infinity to drop the datagram.
    */
   interceptor: ((from: Address, to: Address, datagram: Uint8Array) => number) | null = null;
+  /**
+   * A callback for each datagram that has entered a link between two hosts. With its result, it can
+   * still drop or delay the datagram while that is in flight.
+   */
+  onDeparture:
+    | ((from: Address, to: Address, datagram: Uint8Array) => ArrivalCheck | undefined)
+    | null = null;
   readonly #scheduler: Scheduler;
   readonly #random: Random;
   readonly #observer: NetworkObserver;
@@ -339,7 +352,8 @@ export class SimNetwork {
     }
     if (this.#drawFault(quality.reorder, "delayed", link, sent))
       delayMs += this.#random() * MAX_REORDER_DELAY_MS;
-    this.#deliverAfter(delayMs, from, to, this.#maybeCorrupt(sent, quality, link));
+    const check = this.onDeparture?.(from, to.address, sent);
+    this.#deliverAfter(delayMs, from, to, this.#maybeCorrupt(sent, quality, link), check);
   }
 
   #maybeCorrupt(sent: Uint8Array, quality: LinkQuality, link: string): Uint8Array {
@@ -356,8 +370,17 @@ export class SimNetwork {
     return datagram;
   }
 
-  #deliverAfter(delayMs: number, from: Address, to: Receiver, datagram: Uint8Array): void {
+  #deliverAfter(
+    delayMs: number,
+    from: Address,
+    to: Receiver,
+    datagram: Uint8Array,
+    check?: ArrivalCheck,
+  ): void {
     this.#scheduler.at(this.#scheduler.nowMs + delayMs, () => {
+      const furtherMs = check?.() ?? 0;
+      if (furtherMs === Infinity) return;
+      if (furtherMs > 0) return this.#deliverAfter(furtherMs, from, to, datagram, check);
       // Look up the socket at the time of delivery, because a restarted process receives the
       // datagrams that were sent to the previous process at the same address.
       const receiver = this.#receivers.get(to.key);

@@ -8,6 +8,7 @@
 
 import type { BootstrapRecord, LogIndex, NodeId, Term } from "../base/types.ts";
 import type { Replica } from "../node/replica/replica.ts";
+import type { CheckCounts, SafetyProperty } from "../playground/safety.ts";
 import type { Core } from "../raft/core.ts";
 
 /** A log index and the chained checksum at that index, which together identify a log prefix. */
@@ -33,6 +34,8 @@ const EMPTY_LOG: LogPosition = { index: 0, checksum: 0 };
 export class SafetyChecker {
   /** The leader of each term that has had a leader. */
   readonly leaders = new Map<Term, NodeId>();
+  /** The number of checks of each property so far. Each check replaces the object. */
+  checks: CheckCounts = {};
   readonly #onViolation: (message: string) => void;
   readonly #lastStates = new WeakMap<Core, CheckedState>();
   /** The checksum of every entry that has been the last entry of some log, by index and term. */
@@ -73,22 +76,33 @@ export class SafetyChecker {
       return;
     this.#lastStates.set(core, { leaderTerm, last, commitIndex });
     if (leaderTerm > 0 && leaderTerm !== previous.leaderTerm) this.#checkNewLeader(id, term, log);
-    else if (leaderTerm > 0 && !containsEntry(log, previous.last))
-      this.#onViolation(
-        `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${previous.last.index}`,
-      );
+    else if (leaderTerm > 0) this.#checkAppendOnly(id, previous.last, log);
     // Skip Log Matching while log corruption hides terms, because the core then only guesses them.
     if (core.isLogStateKnown) this.#checkLogMatching(core.termAt(last.index), last);
     if (commitIndex > previous.commitIndex) this.#checkCommit(id, term, commitIndex, log);
   }
 
+  #count(property: SafetyProperty): void {
+    this.checks = { ...this.checks, [property]: (this.checks[property] ?? 0) + 1 };
+  }
+
+  #checkAppendOnly(id: NodeId, previousLast: LogPosition, log: Replica["log"]): void {
+    this.#count("Leader Append-Only");
+    if (!containsEntry(log, previousLast))
+      this.#onViolation(
+        `Leader Append-Only: leader ${id} overwrote or deleted its entry at index ${previousLast.index}`,
+      );
+  }
+
   #checkNewLeader(id: NodeId, term: Term, log: Replica["log"]): void {
+    this.#count("Election Safety");
     const other = this.leaders.get(term);
     this.leaders.set(term, id);
     if (other !== undefined)
       this.#onViolation(
         `Election Safety: nodes ${other} and ${id} were both elected leader in term ${term}`,
       );
+    this.#count("Leader Completeness");
     const lastCommit = this.#lastCommitByTerm.findLast((commit) => commit.term < term) ?? EMPTY_LOG;
     if (!containsEntry(log, lastCommit))
       this.#onViolation(
@@ -97,6 +111,7 @@ export class SafetyChecker {
   }
 
   #checkLogMatching(term: Term | undefined, { index, checksum }: LogPosition): void {
+    this.#count("Log Matching");
     const end = `index ${index} and term ${term}`;
     const known = this.#lastEntryChecksums.get(end);
     if (known === undefined) this.#lastEntryChecksums.set(end, checksum);
@@ -107,6 +122,7 @@ export class SafetyChecker {
   }
 
   #checkCommit(id: NodeId, term: Term, commitIndex: LogIndex, log: Replica["log"]): void {
+    this.#count("State Machine Safety");
     const lastCommit = this.#lastCommitByTerm.at(-1) ?? { ...EMPTY_LOG, term: 0 };
     const index = Math.min(commitIndex, lastCommit.index);
     const checksum = this.#committedChecksums.get(index);

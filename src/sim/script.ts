@@ -6,41 +6,51 @@
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import { captureState } from "../node/recorder/node-state.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
+import type { UserAction, Verdict } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
-import type {
-  EntryLabel,
-  NodeState,
-  Recording,
-  TracedMessage,
-  TraceEvent,
-} from "../trace/events.ts";
+import type { NodeState, TracedMessage, TraceEvent } from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
+import type { Moment } from "../trace/steps.ts";
+import { CLIENT_TIMEOUT_MS, performAction } from "./actions.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK } from "./network.ts";
-import {
-  isTraceEvent,
-  Simulation,
-  type SimulationEvent,
-  type SimulationResult,
-} from "./simulation.ts";
+import { RecordedRun } from "./recorded-run.ts";
+import type { Simulation } from "./simulation.ts";
 
 /** A script that leads a cluster through one case of the Raft paper. */
 export interface Scenario {
-  readonly title: string;
   /** One or two sentences that say what the scenario shows. */
   readonly description: string;
   /** The number of nodes. Their IDs start at 1. */
   readonly nodes: number;
   /** The heartbeat interval and the range of election timeouts. Defaults to those of `raft up`. */
   readonly timings?: RaftTimings;
+  /**
+   * The delay of every link. It is constant, so that messages arrive in the order of sending. A
+   * delay well above that of a disk sync separates the steps in time. Default: 0.5.
+   */
+  readonly linkDelayMs?: number;
+  /** True if the page shows the newest committed client entry as the value that a node stores. */
+  readonly showsValue?: boolean;
+  /** The task that the user gets after the script, if any. */
+  readonly challenge?: Challenge;
   /** Runs the script. All nodes have just been started, and have no data yet. */
   readonly run: (script: Script) => Promise<void>;
 }
 
-/** The outcome of a scenario. */
-export interface ScenarioRun {
-  readonly recording: Recording;
-  readonly result: SimulationResult;
+/** A task for the user of the playground. */
+export interface Challenge {
+  /** The task, in one or two sentences. */
+  readonly goal: string;
+  /** The hints, from a nudge to the full solution. */
+  readonly hints: readonly string[];
+  /** Returns each change of the verdict in a run, oldest first. */
+  readonly judge: (events: readonly TraceEvent[]) => readonly Verdict[];
+}
+
+/** A cluster that a script has stopped steering. */
+interface ScriptResult {
+  readonly recorded: RecordedRun;
   /** A description of each situation that the script expected but did not reach. */
   readonly failures: readonly string[];
 }
@@ -48,13 +58,7 @@ export interface ScenarioRun {
 /** Selects Raft messages by their contents, sender and receiver. */
 export type MessageFilter = (message: TracedMessage, from: NodeId, to: NodeId) => boolean;
 
-/** The delay of every link. It is constant, so that messages arrive in the order of sending. */
-const LINK_DELAY_MS = 0.5;
-/**
- * The time after which a client stops waiting. It is below the shortest election timeout, so that a
- * client never repeats its request to a later leader.
- */
-const CLIENT_TIMEOUT_MS = 200;
+const DEFAULT_LINK_DELAY_MS = 0.5;
 /** The simulated time for which `Script.until` waits. */
 const CONDITION_TIMEOUT_MS = 10_000;
 /** The "random" number from which a favored node computes its election timeout. */
@@ -62,49 +66,46 @@ const FAVORED_DRAW = 0.05;
 /** The smallest random number from which the other nodes compute their election timeouts. */
 const MIN_UNFAVORED_DRAW = 0.7;
 
-/** Ends a script that cannot continue. The reason is among the violations or the failures. */
+/** Ends a script, because the user takes over, or because of a violation or a failure. */
 class ScriptStopped extends Error {}
 
 /** The cluster of a running scenario, with the commands that steer it. */
 export class Script {
+  readonly #recorded: RecordedRun;
   readonly #simulation: Simulation;
   readonly #failures: string[] = [];
-  #events: TraceEvent[] = [];
-  #hiddenLabels: readonly EntryLabel[] = [];
-  /** The state after the last event of each node. */
-  readonly #lastStates = new Map<NodeId, NodeState>();
   #favored: readonly NodeId[] = [];
   #faults: { readonly matches: MessageFilter; readonly delayMs: number }[] = [];
   /** The acknowledged index of each entry by its text, or null if its client has given up. */
   readonly #outcomes = new Map<string, LogIndex | null>();
 
   /**
-   * Runs a scenario to its end, or to the first safety violation.
+   * Runs a scenario to its end, or to the first safety violation. If the caller lets the cluster
+   * run on afterward, all messages arrive and all timeouts are random, but crashed or partitioned
+   * nodes stay so.
    *
-   * @param command - The command line that repeats the run, for the recording.
    * @param seed - The seed for keys, disk latencies and the timeouts that the script leaves random.
    *   A scenario must reach its situations with every seed.
+   * @param endAt - The moment at which the user takes over from the script, if any.
    */
-  static async run(scenario: Scenario, command: string, seed = 1): Promise<ScenarioRun> {
+  static async run(scenario: Scenario, seed: number, endAt: Moment | null): Promise<ScriptResult> {
     const script = new Script(scenario, seed);
+    script.#recorded.nextActionAt = endAt;
     try {
       await scenario.run(script);
     } catch (error) {
       if (!(error instanceof ScriptStopped)) throw error;
     }
-    const { title, description } = scenario;
-    const [events, labels] = [script.#events, script.#hiddenLabels];
-    return {
-      recording: { title, description, command, events, labels },
-      result: script.#simulation.finish(true),
-      failures: script.#failures,
-    };
+    script.favor();
+    script.deliverAll();
+    return { recorded: script.#recorded, failures: script.#failures };
   }
 
-  private constructor({ nodes, timings = DEFAULT_TIMINGS }: Scenario, seed: number) {
-    const linkQuality = { ...HEALTHY_LINK, minDelayMs: LINK_DELAY_MS, maxDelayMs: LINK_DELAY_MS };
-    const plan = { seed, nodes, timings, linkQuality };
-    this.#simulation = new Simulation(plan, (event) => this.#handleEvent(event));
+  private constructor(scenario: Scenario, seed: number) {
+    const { nodes, timings = DEFAULT_TIMINGS, linkDelayMs = DEFAULT_LINK_DELAY_MS } = scenario;
+    const linkQuality = { ...HEALTHY_LINK, minDelayMs: linkDelayMs, maxDelayMs: linkDelayMs };
+    this.#recorded = new RecordedRun({ seed, nodes, timings, linkQuality });
+    this.#simulation = this.#recorded.simulation;
     this.#simulation.intercept(
       (...args) => this.#faults.find(({ matches }) => matches(...args))?.delayMs ?? 0,
     );
@@ -125,12 +126,18 @@ export class Script {
     return [...this.#simulation.cluster.machines.keys()];
   }
 
-  /** Hides everything that has happened so far. The recording begins with the current state. */
+  /** The events since `startRecording`, oldest first. */
+  get events(): readonly TraceEvent[] {
+    return this.#recorded.events;
+  }
+
+  /** Ends the hidden setup. The recording begins with the current state. Call this method once. */
   startRecording(): void {
-    this.#hiddenLabels = this.#events.flatMap((event) => ("entries" in event ? event.entries : []));
+    this.#recorded.startRecording();
     const timeMs = this.#simulation.cluster.nowMs;
     const unchanged = { type: "change", changes: [], entries: [], folded: 0, skipped: 0 } as const;
-    this.#events = this.ids.map((node) => ({ ...unchanged, node, timeMs, state: this.node(node) }));
+    for (const node of this.ids)
+      this.#recorded.record({ ...unchanged, node, timeMs, state: this.node(node) });
   }
 
   /**
@@ -143,7 +150,8 @@ export class Script {
    */
   note(title: string, headline: string, text: string): void {
     const timeMs = this.#simulation.cluster.nowMs;
-    this.#events.push({ type: "note", timeMs, title, headline, text });
+    this.#maybeStop();
+    this.#recorded.record({ type: "note", timeMs, title, headline, text });
   }
 
   /**
@@ -154,14 +162,20 @@ export class Script {
     this.#favored = ids;
   }
 
+  /** Performs any action that the user of the playground can. It does not wait for the effects. */
+  perform(action: UserAction): void {
+    this.#maybeStop();
+    performAction(this.#recorded, action);
+  }
+
   /** Kills a node. Its disk keeps its contents. */
   crash(id: NodeId): void {
-    this.#simulation.crash(this.#machine(id));
+    this.perform({ type: "crash", node: id });
   }
 
   /** Starts a node that has crashed. */
   restart(id: NodeId): void {
-    this.#simulation.start(this.#machine(id));
+    this.perform({ type: "restart", node: id });
   }
 
   /** Crashes and restarts all nodes, so that the cluster has no leader. */
@@ -172,12 +186,12 @@ export class Script {
 
   /** Partitions a node from all other nodes. */
   isolate(id: NodeId): void {
-    this.#simulation.setIsolated(this.#machine(id), true);
+    this.perform({ type: "isolate", node: id });
   }
 
-  /** Ends the partition of a node. */
+  /** Heals all links of a node. */
   reconnect(id: NodeId): void {
-    this.#simulation.setIsolated(this.#machine(id), false);
+    this.perform({ type: "reconnect", node: id });
   }
 
   /** Drops the matching messages until `deliverAll`, together with the rest of their datagrams. */
@@ -202,13 +216,15 @@ export class Script {
    * @param bytes - The size to which the entry is padded with spaces.
    */
   async send(id: NodeId, text: string, bytes = 0): Promise<void> {
+    this.#maybeStop();
     const simulation = this.#simulation;
     const { host } = this.#machine(id);
     const simClient = simulation.cluster.addClient({ timeoutMs: CLIENT_TIMEOUT_MS }, host);
     const { lastIndex } = this.node(id);
     void simClient
       .connect()
-      .then((client) => simulation.append(client, text, text.padEnd(bytes)))
+      .then((client) => simulation.append(client, text, { payload: text.padEnd(bytes), via: id }))
+      .then((index) => this.#outcomes.set(text, index))
       .then(() => simClient.kill());
     await this.until(`node ${id} appends "${text}"`, () => this.node(id).lastIndex > lastIndex);
   }
@@ -226,11 +242,10 @@ export class Script {
    * @param situation - The condition as a clause, for the report of a failure.
    */
   async until(situation: string, condition: () => boolean): Promise<void> {
-    const { cluster, violations } = this.#simulation;
-    const isDone = (): boolean => violations.length > 0 || condition();
-    await cluster.run(cluster.nowMs + CONDITION_TIMEOUT_MS, isDone);
-    this.check(situation, isDone());
-    if (violations.length > 0 || !condition()) throw new ScriptStopped();
+    await this.#recorded.advance(this.#simulation.cluster.nowMs + CONDITION_TIMEOUT_MS, condition);
+    this.#maybeStop();
+    this.check(situation, condition());
+    if (!condition()) throw new ScriptStopped();
   }
 
   /** Runs the cluster until node `id` is the leader, and checks that it leads `term`. */
@@ -253,13 +268,14 @@ export class Script {
 
   /** Runs the cluster until the leader's next heartbeat has reset the followers' timers. */
   async untilHeartbeat(): Promise<void> {
-    await this.wait(this.#simulation.cluster.plan.timings.heartbeatMs + 4 * LINK_DELAY_MS);
+    const { timings, linkQuality } = this.#simulation.cluster.plan;
+    await this.wait(timings.heartbeatMs + 4 * linkQuality.maxDelayMs);
   }
 
   /** Runs the cluster for `ms` milliseconds of simulated time. */
   async wait(ms: number): Promise<void> {
-    const { cluster } = this.#simulation;
-    await cluster.run(cluster.nowMs + ms);
+    await this.#recorded.advance(this.#simulation.cluster.nowMs + ms);
+    this.#maybeStop();
   }
 
   /**
@@ -304,7 +320,7 @@ export class Script {
     const { node, process } = this.#machine(id);
     if (node?.replica && process)
       return captureState(node.replica.core, process.clock.monotonicMs(), null);
-    const state = this.#lastStates.get(id);
+    const state = this.#recorded.lastStates.get(id);
     if (state === undefined) throw new Error(`node ${id} has not bootstrapped yet`);
     return state;
   }
@@ -315,13 +331,8 @@ export class Script {
     return machine;
   }
 
-  #handleEvent(event: SimulationEvent): void {
-    if (!isTraceEvent(event)) return;
-    if (event.type === "response") this.#outcomes.set(event.text, event.index);
-    if (!("entries" in event)) return void this.#events.push(event);
-    this.#lastStates.set(event.node, event.state);
-    // The padding of an entry is not part of its name.
-    const entries = event.entries.map((label) => ({ ...label, text: label.text.trimEnd() }));
-    this.#events.push({ ...event, entries });
+  /** Ends the script if the user takes over here, or if a safety property has been violated. */
+  #maybeStop(): void {
+    if (this.#recorded.mustStop) throw new ScriptStopped();
   }
 }

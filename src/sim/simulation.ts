@@ -3,15 +3,17 @@
  * network do as trace events, and checks the safety properties after every simulated event.
  */
 
-import type { LogIndex, NodeId } from "../base/types.ts";
+import type { Address } from "../base/hosts.ts";
+import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
+import type { CheckCounts } from "../playground/safety.ts";
 import { payloadsOf } from "../protocol/record.ts";
-import type { ObserverEvent, TracedMessage, TraceEvent } from "../trace/events.ts";
+import type { ObserverEvent, PartitionChange, TracedMessage, TraceEvent } from "../trace/events.ts";
 import { SimCluster, type ClusterPlan } from "./cluster.ts";
-import { DatagramContents } from "./datagram-contents.ts";
+import { type Contents, DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";
-import type { NetworkFault } from "./network.ts";
+import type { ArrivalCheck, NetworkFault } from "./network.ts";
 import { SafetyChecker } from "./safety-checker.ts";
 
 /** A trace event, or an event outside the Raft algorithm, which a `Recording` does not include. */
@@ -57,6 +59,26 @@ export interface SimulationResult {
   readonly finished: boolean;
 }
 
+/** The settings in which simulations differ. */
+export type SimulationPlan = Pick<ClusterPlan, "seed" | "nodes" | "timings" | "linkQuality">;
+
+/** A datagram on the link between two nodes. */
+export interface DatagramInFlight {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  /** The whole Raft messages in the datagram. */
+  readonly messages: readonly TracedMessage[];
+}
+
+/** Callbacks for the details of a simulation that are not events. */
+interface DetailObserver {
+  readonly onDeparture?: (datagram: DatagramInFlight) => void;
+  /** Called when a datagram leaves its link, even if the receiver does not get it. */
+  readonly onArrival?: (datagram: DatagramInFlight) => void;
+  /** Called after the safety checker has looked at a node. */
+  readonly onChecked?: (checks: CheckCounts) => void;
+}
+
 /** Matches the address of a node's machine, 10.0.0.ID, and captures the node ID. */
 const NODE_HOST = /^10\.0\.0\.(\d+)$/;
 
@@ -65,10 +87,16 @@ export class Simulation {
   readonly cluster: SimCluster;
   /** A description of each safety violation so far. */
   readonly violations: string[] = [];
+  /** The time by which all delays from `hold` have passed, apart from the delay of the link. */
+  heldUntilMs: MonotonicMs = 0;
+  readonly #details: DetailObserver;
   readonly #onEvent: (event: SimulationEvent) => void;
   readonly #checker = new SafetyChecker((message) => this.violations.push(message));
   readonly #contents = new DatagramContents();
   readonly #isolated = new Set<NodeId>();
+  #cuts: readonly (readonly [NodeId, NodeId])[] = [];
+  /** The delay in milliseconds that each held datagram has not yet begun. */
+  readonly #holds = new WeakMap<DatagramInFlight, number>();
   /** The term of the last heartbeat that the current partitions have blocked, by link. */
   readonly #blockedHeartbeatTerms = new Map<string, number>();
   /** The text of each acknowledged entry, by log index. */
@@ -77,9 +105,11 @@ export class Simulation {
 
   /** Creates the machines of a cluster, but does not start them. */
   constructor(
-    plan: Pick<ClusterPlan, "seed" | "nodes" | "timings" | "linkQuality">,
+    plan: SimulationPlan,
     onEvent: (event: SimulationEvent) => void,
+    details: DetailObserver = {},
   ) {
+    this.#details = details;
     this.#onEvent = onEvent;
     this.cluster = new SimCluster(
       { ...plan, ...FIXED_SETTINGS },
@@ -92,12 +122,15 @@ export class Simulation {
         },
         onStep: ({ id, node }) => {
           if (node?.replica) this.#checker.check(id, node.replica);
+          details.onChecked?.(this.#checker.checks);
         },
         onDatagramFault: (fault, link, datagram) => this.#handleFault(fault, link, datagram),
       },
     );
     this.cluster.network.recorder = (from, to, datagram, plaintext) =>
       this.#contents.record(from, to, datagram, plaintext);
+    this.cluster.network.onDeparture = (from, to, datagram) =>
+      this.#handleDeparture(from, to, datagram);
   }
 
   /** Starts the node on `machine`, unless it is running. */
@@ -114,30 +147,55 @@ export class Simulation {
     machine.kill();
   }
 
+  /** Pauses or resumes the process on `machine`. Does nothing if it has none, or is in that
+   *  state. */
+  setPaused({ id: node, process }: SimMachine, isPaused: boolean): void {
+    if (process === null || process.paused === isPaused) return;
+    const type = isPaused ? "down" : "up";
+    this.#onEvent({ type, timeMs: this.cluster.nowMs, node, cause: "paused" });
+    if (isPaused) process.pause();
+    else process.resume();
+  }
+
+  /** Makes the election timer of the node on `machine` expire, or reports that it is not
+   *  running. */
+  expireElectionTimer({ id, node, process }: SimMachine): void {
+    process?.deliver(() => {
+      if (node?.expireElectionTimer(process.clock.monotonicMs()) !== true)
+        this.#onEvent({ type: "ignored timeout", timeMs: this.cluster.nowMs, target: id });
+    });
+  }
+
   /** Returns whether `machine` is partitioned from the other nodes. */
   isIsolated(machine: SimMachine): boolean {
     return this.#isolated.has(machine.id);
   }
 
-  /** Partitions `machine` from the other nodes, or ends its partition. */
-  setIsolated(machine: SimMachine, isIsolated: boolean): void {
-    const { network, machines, nowMs } = this.cluster;
-    if (isIsolated) {
-      this.cluster.recordFault("partition", `node ${machine.id} is partitioned`);
-      this.#isolated.add(machine.id);
-    } else this.#isolated.delete(machine.id);
-    this.#blockedHeartbeatTerms.clear();
-    network.healAll();
-    const cuts: [NodeId, NodeId][] = [];
-    for (const from of machines.values()) {
-      for (const to of machines.values()) {
-        if (from === to || !(this.isIsolated(from) || this.isIsolated(to))) continue;
-        network.cut(from.host, to.host);
-        if (from.id < to.id) cuts.push([from.id, to.id]);
-      }
-    }
-    const change = { node: machine.id, isIsolated };
-    this.#onEvent({ type: "partition", timeMs: nowMs, cuts, change });
+  /**
+   * Partitions `machine` from the other nodes, or ends its partition. Its links to other
+   * partitioned nodes stay cut.
+   */
+  setIsolated({ id }: SimMachine, isIsolated: boolean): void {
+    if (isIsolated) this.#isolated.add(id);
+    else this.#isolated.delete(id);
+    const peers = [...this.cluster.machines.keys()].filter((peer) => !this.#isolated.has(peer));
+    this.#changeLinks(peers, { node: id, isIsolated });
+  }
+
+  /** Cuts or heals the links between `node` and each of `peers`, in both directions. */
+  setLinksCut(node: NodeId, peers: readonly NodeId[], isCut: boolean): void {
+    const change = { node, isIsolated: isCut };
+    this.#changeLinks(peers, peers.length === 1 ? { ...change, peer: peers[0]! } : change);
+  }
+
+  /** Delays a datagram that is in flight by `delayMs` more. Infinity drops it. */
+  hold(datagram: DatagramInFlight, delayMs: number): void {
+    this.#holds.set(datagram, (this.#holds.get(datagram) ?? 0) + delayMs);
+    const fault = delayMs === Infinity ? "lost" : "delayed";
+    if (fault === "delayed")
+      this.heldUntilMs = Math.max(this.heldUntilMs, this.cluster.nowMs) + delayMs;
+    this.cluster.recordFault(fault);
+    this.#reportFault(fault, datagram.from, datagram.to, datagram.messages);
   }
 
   /**
@@ -159,16 +217,23 @@ export class Simulation {
    * Appends one entry through `client`, and reports the request and its outcome. Resolves when the
    * client has an acknowledgment or has stopped waiting.
    *
-   * @param payload - The entry, if it differs from the `text` by which the events refer to it.
+   * @param options.payload - The entry, if it differs from the `text` by which events refer to it.
+   * @param options.via - The node that the client talks to, if the caller knows it.
+   * @returns The index of the entry, or null if the append was not acknowledged.
    */
-  async append(client: RaftClient, text: string, payload = text): Promise<void> {
+  async append(
+    client: RaftClient,
+    text: string,
+    { payload = text, ...route }: { readonly payload?: string; readonly via?: NodeId } = {},
+  ): Promise<LogIndex | null> {
     const { cluster } = this;
-    this.#onEvent({ type: "request", timeMs: cluster.nowMs, text });
+    this.#onEvent({ type: "request", timeMs: cluster.nowMs, text, ...route });
     try {
       const { index, term, persistedOn, tookMs } = await client.send(payload);
       this.#acknowledged.set(index, payload);
       const result = { term, persistedOn, tookMs };
-      this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index, result });
+      this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index, result, ...route });
+      return index;
     } catch (failure) {
       if (!(failure instanceof RaftError)) throw failure;
       const hasFailed = failure.code !== "OUTCOME_UNKNOWN";
@@ -181,8 +246,29 @@ export class Simulation {
         index: null,
         hasFailed,
         error,
+        ...route,
       });
+      return null;
     }
+  }
+
+  /**
+   * Reads the newest client entry from node `via`, with a linearizable read (§8). Reports the
+   * request and its outcome.
+   */
+  async read(client: RaftClient, via: NodeId): Promise<void> {
+    const { cluster } = this;
+    this.#onEvent({ type: "read request", timeMs: cluster.nowMs, via });
+    let text: string | null = null;
+    let hasFailed = false;
+    try {
+      for await (const { bytes } of client.log({ last: 1, node: via }))
+        text = new TextDecoder().decode(bytes).trimEnd();
+    } catch (failure) {
+      if (!(failure instanceof RaftError)) throw failure;
+      hasFailed = true;
+    }
+    this.#onEvent({ type: "read response", timeMs: cluster.nowMs, via, text, hasFailed });
   }
 
   /**
@@ -237,11 +323,64 @@ export class Simulation {
     return result;
   }
 
+  #changeLinks(peers: readonly NodeId[], change: PartitionChange): void {
+    const { network, machines, nowMs } = this.cluster;
+    const { node, isIsolated } = change;
+    if (isIsolated) this.cluster.recordFault("partition", `node ${node} is partitioned`);
+    const cuts: [NodeId, NodeId][] = [];
+    for (const { id: a, host: from } of machines.values()) {
+      for (const { id: b, host: to } of machines.values()) {
+        if (a === b) continue;
+        const isChanged = (a === node && peers.includes(b)) || (b === node && peers.includes(a));
+        const isCut = isChanged ? isIsolated : this.#isCut(a, b);
+        if (isCut) network.cut(from, to);
+        else network.heal(from, to);
+        if (isCut && a < b) cuts.push([a, b]);
+      }
+    }
+    this.#cuts = cuts;
+    this.#blockedHeartbeatTerms.clear();
+    this.#onEvent({ type: "partition", timeMs: nowMs, cuts, change });
+  }
+
+  #isCut(a: NodeId, b: NodeId): boolean {
+    return this.#cuts.some((cut) => cut.includes(a) && cut.includes(b));
+  }
+
+  /** Follows a datagram between two nodes, so that `hold` or a new partition can still stop it. */
+  #handleDeparture(source: Address, target: Address, bytes: Uint8Array): ArrivalCheck | undefined {
+    const [from, to] = [endpointAt(source.host), endpointAt(target.host)];
+    if (from === "client" || to === "client") return undefined;
+    const contents = this.#contents.describe(bytes);
+    const datagram = { from, to, messages: contents.filter((item) => typeof item !== "string") };
+    this.#details.onDeparture?.(datagram);
+    return () => {
+      const holdMs = this.#holds.get(datagram);
+      this.#holds.delete(datagram);
+      if (holdMs !== undefined) return holdMs;
+      this.#details.onArrival?.(datagram);
+      if (!this.#isCut(from, to)) return 0;
+      this.cluster.recordFault("partitioned");
+      this.#reportFault("partitioned", from, to, contents);
+      return Infinity;
+    };
+  }
+
   #handleFault(fault: NetworkFault, link: string, datagram: Uint8Array): void {
     if (!isMessageFault(fault)) return;
     const [from = "client", to = "client"] = link.split(">").map(endpointAt);
+    this.#reportFault(fault, from, to, this.#contents.describe(datagram));
+  }
+
+  #reportFault(
+    fault: MessageFault,
+    from: NodeId | "client",
+    to: NodeId | "client",
+    allContents: readonly Contents[],
+  ): void {
     const timeMs = this.cluster.nowMs;
-    for (const contents of this.#contents.describe(datagram)) {
+    const link = `${from}>${to}`;
+    for (const contents of allContents) {
       if (typeof contents === "string") {
         this.#onEvent({ type: "datagram", timeMs, fault, from, to, contents });
       } else if (from !== "client" && to !== "client") {

@@ -1,9 +1,10 @@
 /** Turns the messages of a step into arrows, and into lines in the notation of Figure 2. */
 
 import type { NodeId } from "../base/types.ts";
+import { formatEntryText } from "./entry-text.ts";
 import type { TracedMessage, TraceEvent } from "./events.ts";
 import { formatMessage } from "./format.ts";
-import type { Arrow } from "./steps.ts";
+import type { Arrow, ClientArrow } from "./steps.ts";
 
 /** The longest label that fits between two nodes. */
 const MAX_LABEL_LENGTH = 12;
@@ -13,7 +14,14 @@ export function arrowsOf(events: readonly TraceEvent[]): readonly Arrow[] {
   return drawnMessagesOf(events).map((event) => {
     const [from, to] = endsOf(event);
     const isPreVote = event.message.type === "preVote" || event.message.type === "preVoteReply";
-    return { from, to, label: formatLabel(event.message), phase: phaseOf(event), isPreVote };
+    return {
+      from,
+      to,
+      message: event.message,
+      label: formatLabel(event.message),
+      phase: phaseOf(event),
+      isPreVote,
+    };
   });
 }
 
@@ -22,6 +30,31 @@ export function detailsOf(events: readonly TraceEvent[]): readonly string[] {
   return drawnMessagesOf(events).map(
     (event) => `${endsOf(event).join(" -> ")}  ${formatMessage(event.message)}`,
   );
+}
+
+/** Returns the arrow for the request or response of a client, or null for any other event. */
+export function clientArrowOf([event]: readonly TraceEvent[]): ClientArrow | null {
+  const node = event !== undefined && "via" in event ? (event.via ?? null) : null;
+  const arrow = (phase: ClientArrow["phase"], text: string): ClientArrow => ({
+    node,
+    phase,
+    label: formatEntryText(text, MAX_LABEL_LENGTH),
+  });
+  switch (event?.type) {
+    case "request":
+      return arrow("request", event.text);
+    case "response":
+      if (event.index !== null) return arrow("response", "committed");
+      return arrow("failure", event.hasFailed === true ? "failed" : "unknown");
+    case "read request":
+      return arrow("request", "read?");
+    case "read response":
+      return event.hasFailed
+        ? arrow("failure", "failed")
+        : arrow("response", event.text ?? "empty");
+    default:
+      return null;
+  }
 }
 
 type MessageEvent = Extract<TraceEvent, { message: TracedMessage }>;

@@ -37,7 +37,7 @@ export interface Recording {
   readonly command: string | null;
   /**
    * The events. Those of one node are in the order in which they happened. The order of events from
-   * different nodes has no meaning.
+   * different nodes is the true one in a simulation, and otherwise has no meaning.
    */
   readonly events: readonly TraceEvent[];
   /** The labels of entries whose append is not among `events`. */
@@ -135,7 +135,12 @@ export interface NodeState {
   /** The nodes that have granted a candidate's vote or a pre-candidate's pre-vote so far. */
   readonly votes: readonly NodeId[];
   /** The last index that each follower has acknowledged. Empty unless the node is the leader. */
-  readonly matchIndexes: readonly { readonly id: NodeId; readonly matchIndex: LogIndex }[];
+  readonly matchIndexes: readonly {
+    readonly id: NodeId;
+    readonly matchIndex: LogIndex;
+    /** The next entry that the leader will send. Only the playground's recordings have it. */
+    readonly nextIndex?: LogIndex;
+  }[];
   /** The election timer (§5.2). Null on a leader and on a node that may not campaign. */
   readonly timer: {
     /** The random timeout that the node chose when it last reset the timer. */
@@ -159,10 +164,18 @@ export interface EntryLabel {
 }
 
 /**
- * The reason why a node is down. Only the simulator reports "crashed". `raft ui` reports "stopped"
- * or "killed" only if it has evidence for that.
+ * The reason why a node is down. Only the simulator reports "crashed" and "paused". `raft ui`
+ * reports "stopped" or "killed" only if it has evidence for that.
  */
-export type DownCause = "crashed" | "stopped" | "killed" | "unreachable";
+export type DownCause = "crashed" | "paused" | "stopped" | "killed" | "unreachable";
+
+/** The beginning or end of a node's partition. */
+export interface PartitionChange {
+  readonly node: NodeId;
+  /** The other end of the only link that changes. If it is missing, all links of `node` change. */
+  readonly peer?: NodeId;
+  readonly isIsolated: boolean;
+}
 
 /** An event that no node can record itself. The simulator or `raft ui` adds it. */
 export type ObserverEvent = Observation & { readonly timeMs: number };
@@ -175,8 +188,8 @@ type Observation =
       readonly node: NodeId;
       readonly cause: DownCause;
     }
-  /** A node that was unreachable responds again, and its process is still the same. */
-  | { readonly type: "up"; readonly node: NodeId }
+  /** A node that was unreachable or paused responds again, and its process is still the same. */
+  | { readonly type: "up"; readonly node: NodeId; readonly cause?: "paused" }
   /** The node's buffer has overflowed, so `count` of its events are missing at this point. */
   | { readonly type: "overflow"; readonly node: NodeId; readonly count: number }
   /**
@@ -186,8 +199,7 @@ type Observation =
   | {
       readonly type: "partition";
       readonly cuts: readonly (readonly [NodeId, NodeId])[];
-      /** The node whose partition from the other nodes begins or ends with this event. */
-      readonly change?: { readonly node: NodeId; readonly isIsolated: boolean };
+      readonly change?: PartitionChange;
     }
   /** The simulated network has dropped, duplicated or delayed a message. */
   | {
@@ -197,12 +209,13 @@ type Observation =
       readonly to: NodeId;
       readonly message: TracedMessage;
     }
-  /** A client has requested an append. */
-  | { readonly type: "request"; readonly text: string }
+  /** A client has requested an append. `via` is the node that it talks to, if that is known. */
+  | { readonly type: "request"; readonly text: string; readonly via?: NodeId }
   /** A client has learned the outcome of an append, or has stopped waiting. */
   | {
       readonly type: "response";
       readonly text: string;
+      readonly via?: NodeId;
       /** The index of the entry. Null if the append has failed or its outcome is unknown. */
       readonly index: LogIndex | null;
       /** True if the client knows that the entry will never be committed. */
@@ -217,6 +230,21 @@ type Observation =
       /** The first line of the client's error, if `index` is null. */
       readonly error?: string;
     }
+  /** A simulated client has asked node `via` for the newest client entry. */
+  | { readonly type: "read request"; readonly via: NodeId }
+  /** A read has ended. `text` is null if it has failed, or if the log has no client entry. */
+  | {
+      readonly type: "read response";
+      readonly via: NodeId;
+      readonly text: string | null;
+      readonly hasFailed: boolean;
+    }
+  /** The user of the playground acts, such as "crash node 1". The next event is the effect. */
+  | { readonly type: "action"; readonly text: string }
+  /** The user has tried to time out a node whose election timer is not running. */
+  | { readonly type: "ignored timeout"; readonly target: NodeId }
+  /** The simulation waits for the user. `isStable` is false if the nodes were still changing. */
+  | { readonly type: "idle"; readonly isStable: boolean }
   /** A scenario's explanation of the present state, and of the phase that begins here. */
   | {
       readonly type: "note";

@@ -16,6 +16,14 @@ export const MAX_GROUP_DURATION_MS = 100;
 const MAX_BROADCAST_DURATION_MS = 5;
 /** The number of events after a dropped message that are searched for the rest of its broadcast. */
 const FAULT_SEARCH_LIMIT = 64;
+const PHASE_EVENT_TYPES: ReadonlySet<TraceEvent["type"]> = new Set([
+  "down",
+  "up",
+  "partition",
+  "note",
+  "action",
+  "idle",
+]);
 
 type Send = Extract<NodeTraceEvent, { type: "send" }>;
 
@@ -67,7 +75,7 @@ export function* groupEvents(
 
 /** Checks whether an event changes the conditions under which the cluster runs. */
 export function beginsPhase({ type }: TraceEvent): boolean {
-  return type === "down" || type === "up" || type === "partition" || type === "note";
+  return PHASE_EVENT_TYPES.has(type);
 }
 
 function groupObserverEvents(

@@ -60,3 +60,17 @@ export function majorityIndexOf(state: NodeState): LogIndex {
   const indexes = state.voters.map((voter) => syncedIndexOf(state, voter));
   return indexes.sort((a, b) => b - a)[quorumOf(state) - 1] ?? 0;
 }
+
+/** Checks whether two states differ in anything that the page draws, except for the timer. */
+export function hasChanged(before: NodeState | null, after: NodeState): boolean {
+  return (
+    before === null ||
+    before.role !== after.role ||
+    before.term !== after.term ||
+    before.leader !== after.leader ||
+    before.votedFor !== after.votedFor ||
+    before.lastIndex !== after.lastIndex ||
+    before.durableIndex !== after.durableIndex ||
+    before.commitIndex !== after.commitIndex
+  );
+}

@@ -1,9 +1,10 @@
 /** Turns a recording into the steps of a replay. README.md explains the stages. */
 
 import type { Term } from "../base/types.ts";
-import type { EntryLabel, NodeState, ObserverEvent, Recording } from "./events.ts";
+import type { EntryLabel, ObserverEvent, Recording } from "./events.ts";
 import { beginsPhase, groupEvents, type NodeGroup, type ObserverGroup } from "./groups.ts";
-import { orderEvents } from "./order/causal-order.ts";
+import { hasChanged } from "./node-state.ts";
+import { linkOrderedEvents, orderEvents } from "./order/causal-order.ts";
 import { findPeriods } from "./periods.ts";
 import { SceneTracker } from "./scenes.ts";
 import { describeMissingMajority, describeSilence } from "./sentences/election.ts";
@@ -20,7 +21,9 @@ import type { Replay, Step } from "./steps.ts";
 export function buildReplay(recording: Recording): Replay {
   const labelOf = indexLabels(recording);
   const narrator = new Narrator(labelOf);
-  for (const group of groupEvents(orderEvents(recording.events))) {
+  const { events, command } = recording;
+  const isSimulation = command !== null;
+  for (const group of groupEvents(isSimulation ? linkOrderedEvents(events) : orderEvents(events))) {
     if (group.kind === "node") narrator.addNodeGroup(group);
     else narrator.addObserverGroup(group);
   }
@@ -71,14 +74,16 @@ class Narrator {
     let landmark = this.#landmarkOf(group);
     const isTimeout =
       topic === "pre-vote" || (topic === "candidacy" && first.before?.role !== "pre-candidate");
-    // The only voter does not wait for its timer.
-    if (type === "timer" && isTimeout && first.event.state.voters.length > 1) {
+    // The only voter does not wait for its timer, and neither does a node that the user times out.
+    const hasWaited = first.event.state.voters.length > 1 && !this.list.hasPendingAction;
+    if (type === "timer" && isTimeout && hasWaited) {
       const sentence = describeSilence(first, this.#context);
       this.list.add({ first, prelude: "silence", sentence, shown: [], landmark });
       landmark = null;
     }
     const before = this.#scenes.viewOf(node)?.state ?? null;
     for (const linked of events) this.#scenes.applyNodeEvent(linked);
+    this.list.advancePast(events.at(-1)!);
     if (type === "start" || hasChanged(before, events.at(-1)!.event.state)) this.list.forget(node);
     if (topic === null) return;
     if (topic === "victory") this.#missingMajority = null;
@@ -100,7 +105,9 @@ class Narrator {
     const { event } = first;
     const shown = group.events.map((linked) => linked.event);
     for (const observed of shown) this.#scenes.applyObserverEvent(observed);
-    if (shown.every(isHarmless)) return;
+    this.list.advancePast(group.events.at(-1)!);
+    if (event.type === "action") return this.list.beginAction();
+    if (shown.every(isHarmless) && !this.list.hasPendingAction) return;
     if (event.type === "note") this.list.note = { title: event.title, text: event.text };
     else if (beginsPhase(event)) this.list.forget();
     if (event.type === "down" || event.type === "partition") this.#electionTerm = 0;
@@ -134,18 +141,4 @@ class Narrator {
 function isHarmless(event: ObserverEvent): boolean {
   if (event.type !== "fault" || !event.message.type.startsWith("heartbeat")) return false;
   return event.fault === "delayed" || event.fault === "duplicated";
-}
-
-/** Checks whether two states differ in anything that the page draws, except for the timer. */
-function hasChanged(before: NodeState | null, after: NodeState): boolean {
-  return (
-    before === null ||
-    before.role !== after.role ||
-    before.term !== after.term ||
-    before.leader !== after.leader ||
-    before.votedFor !== after.votedFor ||
-    before.lastIndex !== after.lastIndex ||
-    before.durableIndex !== after.durableIndex ||
-    before.commitIndex !== after.commitIndex
-  );
 }

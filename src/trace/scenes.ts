@@ -165,7 +165,7 @@ export class SceneTracker {
 
 /** Checks whether a node's process may still be running. */
 function isRunning({ down }: NodeView): boolean {
-  return down === null || down === "unreachable";
+  return down === null || down === "unreachable" || down === "paused";
 }
 
 /** Returns the last entry of `term` that a node has synced, or 0 if there is none. */

@@ -1,12 +1,12 @@
 /** Collects the steps of a replay, and keeps them few by merging and omitting repetitions. */
 
 import type { NodeId } from "../base/types.ts";
-import { arrowsOf, detailsOf } from "./arrows.ts";
+import { arrowsOf, clientArrowOf, detailsOf } from "./arrows.ts";
 import type { TraceEvent } from "./events.ts";
 import { type LinkedEvent, laneOf } from "./order/lanes.ts";
 import type { SceneTracker } from "./scenes.ts";
 import { formatSubject, type Sentence } from "./sentences/phrases.ts";
-import type { ComparedEntry, Step } from "./steps.ts";
+import type { ComparedEntry, Moment, Step } from "./steps.ts";
 import { changeOf } from "./topics.ts";
 
 /** The longest time between the actions of several nodes that share a step. */
@@ -34,9 +34,31 @@ export class StepList {
   #shared: { readonly predicate: string; readonly actors: NodeId[] } | null = null;
   /** For each node, the sentences that `addUnlessRepeated` has already used. */
   readonly #used = new Map<NodeId, Set<string>>();
+  /** The moment by which all events that the scene includes have happened. */
+  #moment: Moment = { events: 0, timeMs: 0 };
+  #actionCount = 0;
 
   constructor(scenes: SceneTracker) {
     this.#scenes = scenes;
+  }
+
+  /** Whether the user has acted since the last step, so that the next step shows that action. */
+  get hasPendingAction(): boolean {
+    return this.#actionCount > (this.steps.at(-1)?.actionCount ?? 0);
+  }
+
+  /** Notes an action of the user. It gets a step of its own, and the scenario's note ends. */
+  beginAction(): void {
+    this.#actionCount += 1;
+    this.#shared = null;
+    this.note = null;
+    this.forget();
+  }
+
+  /** Moves the moment of new steps past an event that has been applied to the scene. */
+  advancePast({ position, timeMs }: LinkedEvent): void {
+    if (position >= this.#moment.events)
+      this.#moment = { events: position + 1, timeMs: Math.floor(timeMs) };
   }
 
   /** Adds a step with the current scene, or extends the last step if it says the same. */
@@ -55,6 +77,7 @@ export class StepList {
         shared.actors.push(actor);
         this.steps[this.steps.length - 1] = {
           ...last,
+          moment: this.#moment,
           actor: null,
           sentence: `${formatSubject(shared.actors)} ${sentence.many}`,
           details: [...last.details, ...details],
@@ -68,17 +91,23 @@ export class StepList {
     this.#shared = isComplete ? null : { predicate: sentence.many, actors: [actor!] };
     // In a scenario, deleted entries stay visible to the end, because the last notes discuss them.
     if (this.note === null) this.#scenes.beginStep();
+    const isSilence = prelude === "silence";
+    const scene = this.#scenes.takeScene(timeMs, arrows, isSilence ? actor : null);
     this.steps.push({
       // Positions change when old events are dropped, and corrected times when events are added.
       id: `${lane ?? "observer"}/${first.event.timeMs}/${first.ordinal}${prelude ? `/${prelude}` : ""}`,
       timeMs,
+      // A silence lasts until just before the timer expires, so that an action can still prevent
+      // that.
+      moment: isSilence ? { ...this.#moment, timeMs: Math.ceil(timeMs) - 1 } : this.#moment,
+      actionCount: this.#actionCount,
       actor,
       sentence: isComplete ? sentence : `Node ${actor} ${sentence.one}`,
       details,
-      landmark,
+      landmark: this.hasPendingAction ? "action" : landmark,
       note: this.note,
       compared,
-      scene: this.#scenes.takeScene(timeMs, arrows, prelude === "silence" ? actor : null),
+      scene: { ...scene, client: clientArrowOf(shown) },
     });
   }
 

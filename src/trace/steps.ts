@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { TermRun } from "../raft/types.ts";
-import type { DownCause, EntryLabel, NodeState } from "./events.ts";
+import type { DownCause, EntryLabel, NodeState, TracedMessage } from "./events.ts";
 
 /** A recording whose events are ordered by cause and grouped into steps. */
 export interface Replay {
@@ -19,6 +19,10 @@ export interface Step {
   readonly id: string;
   /** The time on the recording's clock, in milliseconds. It never decreases from step to step. */
   readonly timeMs: number;
+  /** The first moment of a simulation by which this step and all earlier ones have happened. */
+  readonly moment: Moment;
+  /** The number of the user's actions up to and including this step. */
+  readonly actionCount: number;
   /** The node that acts in this step. Null for several nodes, a client, the network or a note. */
   readonly actor: NodeId | null;
   /** What happened and why, as one sentence that ends with the section of the paper, if any. */
@@ -26,12 +30,23 @@ export interface Step {
   /** The messages of this step in the notation of Figure 2, as `--trace` prints them. */
   readonly details: readonly string[];
   /** The reason why the timeline can jump to this step, or null if it is an ordinary step. */
-  readonly landmark: "election" | "fault" | "note" | null;
+  readonly landmark: "election" | "fault" | "note" | "action" | null;
   /** The scenario's explanation of the current phase. Null if there is none. */
   readonly note: { readonly title: string; readonly text: string } | null;
   /** The last entries of the candidate and its voters, if the step compares their logs (§5.4.1). */
   readonly compared: readonly ComparedEntry[];
   readonly scene: Scene;
+}
+
+/**
+ * The first point of a simulation at which both numbers have been reached. Time alone cannot tell
+ * simultaneous events apart, and events alone cannot name a point within a silence.
+ */
+export interface Moment {
+  /** The number of recorded events. */
+  readonly events: number;
+  /** The simulated time, in whole milliseconds. */
+  readonly timeMs: number;
 }
 
 /** The last entry in the log of a candidate or a voter. */
@@ -48,6 +63,17 @@ export interface Scene {
   readonly arrows: readonly Arrow[];
   /** The pairs of nodes that are known to be unable to communicate. */
   readonly cuts: readonly (readonly [NodeId, NodeId])[];
+  /** The request or response of a client in this step, if any. */
+  readonly client?: ClientArrow | null;
+}
+
+/** A message between a client and the cluster. */
+export interface ClientArrow {
+  /** The node that the client talks to, or null if that is not known. */
+  readonly node: NodeId | null;
+  /** At most 12 characters, such as the text of the entry, "read?" or "committed". */
+  readonly label: string;
+  readonly phase: "request" | "response" | "failure";
 }
 
 /** One node as the page draws it, in the live view or at one step of a replay. */
@@ -81,6 +107,7 @@ export interface Arrow {
   readonly to: NodeId;
   /** At most 12 characters, such as "vote?", "yes" or "entry 3". */
   readonly label: string;
+  readonly message: TracedMessage;
   /** Whether the message is in flight, has arrived, or was dropped by the network. */
   readonly phase: "sent" | "received" | "dropped";
   /** True for a pre-vote and its reply, which bind no node and must not look like a vote. */

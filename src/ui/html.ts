@@ -1,22 +1,24 @@
 /** Assembles the page as one HTML document that refers to no other file. */
 
 import { createHash } from "node:crypto";
-import type { Recording } from "../trace/events.ts";
-import { PAGE_SIGNATURE, RECORDING_ELEMENT_ID } from "./portable/api.ts";
+import type { Run } from "../playground/run.ts";
+import { PAGE_SIGNATURE, RUN_ELEMENT_ID, WORKER_ELEMENT_ID } from "./portable/api.ts";
 import type { Bundle } from "./bundle.ts";
 import { bundle } from "./bundle.ts" with { type: "macro" };
 
 const SCRIPT = bundle("page/main.tsx");
 const STYLE = bundle("page/style.css");
+const WORKER = bundle("worker/main.ts");
 
 /**
  * The Content-Security-Policy of the page. It permits only the page's own script and style sheet,
- * and requests to the page's own server.
+ * workers that this script creates, and requests to the page's own server.
  */
 export const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
   `script-src '${hashOf(SCRIPT.code)}'`,
   `style-src '${hashOf(STYLE.code)}'`,
+  "worker-src blob:",
   "img-src data:",
   "connect-src 'self'",
   "base-uri 'none'",
@@ -26,11 +28,9 @@ export const CONTENT_SECURITY_POLICY = [
 /**
  * Returns the HTML of the page.
  *
- * @param recording - The simulation to replay, or null for the page of a running cluster.
+ * @param run - The run with which the playground starts, or null for the page of a running cluster.
  */
-export function renderPage(recording: Recording | null): string {
-  // With "<" escaped, no entry in the recording can end the script element.
-  const json = JSON.stringify(recording).replaceAll("<", "\\u003c");
+export function renderPage(run: Run | null): string {
   return [
     "<!doctype html>",
     '<html lang="en">',
@@ -45,9 +45,7 @@ export function renderPage(recording: Recording | null): string {
     "<body>",
     "<noscript>This page needs JavaScript.</noscript>",
     '<div id="app"></div>',
-    ...(recording === null
-      ? []
-      : [`<script type="application/json" id="${RECORDING_ELEMENT_ID}">${json}</script>`]),
+    ...(run === null ? [] : playgroundElements(run)),
     ...licenseComments(SCRIPT),
     `<script type="module">${SCRIPT.code}</script>`,
     "</body>",
@@ -55,6 +53,20 @@ export function renderPage(recording: Recording | null): string {
     PAGE_SIGNATURE,
     "",
   ].join("\n");
+}
+
+function playgroundElements(run: Run): string[] {
+  return [
+    jsonElement(RUN_ELEMENT_ID, run),
+    ...licenseComments(WORKER),
+    jsonElement(WORKER_ELEMENT_ID, WORKER.code),
+  ];
+}
+
+function jsonElement(id: string, value: unknown): string {
+  // With "<" escaped, no text in the value can end the element.
+  const json = JSON.stringify(value).replaceAll("<", "\\u003c");
+  return `<script type="application/json" id="${id}">${json}</script>`;
 }
 
 function licenseComments({ licenses }: Bundle): string[] {

@@ -10,7 +10,7 @@ import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isSameSecret } from "../os/secrets.ts";
 import { bearerToken } from "../service/access.ts";
 import { listen } from "../service/listen.ts";
-import type { Recording } from "../trace/events.ts";
+import type { Run } from "../playground/run.ts";
 import { parseAction } from "./actions.ts";
 import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
@@ -47,8 +47,8 @@ export interface LiveSource {
   perform(action: Action, generation: number | null): Promise<ActionResult>;
 }
 
-/** What the page shows: a running cluster, or the recording of a simulation. */
-export type PageContent = { readonly live: LiveSource } | { readonly recording: Recording };
+/** What the page shows: a running cluster, or the playground with its first run. */
+export type PageContent = { readonly live: LiveSource } | { readonly run: Run };
 
 /** The user's choices about where the page can be reached. */
 export interface PageAddress {
@@ -142,8 +142,8 @@ function createRouter(
     c.text("Not found. The page is at /, so a reverse proxy must remove its path prefix.", 404),
   );
   router.onError((error, c) => c.text(`Internal error: ${error.message}`, 500));
-  if ("recording" in content) {
-    const page = renderPage(content.recording);
+  if ("run" in content) {
+    const page = renderPage(content.run);
     return router.get("/", (c) =>
       isToken(c.req.query("token")) ? c.html(page) : c.text(TOKEN_REQUIRED, 401),
     );

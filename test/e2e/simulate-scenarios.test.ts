@@ -5,20 +5,23 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { SCENARIO_NAMES } from "../../src/sim/scenarios/names.ts";
-import type { Recording, TraceEvent } from "../../src/trace/events.ts";
+import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
+import type { Run } from "../../src/playground/run.ts";
+import { simulate as simulateRun } from "../../src/sim/simulate.ts";
+import type { TraceEvent } from "../../src/trace/events.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { Player } from "../support/playground.ts";
 
 const argsOf = (commandLine: string) => ["simulate", ...commandLine.split(" ")];
 // Figure 7 takes several seconds of CPU time, which a busy machine multiplies.
 const simulate = (commandLine: string) =>
   createFixture().mustRun(argsOf(commandLine), { timeoutMs: 120_000 });
 
-/** Extracts the recording from the HTML of a page. */
-function recordingIn(html: string): Recording {
+/** Extracts the first run from the HTML of a page. */
+function runIn(html: string): Run {
   const [, json = ""] =
-    /<script type="application\/json" id="recording">(.*?)<\/script>/.exec(html) ?? [];
-  return JSON.parse(json) as Recording;
+    /<script type="application\/json" id="first-run">(.*?)<\/script>/.exec(html) ?? [];
+  return JSON.parse(json) as Run;
 }
 
 describe("raft simulate --scenario", () => {
@@ -85,8 +88,41 @@ describe("raft simulate --scenario", () => {
   });
 });
 
+describe("raft simulate --replay", () => {
+  async function crashLeader(): Promise<Player> {
+    const player = await Player.open("sandbox-3");
+    await player.act({ type: "send", node: 1, text: "it's 5/7 & up" });
+    return player.goToEnd().act({ type: "crash", node: 1 });
+  }
+
+  it("prints the actions of a link, the numbered steps of the page, and the logs", async () => {
+    const { link, position } = await crashLeader();
+    const output = await simulate(`--replay file:///home/ana/raft.html${link}`);
+    expect(output).toContain(`== Action 1: send "it's 5/7 & up" to node 1 ==`);
+    expect(output).toMatch(
+      new RegExp(`== Action 2: crash node 1 ==\n +${position + 1} +[\\d.]+  Leader 1 crashes`),
+    );
+    expect(output).toMatch(/^ +crashed +(leader +follower|follower +leader)$/m);
+    expect(output).toContain("No safety property was violated.");
+  });
+
+  it("rejects a link that has lost its last action", async () => {
+    const { link } = await crashLeader();
+    const result = await createFixture().run(argsOf(`--replay ${link.replace(/\/[^/]*$/, "")}`));
+    expect(result).toMatchObject({ code: 2, stdout: "" });
+    expect(result.stderr).toMatch(/cannot replay the link[^]*incomplete/);
+  });
+});
+
 describe("raft simulate --html", () => {
-  it("writes the events of --trace --json, with a command that repeats the run", async () => {
+  it("starts with the first lesson, and prints no run, if no option describes one", async () => {
+    const fixture = createFixture();
+    const path = join(fixture.directory, "run.html");
+    expect(await fixture.mustRun(["simulate", "--html", path])).toBe("");
+    expect(runIn(readFileSync(path, "utf8")).scenario).toBe(SCENARIO_NAMES[0]);
+  });
+
+  it("writes a run with the events of --trace --json, with a command that repeats the run", async () => {
     const fixture = createFixture();
     const path = join(fixture.directory, "run.html");
     const { stdout, stderr } = await fixture.run([
@@ -94,8 +130,8 @@ describe("raft simulate --html", () => {
       path,
     ]);
     expect(stdout).toContain("No safety property was violated.");
-    expect(stderr).toContain(`Wrote the replay to ${path}`);
-    const { events, command } = recordingIn(readFileSync(path, "utf8"));
+    expect(stderr).toContain(`Wrote the playground to ${path}`);
+    const { events, command } = (await simulateRun(runIn(readFileSync(path, "utf8")))).recording;
     expect(events.map(({ type }) => type)).toEqual(
       expect.arrayContaining([
         "start",
@@ -110,7 +146,8 @@ describe("raft simulate --html", () => {
     const repeated = JSON.parse(
       await simulate(`${command?.replace("raft simulate ", "")} --trace --json`),
     ) as { traceEvents: TraceEvent[]; trace: string[]; safe: boolean };
-    expect(repeated.traceEvents).toEqual(events);
+    // Only the playground adds nextIndex.
+    expect(events).toMatchObject(repeated.traceEvents);
     expect(repeated.trace).toContain("0.000  node 1 starts");
     expect(repeated.safe).toBe(true);
   });
@@ -134,7 +171,7 @@ describe("raft simulate --html", () => {
     writeFileSync(path, "notes");
     const result = await fixture.run(args);
     expect(result).toMatchObject({ code: 2, stdout: "" });
-    expect(result.stderr).toMatch(/is not a replay that raft wrote\n.*another name/);
+    expect(result.stderr).toMatch(/is not a page that raft wrote\n.*another name/);
     expect(readFileSync(path, "utf8")).toBe("notes");
   });
 
@@ -158,7 +195,7 @@ describe("raft simulate --ui", () => {
     const running = createFixture().start(argsOf("--scenario election --ui --no-open --port 0"));
     const [url] = await running.waitForLine(/^http:\/\/127\.0\.0\.1:\S+$/);
     const html = await (await fetch(url)).text();
-    expect(recordingIn(html).command).toBe("raft simulate --scenario election");
+    expect(runIn(html).scenario).toBe("election");
     expect(await running.stop("SIGINT")).toBe(130);
     expect(running.stderrLines.join("\n")).not.toContain("No browser was opened");
   });
@@ -172,6 +209,9 @@ describe("the usage errors of raft simulate", () => {
       "--scenario election --nodes 5 --crash 1",
       "cannot use --scenario together with --nodes or --crash",
     ],
+    ["--replay hello", "does not contain a run of the playground"],
+    ["--replay 0.9.0/election", "The link is from raft 0.9.0"],
+    ["--replay x --seed 2", "cannot use --replay together with --seed"],
     ["--ui --json", "cannot use --ui together with --json"],
     ["--port 8080", "option --port requires --ui"],
     ["--no-open", "option --no-open requires --ui"],

@@ -2,16 +2,17 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import { SCENARIO_NAMES, type ScenarioName } from "../../src/sim/scenarios/names.ts";
-import { runScenario } from "../../src/sim/scenarios/run.ts";
-import { type ScenarioRun, Script } from "../../src/sim/script.ts";
+import { SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
+import { Script } from "../../src/sim/script.ts";
+import type { DetailedOutcome } from "../../src/sim/simulate.ts";
 import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/trace/events.ts";
 import { termAt } from "../../src/trace/node-state.ts";
+import { runScenario } from "../support/playground.ts";
 
-const runs = new Map<ScenarioName, Promise<ScenarioRun>>();
+const runs = new Map<ScenarioName, Promise<DetailedOutcome>>();
 
 /** Runs a scenario once, as `raft simulate` does. */
-function runOnce(name: ScenarioName): Promise<ScenarioRun> {
+function runOnce(name: ScenarioName): Promise<DetailedOutcome> {
   if (!runs.has(name)) runs.set(name, runScenario(name));
   return runs.get(name)!;
 }
@@ -176,7 +177,7 @@ describe("Script", () => {
       await script.untilLeader(1, 3);
       script.check("the script has continued", false);
     };
-    const { failures } = await Script.run({ title: "", description: "", nodes: 1, run }, "");
+    const { failures } = await Script.run({ description: "", nodes: 1, run }, 1, null);
     expect(failures).toEqual(["node 1 leads term 2", "node 1 is elected"]);
   });
 });

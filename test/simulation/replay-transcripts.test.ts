@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { runScenario } from "../../src/sim/scenarios/run.ts";
+import { runScenario } from "../support/playground.ts";
 import { buildReplay } from "../../src/trace/replay.ts";
 import { formatTranscript, recordAdministration } from "../support/trace/simulated-recordings.ts";
 

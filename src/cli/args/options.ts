@@ -24,7 +24,8 @@ import {
 } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
-import { SCENARIO_NAMES } from "../../sim/scenarios/names.ts";
+import { SCENARIO_NAMES } from "../../playground/lessons.ts";
+import { RUN_LIMITS } from "../../playground/run.ts";
 
 /** An option, declared as a citty argument. Values remain text until a command reads them. */
 export type FlagDefinition = ArgDef & {
@@ -66,16 +67,8 @@ export const OFF = "off";
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;
 
-/** The defaults and limits of `raft simulate`. */
-export const SIMULATE = {
-  maxSeed: 0xffff_ffff,
-  defaultNodes: 3,
-  maxNodes: 9,
-  defaultEntries: 10,
-  maxEntries: 100_000,
-  /** The maximum number of crashes, and also the maximum number of partitions. */
-  maxFaults: 1_000,
-} as const;
+/** The defaults of `raft simulate`. */
+export const SIMULATE = { defaultNodes: 3, defaultEntries: 10 } as const;
 
 /** The defaults and limits of `raft bench`. */
 export const BENCH = {
@@ -329,15 +322,20 @@ export const FLAGS = {
     ...valueFlag("NAME", "Run one of the scenarios above instead of random faults", "none"),
     valueChoices: SCENARIO_NAMES,
   },
+  replay: valueFlag(
+    "LINK",
+    "Repeat the run in a link from the playground; put the link in quotes",
+    "none",
+  ),
   seed: valueFlag(
     "N",
-    `Random seed, from 0 to ${SIMULATE.maxSeed}; the same seed and options repeat a run exactly`,
+    `Random seed, from 0 to ${RUN_LIMITS.seed}; the same seed and options repeat a run exactly`,
     "derived from the current time",
   ),
-  nodes: valueFlag("N", `Number of nodes, from 1 to ${SIMULATE.maxNodes}`, SIMULATE.defaultNodes),
+  nodes: valueFlag("N", `Number of nodes, from 1 to ${RUN_LIMITS.nodes}`, SIMULATE.defaultNodes),
   entries: valueFlag(
     "N",
-    `Number of entries to append, at most ${SIMULATE.maxEntries}`,
+    `Number of entries to append, at most ${RUN_LIMITS.entries}`,
     SIMULATE.defaultEntries,
   ),
   loss: valueFlag("RATE", "Fraction of datagrams to drop, such as 10% or 0.1", 0),
@@ -349,16 +347,16 @@ export const FLAGS = {
   ),
   crash: valueFlag(
     "N",
-    `Number of times to crash and restart a node (the leader first), at most ${SIMULATE.maxFaults}`,
+    `Number of times to crash and restart a node (the leader first), at most ${RUN_LIMITS.faults}`,
     0,
   ),
   partition: valueFlag(
     "N",
-    `Number of times to disconnect a node from the others temporarily, at most ${SIMULATE.maxFaults}`,
+    `Number of times to disconnect a node from the others temporarily, at most ${RUN_LIMITS.faults}`,
     0,
   ),
   trace: booleanFlag("Print every message when it is delivered or dropped"),
-  html: valueFlag("FILE", "Write a replay of the run to one HTML file that works offline", "none"),
+  html: valueFlag("FILE", "Write the playground to one HTML file that works offline", "none"),
   // Options of `raft bench`.
   outstanding: valueFlag(
     "N",

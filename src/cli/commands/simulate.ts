@@ -1,22 +1,23 @@
 /**
- * `raft simulate` runs a cluster on simulated time inside this process, with random faults or as a
- * named scenario. It prints what happens, and can show a replay in the browser.
+ * `raft simulate` runs a cluster on simulated time inside this process, with random faults, as a
+ * named scenario, or from a link. It prints what happens, and can open the run in the playground.
  */
 
 import { formatList } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
-import { MAX_RECORDED_EVENTS, RecordingBuilder } from "../../sim/recording.ts";
 import {
+  DEFAULT_SEED,
+  LESSONS,
   SCENARIO_NAMES,
-  SCENARIO_SUMMARIES,
   type ScenarioName,
-} from "../../sim/scenarios/names.ts";
-import { runScenario } from "../../sim/scenarios/run.ts";
+} from "../../playground/lessons.ts";
+import { findMismatch, type Link, parseLink } from "../../playground/link.ts";
+import { InvalidRun, type Run, RUN_LIMITS } from "../../playground/run.ts";
+import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
+import { type DetailedOutcome, simulate } from "../../sim/simulate.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
-import type { Recording } from "../../trace/events.ts";
 import { PAGE_SIGNATURE } from "../../ui/portable/api.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SIMULATE } from "../args/options.ts";
@@ -25,7 +26,7 @@ import { parseFraction, parseOrigin } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { UsageError } from "../exit-codes.ts";
 import { checkOutputFile, hasOtherContents, writeOutputFile } from "../host/user-file.ts";
-import { formatScenario } from "../output/scenario-text.ts";
+import { formatChallenge, formatScenario, formatSteps } from "../output/scenario-text.ts";
 import { SimulationLines } from "../output/simulation-lines.ts";
 import type { PageOptions } from "../ui/serve-page.ts";
 
@@ -41,17 +42,19 @@ const RANDOM_RUN_FLAGS = [
   "partition",
 ] as const;
 
+const REPLAY_FAILURE = "cannot replay the link";
+
 /** The user's choices about the output. */
 interface OutputOptions {
   readonly json: boolean;
   readonly trace: boolean;
-  /** True if the run's events are needed for a page. */
-  readonly needsRecording: boolean;
+  /** True if the playground will show the run too. */
+  readonly hasPage: boolean;
 }
 
 /** A run whose output has been printed. */
 interface CompletedRun {
-  readonly recording: Recording;
+  readonly run: Run;
   readonly exitCode: 0 | 1 | 130;
 }
 
@@ -68,11 +71,11 @@ export const simulateCommand: RaftCommand = {
     },
   },
   args: {
-    ...pickFlags("scenario", ...RANDOM_RUN_FLAGS, "trace", "html"),
-    ui: customFlag("ui", "After the run, serve its replay and open it in a browser, until Ctrl-C"),
+    ...pickFlags("scenario", "replay", ...RANDOM_RUN_FLAGS, "trace", "html"),
+    ui: customFlag("ui", "Serve the playground and open it in a browser, until Ctrl-C"),
     port: customFlag(
       "port",
-      "With --ui, the TCP port on which to serve the replay",
+      "With --ui, the TCP port on which to serve the playground",
       "a free port, which changes with every start",
     ),
     "proxy-origin": customFlag(
@@ -101,12 +104,17 @@ export const simulateCommand: RaftCommand = {
         "Only with --trace: the events from which the lines and the replay are made. Their fields may change between releases",
       ],
       [
-        "scenario, failures",
-        "Only with --scenario, in place of the fields from seed to reorder: its name, and the situations that it expected but did not reach",
+        "scenario, actions, failures",
+        "Only with --scenario or --replay, in place of the fields from nodes to reorder: the scenario's name (or those fields as an object), the user's actions, and the situations that the scenario expected but did not reach",
+      ],
+      [
+        "challenge",
+        "Only with --scenario or --replay: solved, failed or open, or null if the scenario is no challenge",
       ],
     ],
   },
   examples: [
+    ["simulate --ui", "Open the playground: lessons, challenges and a cluster to break"],
     ["simulate", "Bootstrap three nodes, elect a leader and append ten entries"],
     ["simulate --trace --entries 1", "Show the Raft messages for one election and one entry"],
     ["simulate --crash 2 --partition 2 --loss 10%", "Watch the cluster recover from faults"],
@@ -114,13 +122,17 @@ export const simulateCommand: RaftCommand = {
     ["simulate --scenario figure-8", "Print the logs in each phase of Figure 8 of the Raft paper"],
     ["simulate --scenario election --ui", "Step through an election in the browser"],
     ["simulate --seed 7 --crash 1 --ui", "Step through a run in which the leader crashes"],
-    ["simulate --scenario figure-7 --html repair.html", "Write a replay to hand out"],
+    ["simulate --scenario figure-7 --html repair.html", "Write the playground to hand out"],
+    ['simulate --replay "LINK"', "Repeat the run that a student has handed in"],
   ],
-  list: { title: "Scenarios (--scenario NAME)", items: Object.entries(SCENARIO_SUMMARIES) },
+  list: {
+    title: "Scenarios (--scenario NAME)",
+    items: SCENARIO_NAMES.map((name) => [name, LESSONS[name].summary]),
+  },
   notes: [
     "The simulation runs the real node and client code in one process, with a simulated clock, network and disks. It does not need or affect a running cluster. Each event is printed with the simulated time in seconds.",
     "A scenario leads the same code through a case from the Raft paper. It only crashes nodes, drops or delays messages, and chooses the random election timeouts. It prints an explanation of each phase, and the logs side by side.",
-    `--ui and --html show the run as a replay that you can step through in both directions. A replay has at most the first ${MAX_RECORDED_EVENTS} events of a run.`,
+    `--ui and --html open the run in the playground, where you can step through it in both directions, and crash nodes or drop messages at any step. Without options that describe a run, the playground starts with its first lesson. It shows about the first ${RUN_LIMITS.events} events of a run.`,
     "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. For example, `1 -> 2` marks a message from node 1 to node 2, entries=[2] means that it carries the entry at index 2, and entries=[8..12] the entries at indexes 8 to 12.",
     "--trace also shows each message that the network drops, duplicates or delays. It does not show messages to a crashed node. It also hides heartbeats and heartbeat replies that only repeat the previous one, also when a partition drops them. Any other message is hidden after three repeats.",
     "Unlike in Figure 2 of the Raft paper, a node sends PreVote before an election, to ask whether it could win (section 9.6 of Ongaro's dissertation).",
@@ -132,39 +144,58 @@ export const simulateCommand: RaftCommand = {
   handlesShutdown: true,
   async run(args, context) {
     const scenario = readScenario(args);
+    const link = readLink(args);
     const options = readSimulateOptions(args, context.clock.wallMs());
     const htmlPath = args.text("html");
     const page = readPageOptions(args);
     const output = {
       json: args.isEnabled("json"),
       trace: args.isEnabled("trace"),
-      needsRecording: htmlPath !== null || page !== null,
+      hasPage: htmlPath !== null || page !== null,
     };
     if (htmlPath === "")
       args.problems.push("option --html requires a file, but its value is empty");
     args.throwIfInvalid();
     if (htmlPath !== null) checkHtmlPath(htmlPath);
 
-    const { recording, exitCode } =
-      scenario === null
-        ? await runWithRandomFaults(options, args.isSpecified("seed"), output, context)
-        : await runNamedScenario(scenario, output, context);
+    const { run, exitCode } = await printRun(args, link ?? scenario ?? options, output, context);
     if (htmlPath !== null) {
       const { renderPage } = await import("../../ui/html.ts");
-      writeOutputFile("the HTML file", htmlPath, renderPage(recording));
+      writeOutputFile("the HTML file", htmlPath, renderPage(run));
       if (!output.json)
-        context.terminal.printMessage(`Wrote the replay to ${htmlPath}. Open it in a browser.`);
+        context.terminal.printMessage(`Wrote the playground to ${htmlPath}. Open it in a browser.`);
     }
     if (page !== null && !context.signal.aborted) {
-      const { serveRecording } = await import("../ui/serve-page.ts");
-      await serveRecording(recording, page, context);
+      const { servePlayground } = await import("../ui/serve-page.ts");
+      await servePlayground(run, page, context);
     }
     return exitCode;
   },
 };
 
+/** Simulates and prints the run that the user has chosen. Prints nothing for the bare
+ *  playground. */
+async function printRun(
+  args: ArgumentReader,
+  choice: Link | ScenarioName | DemonstrationOptions,
+  output: OutputOptions,
+  context: CommandContext,
+): Promise<CompletedRun> {
+  const runOf = (scenario: ScenarioName): Run => ({ scenario, seed: DEFAULT_SEED, actions: [] });
+  if (typeof choice === "string") {
+    const run = runOf(choice);
+    return printOutcome(run, await simulate(run), formatScenario, output, context);
+  }
+  if ("run" in choice)
+    return printOutcome(choice.run, await simulateLink(choice), formatSteps, output, context);
+  const wantsRun =
+    output.json || output.trace || RANDOM_RUN_FLAGS.some((name) => args.isSpecified(name));
+  if (output.hasPage && !wantsRun) return { run: runOf(SCENARIO_NAMES[0]!), exitCode: 0 };
+  return runWithRandomFaults(choice, args.isSpecified("seed"), output, context);
+}
+
 /**
- * Checks that the replay can be written to `path` without destroying another kind of file.
+ * Checks that the page can be written to `path` without destroying another kind of file.
  *
  * @throws {UsageError} If it cannot.
  */
@@ -172,7 +203,7 @@ function checkHtmlPath(path: string): void {
   checkOutputFile("the HTML file", path);
   if (!hasOtherContents(path, PAGE_SIGNATURE)) return;
   throw new UsageError(
-    `cannot write the HTML file: ${path} exists and is not a replay that raft wrote\nChoose another name, or delete that file first.`,
+    `cannot write the HTML file: ${path} exists and is not a page that raft wrote\nChoose another name, or delete that file first.`,
     false,
   );
 }
@@ -182,16 +213,16 @@ export function readSimulateOptions(args: ArgumentReader, wallMs: number): Demon
   const readFraction = (name: "loss" | "duplicate" | "reorder"): number =>
     args.read(name, parseFraction, 0);
   const options = {
-    seed: args.readInteger("seed", "the seed", 0, SIMULATE.maxSeed) ?? Math.floor(wallMs) % 100_000,
+    seed: args.readInteger("seed", "the seed", 0, RUN_LIMITS.seed) ?? Math.floor(wallMs) % 100_000,
     nodes:
-      args.readInteger("nodes", "the number of nodes", 1, SIMULATE.maxNodes) ??
+      args.readInteger("nodes", "the number of nodes", 1, RUN_LIMITS.nodes) ??
       SIMULATE.defaultNodes,
     entries:
-      args.readInteger("entries", "the number of entries", 0, SIMULATE.maxEntries) ??
+      args.readInteger("entries", "the number of entries", 0, RUN_LIMITS.entries) ??
       SIMULATE.defaultEntries,
-    crashes: args.readInteger("crash", "the number of crashes", 0, SIMULATE.maxFaults) ?? 0,
+    crashes: args.readInteger("crash", "the number of crashes", 0, RUN_LIMITS.faults) ?? 0,
     partitions:
-      args.readInteger("partition", "the number of partitions", 0, SIMULATE.maxFaults) ?? 0,
+      args.readInteger("partition", "the number of partitions", 0, RUN_LIMITS.faults) ?? 0,
     loss: readFraction("loss"),
     duplicate: readFraction("duplicate"),
     reorder: readFraction("reorder"),
@@ -203,17 +234,32 @@ export function readSimulateOptions(args: ArgumentReader, wallMs: number): Demon
 
 /** Reads `--scenario`, and reports the options that conflict with it. */
 function readScenario(args: ArgumentReader): ScenarioName | null {
-  const conflicts = RANDOM_RUN_FLAGS.filter((name) => args.isSpecified(name));
-  if (args.isSpecified("scenario") && conflicts.length > 0) {
-    const flags = formatList(
-      conflicts.map((name) => `--${name}`),
-      "or",
-    );
-    args.problems.push(
-      `cannot use --scenario together with ${flags}, because a scenario has its own nodes, entries and faults`,
-    );
-  }
+  reportConflicts(args, "scenario", RANDOM_RUN_FLAGS, "a scenario");
   return args.read("scenario", parseScenarioName, null);
+}
+
+/** Reads `--replay`, and reports the options that conflict with it. */
+function readLink(args: ArgumentReader): Link | null {
+  reportConflicts(args, "replay", ["scenario", ...RANDOM_RUN_FLAGS], "the run in a link");
+  const text = args.text("replay");
+  if (text === null) return null;
+  const parsed = parseLink(text);
+  if (parsed.ok) return parsed.value;
+  args.problems.push(`${REPLAY_FAILURE}\n${parsed.rule}`);
+  return null;
+}
+
+function reportConflicts(
+  args: ArgumentReader,
+  option: "scenario" | "replay",
+  others: readonly ("scenario" | (typeof RANDOM_RUN_FLAGS)[number])[],
+  subject: string,
+): void {
+  const flags = others.filter((name) => args.isSpecified(name)).map((name) => `--${name}`);
+  if (!args.isSpecified(option) || flags.length === 0) return;
+  args.problems.push(
+    `cannot use --${option} together with ${formatList(flags, "or")}, because ${subject} has its own nodes, entries and faults`,
+  );
 }
 
 /** Reads the options of `--ui`. Returns null without that option. */
@@ -226,7 +272,7 @@ function readPageOptions(args: ArgumentReader): PageOptions | null {
   }
   if (args.isEnabled("json"))
     args.problems.push(
-      "cannot use --ui together with --json\nTo get both the JSON and a replay, use --html FILE.",
+      "cannot use --ui together with --json\nTo get both the JSON and the playground, use --html FILE.",
     );
   const proxyOrigin = args.read("proxy-origin", parseOrigin, null);
   return { port, proxyOrigin, opensBrowser: !args.isEnabled("no-open") };
@@ -244,12 +290,13 @@ function parseScenarioName(text: string): Parsed<ScenarioName> {
 async function runWithRandomFaults(
   options: DemonstrationOptions,
   hasSeedOption: boolean,
-  { json, trace, needsRecording }: OutputOptions,
+  { json, trace, hasPage }: OutputOptions,
   context: CommandContext,
 ): Promise<CompletedRun> {
   const { terminal, signal } = context;
   const formatter = new SimulationLines(trace);
-  const recording = new RecordingBuilder();
+  let eventCount = 0;
+  let recordedUntilMs: number = RUN_LIMITS.timeMs;
   const traceLines: string[] = [];
   // The events are much larger than their lines, so they come first in the JSON object. They can
   // then be written during the run.
@@ -257,7 +304,8 @@ async function runWithRandomFaults(
   let separator = "";
   const result = await demonstrate(options, {
     onEvent(event) {
-      if (needsRecording && isTraceEvent(event)) recording.add(event);
+      if (isTraceEvent(event) && ++eventCount === RUN_LIMITS.events)
+        recordedUntilMs = Math.min(recordedUntilMs, event.timeMs);
       if (!json) {
         for (const line of formatter.format(event)) pending += `${line}\n`;
       } else if (trace) {
@@ -283,38 +331,66 @@ async function runWithRandomFaults(
   if (json && trace) text = `],${JSON.stringify({ ...fields, trace: traceLines }).slice(1)}`;
   else if (json) text = JSON.stringify(fields);
   await terminal.writeOutput(`${pending}${text}\n`);
-  if (recording.truncatedAtMs !== null)
-    terminal.printMessage(formatTruncationWarning(recording.truncatedAtMs));
+  if (hasPage && recordedUntilMs < result.simulatedMs)
+    terminal.printMessage(formatTruncationWarning(recordedUntilMs));
   const exitCode = result.violations.length > 0 ? 1 : result.finished ? 0 : 130;
-  return { recording: recording.build(options), exitCode };
+  const { seed, ...scenario } = options;
+  return { run: { scenario, seed, actions: [] }, exitCode };
 }
 
-/** Runs a scenario, and then prints its phases. */
-async function runNamedScenario(
-  scenario: ScenarioName,
+/**
+ * Simulates the run in a link.
+ *
+ * @throws {UsageError} If the run is impossible, or differs from the one that made the link.
+ */
+async function simulateLink(link: Link): Promise<DetailedOutcome> {
+  try {
+    const outcome = await simulate(link.run);
+    // A violation matters more than a mismatch, which it may have caused.
+    const mismatch = outcome.violations.length > 0 ? null : findMismatch(link, outcome);
+    if (mismatch !== null) throw new InvalidRun(mismatch);
+    return outcome;
+  } catch (error) {
+    if (!(error instanceof InvalidRun)) throw error;
+    throw new UsageError(`${REPLAY_FAILURE}\n${error.message}`, false);
+  }
+}
+
+/** Prints the outcome of a scenario or a link, as JSON or with `formatRecording`. */
+async function printOutcome(
+  run: Run,
+  { recording, result, failures, challenge }: DetailedOutcome,
+  formatRecording: typeof formatScenario,
   { json, trace }: OutputOptions,
   context: CommandContext,
 ): Promise<CompletedRun> {
-  const { recording, result, failures } = await runScenario(scenario);
   let text: string;
   if (json) {
     const formatter = new SimulationLines(true);
     const lines = recording.events.flatMap((event) => formatter.format(event));
     const events = { traceEvents: recording.events, trace: lines.map((line) => line.trimStart()) };
-    text = JSON.stringify({ scenario, failures, ...resultJson(result), ...(trace && events) });
+    const status = challenge && (challenge.verdicts.at(-1)?.status ?? "open");
+    text = JSON.stringify({
+      ...run,
+      failures,
+      challenge: status,
+      ...resultJson(result),
+      ...(trace && events),
+    });
   } else {
     const verdict = formatVerdict(result, failures, formatCommandLine(context));
-    text = `${formatScenario(recording, trace)}\n\n${verdict}`;
+    const task = challenge === null ? [] : [formatChallenge(challenge)];
+    text = [formatRecording(recording, trace), ...task, verdict].join("\n\n");
   }
   await context.terminal.writeOutput(`${text}\n`);
-  return { recording, exitCode: result.violations.length + failures.length > 0 ? 1 : 0 };
+  return { run, exitCode: result.violations.length + failures.length > 0 ? 1 : 0 };
 }
 
 function formatTruncationWarning(truncatedAtMs: number): string {
   const seconds = (truncatedAtMs / 1_000).toFixed(1);
   return labeled(
     "warning",
-    `the replay covers only the first ${seconds} s of the run, because it is limited to ${MAX_RECORDED_EVENTS} events\nTo replay a whole run, use fewer entries, nodes or faults.`,
+    `the playground shows only the first ${seconds} s of the run, because it is limited to ${RUN_LIMITS.events} events and ${RUN_LIMITS.timeMs / 1_000} s\nTo see a whole run, use fewer entries, nodes or faults.`,
   );
 }
 

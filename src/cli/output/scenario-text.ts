@@ -1,20 +1,23 @@
-/** Formats the recording of a scenario for the terminal: each note, and the logs side by side. */
+/** Formats the recording of a scenario or a link for the terminal, with the logs side by side. */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import type { EntryLabel, NodeState, Recording } from "../../trace/events.ts";
+import type { ChallengeState } from "../../playground/run.ts";
+import { formatEntryText } from "../../trace/entry-text.ts";
+import type { DownCause, EntryLabel, NodeState, Recording } from "../../trace/events.ts";
 import { isOldLeader, latestLeaderTerm, termAt } from "../../trace/node-state.ts";
+import { buildReplay } from "../../trace/replay.ts";
 import { SimulationLines } from "./simulation-lines.ts";
 import { MAX_TABLE_WIDTH } from "./table.ts";
 
 const LEGEND =
-  "Each note refers to the last table of logs above it. A cell has the term and the text of an entry. [Brackets] mean that the node knows that the entry is committed. A node forgets this when it restarts.";
+  "A cell has the term and the text of an entry. [Brackets] mean that the node knows that the entry is committed. A node forgets this when it restarts.";
 
 /** The width of a column. Seven columns fit in `MAX_TABLE_WIDTH`. */
 const COLUMN_WIDTH = 13;
 
 interface NodeColumn {
   readonly state: NodeState;
-  readonly isDown: boolean;
+  readonly down: DownCause | null;
 }
 
 /**
@@ -24,7 +27,10 @@ interface NodeColumn {
  * @param isTrace - True to include the events of each phase, as `--trace` formats them.
  */
 export function formatScenario(recording: Recording, isTrace: boolean): string {
-  const blocks = [`${recording.title}\n${wrap(recording.description ?? "")}`, wrap(LEGEND)];
+  const blocks = [
+    `${recording.title}\n${wrap(recording.description ?? "")}`,
+    wrap(`Each note refers to the last table of logs above it. ${LEGEND}`),
+  ];
   const formatter = new SimulationLines(true);
   const nodes = new Map<NodeId, NodeColumn>();
   const labels = [...recording.labels];
@@ -43,9 +49,9 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
       blocks.push(`== ${event.title} ==\n${wrap(event.headline)}\n${wrap(event.text)}`);
     } else if (event.type === "down") {
       const node = nodes.get(event.node);
-      if (node !== undefined) nodes.set(event.node, { ...node, isDown: true });
+      if (node !== undefined) nodes.set(event.node, { ...node, down: event.cause });
     } else if ("state" in event) {
-      nodes.set(event.node, { state: event.state, isDown: false });
+      nodes.set(event.node, { state: event.state, down: null });
       labels.push(...event.entries);
     }
   }
@@ -53,13 +59,59 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
   return blocks.join("\n\n");
 }
 
+/**
+ * Returns the steps of a run with the numbers and sentences of the page, and then the final logs.
+ * Each action of the user has a heading.
+ *
+ * @param isTrace - True to include the messages of each step.
+ */
+export function formatSteps(recording: Recording, isTrace: boolean): string {
+  const { title, events } = recording;
+  const { steps } = buildReplay(recording);
+  const actions = events.filter((event) => event.type === "action");
+  const lines = steps.flatMap(({ landmark, actionCount, timeMs, sentence, details }, position) => {
+    const prefix = `${String(position + 1).padStart(4)} ${(timeMs / 1_000).toFixed(3).padStart(8)}  `;
+    const text = [
+      Bun.wrapAnsi(sentence, MAX_TABLE_WIDTH - prefix.length),
+      ...(isTrace ? details : []),
+    ];
+    const line = prefix + text.join("\n").replaceAll("\n", `\n${" ".repeat(prefix.length)}`);
+    if (landmark !== "action") return [line];
+    return ["", `== Action ${actionCount}: ${actions[actionCount - 1]!.text} ==`, line];
+  });
+  const nodes = new Map<NodeId, NodeColumn>();
+  for (const { id, state, down } of steps.at(-1)?.scene.nodes ?? [])
+    if (state !== null) nodes.set(id, { state, down });
+  const labels = [
+    ...recording.labels,
+    ...events.flatMap((event) => ("entries" in event ? event.entries : [])),
+  ];
+  return [
+    title,
+    ["step  seconds", ...lines].join("\n"),
+    formatLogs(nodes, labels),
+    wrap(LEGEND),
+  ].join("\n\n");
+}
+
+/** Formats the goal of a challenge, and the last verdict on it. */
+export function formatChallenge({ goal, verdicts }: ChallengeState): string {
+  const { status = "open", text = "" } = verdicts.at(-1) ?? {};
+  const verdict = {
+    solved: `Solved. ${text}`,
+    failed: `Failed. ${text}`,
+    open: "Not solved. To work on it, add the option --ui.",
+  }[status];
+  return `${wrap(`Challenge: ${goal}`)}\n${wrap(verdict)}`;
+}
+
 /** Formats the logs as a table with one column per node and one row per index. */
 function formatLogs(nodes: ReadonlyMap<NodeId, NodeColumn>, labels: readonly EntryLabel[]): string {
   const columns = [...nodes].toSorted(([a], [b]) => a - b);
   const states = columns.map(([, { state }]) => state);
   const leaderTerm = latestLeaderTerm(states);
-  const formatRole = ({ state, isDown }: NodeColumn): string => {
-    if (isDown) return "crashed";
+  const formatRole = ({ state, down }: NodeColumn): string => {
+    if (down !== null) return down;
     return isOldLeader(state, leaderTerm) ? "old leader" : state.role;
   };
   const rows = [
@@ -83,7 +135,8 @@ function formatCell(state: NodeState, index: LogIndex, labels: readonly EntryLab
   if (term === undefined) return "";
   const { kind = "", text = "" } =
     labels.find((label) => label.index === index && label.term === term) ?? {};
-  const cell = `${term} ${kind === "entry" ? text : kind.replace("noop", "no-op")}`;
+  const name = kind === "entry" ? text : kind.replace("noop", "no-op");
+  const cell = formatEntryText(`${term} ${name}`, COLUMN_WIDTH - "[] ".length);
   return index <= state.commitIndex ? `[${cell}]` : ` ${cell}`;
 }
 

@@ -3,7 +3,7 @@
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { MessageFault, SimulationEvent } from "../../sim/simulation.ts";
-import type { NodeTraceEvent, ObserverEvent } from "../../trace/events.ts";
+import type { NodeTraceEvent, ObserverEvent, PartitionChange } from "../../trace/events.ts";
 import { formatMessage, formatNodeEvent } from "../../trace/format.ts";
 
 const FAULT_LABELS: Readonly<Record<MessageFault, string>> = {
@@ -40,15 +40,15 @@ export class SimulationLines {
         this.#launched.add(event.node);
         return [`node ${event.node} starts`];
       case "down": {
+        if (event.cause === "paused") return [`${this.#formatNode(event.node)} is paused`];
         const line = `${this.#formatNode(event.node)} crashes`;
         this.#leaders.delete(event.node);
         return [line];
       }
+      case "up":
+        return [`node ${event.node} resumes`];
       case "partition":
-        if (event.change === undefined) return [];
-        return event.change.isIsolated
-          ? [`${this.#formatNode(event.change.node)} is partitioned from the other nodes`]
-          : [`the partition of node ${event.change.node} ends`];
+        return event.change === undefined ? [] : [this.#formatPartition(event.change)];
       case "fault":
       case "datagram": {
         if (!this.#isTrace) return [];
@@ -59,9 +59,18 @@ export class SimulationLines {
         return this.#isTrace ? [`client sends "${event.text}"`] : [];
       case "response":
         return [formatResponse(event)];
-      // A scenario prints its notes as headings, and only `raft ui` reports the other two events.
+      case "read request":
+        return this.#isTrace ? [`client reads from node ${event.via}`] : [];
+      case "read response":
+        if (event.hasFailed) return [`client fails to read from node ${event.via}`];
+        return [`client has read ${event.text === null ? "no entry" : `"${event.text}"`}`];
+      case "action":
+        return [`user action: ${event.text}`];
+      case "ignored timeout":
+        return [`the election timer of node ${event.target} is not running`];
+      // A scenario prints its notes as headings, and only `raft ui` reports an overflow.
       case "note":
-      case "up":
+      case "idle":
       case "overflow":
         return [];
     }
@@ -85,6 +94,14 @@ export class SimulationLines {
       if (source === "core") return [`node ${node} ${text}`];
       return this.#isTrace ? [text] : [];
     });
+  }
+
+  #formatPartition({ node, peer, isIsolated }: PartitionChange): string {
+    if (peer !== undefined)
+      return `the link between nodes ${node} and ${peer} is ${isIsolated ? "cut" : "healed"}`;
+    return isIsolated
+      ? `${this.#formatNode(node)} is partitioned from the other nodes`
+      : `the partition of node ${node} ends`;
   }
 
   #formatNode(id: NodeId): string {

@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
-import type { Recording } from "../../trace/events.ts";
+import type { Run } from "../../playground/run.ts";
 import { openPageServer, type PageAddress, type PageServer } from "../../ui/server.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -19,19 +19,19 @@ export interface PageOptions extends PageAddress {
 }
 
 /**
- * Serves the replay of a simulation, prints its address and opens the browser. Resolves after
+ * Serves the playground, prints its address and opens the browser. Resolves after
  * Ctrl-C, so the calling command must set `handlesShutdown`.
  *
  * @throws {ListenError} If the server cannot listen on the port.
  */
-export async function serveRecording(
-  recording: Recording,
+export async function servePlayground(
+  run: Run,
   options: PageOptions,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const server = openPageServer(options, { recording }, context.clock);
+  const server = openPageServer(options, { run }, context.clock);
   const interrupted = context.signal.aborted ? Promise.resolve() : once(context.signal, "abort");
-  await presentPage(server, "the replay", options, context, interrupted);
+  await presentPage(server, "the playground", options, context, interrupted);
   await server.close();
   return 0;
 }
@@ -39,7 +39,7 @@ export async function serveRecording(
 /**
  * Prints the address of a server and opens the browser. Then settles like `finished`.
  *
- * @param subject - What the page shows, such as "the replay".
+ * @param subject - What the page shows, such as "the playground".
  */
 export async function presentPage(
   server: PageServer,

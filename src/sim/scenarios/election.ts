@@ -4,7 +4,6 @@ import type { Scenario } from "../script.ts";
 
 /** Three nodes replace a crashed leader, and the old leader returns as a follower. */
 export const election: Scenario = {
-  title: "Leader election",
   description:
     "The leader of three nodes crashes. The other two elect a new leader, and no committed entry is lost (§5.2).",
   nodes: 3,

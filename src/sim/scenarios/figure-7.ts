@@ -27,7 +27,6 @@ const HISTORY: readonly (readonly [leader: NodeId, ...entries: string[]])[] = [
 
 /** Seven terms of elections and lost messages produce the logs, and term 8 repairs them. */
 export const figure7: Scenario = {
-  title: "Figure 7: log repair",
   description:
     "Failures have left seven different logs, and all nodes have just restarted, so none knows what is committed. A new leader repairs the logs (§5.3).",
   nodes: 7,

@@ -20,7 +20,6 @@ const FULL_MESSAGE_BYTES = 1_000;
 
 /** Phases (a) to (d) of Figure 8. */
 export const figure8: Scenario = {
-  title: "Figure 8: stored on a majority, but not committed",
   description: `The entry "ant" reaches three of five disks and is still overwritten. This is why a leader never commits an entry of an earlier term by counting its copies (§5.4.2).`,
   nodes: 5,
   // A restarted node may wait a second for missing members. The wide range keeps the other nodes

@@ -6,7 +6,6 @@ import { figure8, replaceLeader, runPhasesAToC } from "./figure-8.ts";
 /** Phases (a) to (c) and (e) of Figure 8. */
 export const figure8e: Scenario = {
   ...figure8,
-  title: "Figure 8 (e): committed with an entry of the current term",
   description: `The leader copies an entry of its own term to a majority. That also commits the older entry "ant", and a node without it can no longer win (§5.4.2).`,
   async run(script) {
     await runPhasesAToC(script);

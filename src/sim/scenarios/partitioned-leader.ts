@@ -4,7 +4,6 @@ import type { Scenario } from "../script.ts";
 
 /** An isolated leader accepts an entry that it cannot commit, and later has to delete it. */
 export const partitionedLeader: Scenario = {
-  title: "Partitioned leader",
   description:
     "The network cuts the leader off. Two nodes then act as leader for a moment, but only the one with a majority can commit (§5.1, §5.3).",
   nodes: 3,

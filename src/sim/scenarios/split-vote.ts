@@ -6,7 +6,6 @@ const FOLLOWERS = [2, 3, 4, 5];
 
 /** Four of five nodes split their votes, and random timeouts then resolve the tie. */
 export const splitVote: Scenario = {
-  title: "Split vote",
   description:
     "Two nodes campaign in the same term, and neither gets a majority. Random election timeouts resolve the tie (§5.2).",
   nodes: 5,

@@ -23,6 +23,22 @@ export function orderEvents(events: readonly TraceEvent[]): readonly LinkedEvent
   return events.map(() => merge.takeNext());
 }
 
+/**
+ * Links events that are known to be in their true order, as those of a simulation are. Later events
+ * can then never change the order of earlier ones.
+ */
+export function linkOrderedEvents(events: readonly TraceEvent[]): readonly LinkedEvent[] {
+  const lanes = splitIntoLanes(events);
+  linkCauses(lanes);
+  const ordered = [...lanes.values()].flat().sort((a, b) => a.position - b.position);
+  // A link to a later event is a wrong guess, such as an equal message after a restart.
+  for (const linked of ordered) {
+    for (const link of ["cause", "likelyCause"] as const)
+      if ((linked[link]?.position ?? 0) > linked.position) linked[link] = null;
+  }
+  return ordered;
+}
+
 /** The position of the merge in one lane. */
 interface Cursor {
   readonly lane: readonly LinkedEvent[];

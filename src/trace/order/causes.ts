@@ -86,7 +86,10 @@ function findCopies(
   message: TracedMessage,
 ): Transmissions | undefined {
   let copies = messages.get(hashOf(from, to, message));
-  while (copies && !(copies.from === from && copies.to === to && isSame(copies.message, message)))
+  while (
+    copies &&
+    !(copies.from === from && copies.to === to && isSameMessage(copies.message, message))
+  )
     copies = copies.other;
   return copies;
 }
@@ -96,7 +99,8 @@ function hashOf(from: NodeId, to: NodeId, { term, round }: TracedMessage): numbe
   return (((round * 251 + term) * 31 + from) * 31 + to) & 0x3fffffff;
 }
 
-function isSame(a: TracedMessage, b: TracedMessage): boolean {
+/** Checks whether two messages on one link are copies of each other. */
+export function isSameMessage(a: TracedMessage, b: TracedMessage): boolean {
   if (a.type !== b.type || a.term !== b.term || a.round !== b.round) return false;
   // One round can have several replies, such as a deferral and then a vote.
   if ("result" in a && "result" in b && a.result !== b.result) return false;

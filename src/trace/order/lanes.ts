@@ -45,7 +45,7 @@ export function isNodeEvent(linked: LinkedEvent): linked is LinkedNodeEvent {
 
 /** Checks whether an event says that a real node is down, whose last events may be missing. */
 export function isRealOutage(event: TraceEvent): boolean {
-  return event.type === "down" && event.cause !== "crashed";
+  return event.type === "down" && event.cause !== "crashed" && event.cause !== "paused";
 }
 
 /** Returns the key of the lane that an event belongs to. */

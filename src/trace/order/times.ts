@@ -6,7 +6,7 @@
 import { partitionPoint } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { hasCertainCause } from "./causes.ts";
-import { isNodeEvent, type Lanes, type LinkedEvent, laneOf } from "./lanes.ts";
+import { isNodeEvent, isRealOutage, type Lanes, type LinkedEvent, laneOf } from "./lanes.ts";
 
 /** The longest time after the last contact with a node in which its messages still arrive. */
 const LAST_MESSAGES_WINDOW_MS = 1_000;
@@ -77,8 +77,8 @@ function findShortestDelays(
 export function timeOutages(lanes: Lanes): void {
   for (const [node, lane] of lanes) {
     for (const [index, down] of lane.entries()) {
-      // Only the simulator reports "crashed", and it knows the exact time.
-      if (node === null || down.event.type !== "down" || down.event.cause === "crashed") continue;
+      // The simulator knows the exact time.
+      if (node === null || !isRealOutage(down.event)) continue;
       const lastEventMs = lane[index - 1]?.timeMs ?? down.timeMs;
       const endMs = lane[index + 1]?.timeMs ?? Infinity;
       down.timeMs = estimateOutageMs(lanes, node, lastEventMs, down.timeMs, endMs);

@@ -20,6 +20,10 @@ const MAX_LISTED_CUTS = 4;
 
 const OUTAGE_VERBS = {
   crashed: ["crashes", "crash"],
+  paused: [
+    "is paused: it keeps its memory, but does nothing",
+    "are paused: they keep their memory, but do nothing",
+  ],
   stopped: ["is stopped", "are stopped"],
   killed: ["is killed", "are killed"],
   unreachable: ["no longer responds", "no longer respond"],
@@ -38,19 +42,17 @@ export function describeObserved(
       return isLeader ? `Leader ${event.node} ${one}.` : { one: `${one}.`, many: `${many}.` };
     }
     case "up":
+      if (event.cause === "paused")
+        return `Node ${event.node} resumes where it stopped, and handles the messages and timers that have waited.`;
       return { one: "responds to raft ui again.", many: "respond to raft ui again." };
     case "overflow":
       return `The event buffer of node ${event.node} overflowed, so ${formatNumber(event.count)} of its events ${event.count === 1 ? "is" : "are"} missing here.`;
     case "partition":
-      if (event.change?.isIsolated === true && event.cuts.length === 0)
-        return `Node ${event.change.node} is partitioned, which changes nothing, because it is the only node.`;
-      if (event.change?.isIsolated === false && event.cuts.length > 0)
-        return `The partition of node ${event.change.node} ends, but other nodes are still cut off.`;
-      return describePartition(event.cuts, context);
+      return describeLinkChange(event) ?? describePartition(event.cuts, context);
     case "fault":
       return describeFaults(events as readonly Fault[], context);
     case "request":
-      return `A client asks the cluster to append ${quote(event.text)}.`;
+      return describeRequest(event.text, event.via, context);
     case "response":
       if (event.hasFailed === true)
         return `The append fails: the client knows that ${quote(event.text)} will never be committed, so it is safe to retry.`;
@@ -59,7 +61,72 @@ export function describeObserved(
         : `The client learns that ${quote(event.text)} is committed as entry ${event.index}.`;
     case "note":
       return event.headline;
+    case "read request":
+      return `A client asks node ${event.via} for the newest entry.`;
+    case "read response":
+      return describeReadResponse(event, context);
+    case "action":
+      return `You ${event.text}.`;
+    case "ignored timeout":
+      return context.cluster.viewOf(event.target)?.state?.role === "leader"
+        ? `Node ${event.target} cannot time out, because it has just become the leader.`
+        : `Node ${event.target} cannot time out yet: its timer stands still while it saves a vote, or looks for the other nodes after a restart.`;
+    case "idle":
+      return event.isStable
+        ? `Nothing more changes until you act: ${describeStableState(context)}.`
+        : "The cluster has not settled, but the simulation waits here until you act.";
   }
+}
+
+function describeRequest(
+  text: string,
+  via: NodeId | undefined,
+  { cluster }: SentenceContext,
+): string {
+  if (via === undefined) return `A client asks the cluster to append ${quote(text)}.`;
+  const request = `A client asks node ${via} to append ${quote(text)}`;
+  const { state = null, down = null } = cluster.viewOf(via) ?? {};
+  if (down !== null) return `${request}, but that node is not running.`;
+  if (state === null || state.leader === null) return `${request}, but that node knows no leader.`;
+  if (state.role === "leader") return `${request}.`;
+  return `${request}, which only a leader can do, so node ${via} will forward the request to node ${state.leader}.`;
+}
+
+function describeReadResponse(
+  { via, text, hasFailed }: Extract<ObserverEvent, { type: "read response" }>,
+  { cluster }: SentenceContext,
+): string {
+  if (text !== null) return `The client reads ${quote(text)} from node ${via}.`;
+  if (!hasFailed) return `The client learns from node ${via} that no client's entry is committed.`;
+  return cluster.viewOf(via)?.down === null
+    ? `The read fails: node ${via} could not confirm in time that its log is current, and it never risks an outdated answer (§8).`
+    : `The read fails, because node ${via} is not running.`;
+}
+
+/** Describes a cluster in which nothing changes anymore, as a clause. */
+function describeStableState({ cluster }: SentenceContext): string {
+  const running = cluster.nodes.filter(({ down }) => down === null);
+  if (running.length === 0) return "no node is running";
+  const leader = running.find(({ state }) => state?.role === "leader");
+  if (leader === undefined) return "there is no leader, because no node can win a majority (§5.2)";
+  const activity = cluster.nodes.length > 1 ? "keeps sending heartbeats" : "waits for clients";
+  return `node ${leader.id} leads term ${leader.state!.term}, and ${activity}`;
+}
+
+/** Describes a change of the network. Returns null if the resulting partition describes it best. */
+function describeLinkChange({
+  cuts,
+  change,
+}: Extract<ObserverEvent, { type: "partition" }>): string | null {
+  if (change === undefined) return null;
+  const { node, peer, isIsolated } = change;
+  if (peer !== undefined)
+    return `The link between ${formatNodeSet([node, peer])} ${isIsolated ? "is cut" : "works again"}.`;
+  if (isIsolated && cuts.length === 0)
+    return `Node ${node} is partitioned, which changes nothing, because it is the only node.`;
+  if (!isIsolated && cuts.length > 0)
+    return `The partition of node ${node} ends, but other nodes are still cut off.`;
+  return null;
 }
 
 function describePartition(cuts: Scene["cuts"], { cluster }: SentenceContext): string {

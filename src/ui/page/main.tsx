@@ -1,10 +1,12 @@
 /** Starts the page: the replay of an embedded simulation, or the views of a running cluster. */
 
 import { render, type VNode } from "preact";
+import type { Run } from "../../playground/run.ts";
 import type { Recording } from "../../trace/events.ts";
 import { buildReplay } from "../../trace/replay.ts";
-import { RECORDING_ELEMENT_ID } from "../portable/api.ts";
+import { RUN_ELEMENT_ID } from "../portable/api.ts";
 import { LivePage } from "./live/page.tsx";
+import { Simulator } from "./playground/simulator.ts";
 import { ReplayView } from "./replay/view.tsx";
 import { App } from "./shell/app.tsx";
 
@@ -16,8 +18,12 @@ function simulationPage(recording: Recording): VNode {
   );
 }
 
-const json = document.getElementById(RECORDING_ELEMENT_ID)?.textContent;
+const json = document.getElementById(RUN_ELEMENT_ID)?.textContent;
 render(
-  json ? simulationPage(JSON.parse(json) as Recording) : <LivePage />,
+  json ? (
+    simulationPage((await new Simulator().run(JSON.parse(json) as Run)).recording)
+  ) : (
+    <LivePage />
+  ),
   document.getElementById("app")!,
 );

@@ -7,13 +7,25 @@
  */
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
+import type { Outcome } from "../../playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
 
 /**
- * The ID of the `<script type="application/json">` element in which a simulation's page has its
- * `Recording`. The page of a running cluster has no such element, and polls the server instead.
+ * The ID of the `<script type="application/json">` element in which the playground has its first
+ * `Run`. The page of a running cluster has no such element, and polls the server instead.
  */
-export const RECORDING_ELEMENT_ID = "recording";
+export const RUN_ELEMENT_ID = "first-run";
+
+/** The ID of the element in which the playground has the code of its worker, as a JSON string. */
+export const WORKER_ELEMENT_ID = "worker-code";
+
+/** The response of the playground's worker to a `Run`. */
+export type WorkerReply =
+  | { readonly type: "done"; readonly outcome: Outcome }
+  /** The run is impossible. The reason is a message for the user. */
+  | { readonly type: "invalid"; readonly reason: string }
+  /** The simulator has thrown an unexpected error. */
+  | { readonly type: "failed"; readonly reason: string };
 
 /** The last line of every page, by which `raft simulate --html` recognizes its own files. */
 export const PAGE_SIGNATURE = "<!-- Written by raft. -->";

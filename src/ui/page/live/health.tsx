@@ -3,13 +3,13 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
-import type { Verdict } from "./verdict.ts";
+import type { HealthVerdict } from "./verdict.ts";
 
 /** The time for which a copy button confirms that it has copied. */
 const COPIED_MS = 2_000;
 
 /** The outline and the symbol of each tone's icon, as SVG paths in a square of 24 units. */
-const ICONS: Record<Verdict["tone"], readonly [outline: string, symbol: string]> = {
+const ICONS: Record<HealthVerdict["tone"], readonly [outline: string, symbol: string]> = {
   good: ["M12 1a11 11 0 1 0 0 22a11 11 0 1 0 0-22", "M7 12.5l3.5 3.5l6.5-7.5"],
   warning: ["M12 1L24 22H0z", "M12 9v5m0 4v.01"],
   bad: ["M7.5 1h9L23 7.5v9L16.5 23h-9L1 16.5v-9z", "M8 8l8 8m0-8l-8 8"],
@@ -18,7 +18,7 @@ const ICONS: Record<Verdict["tone"], readonly [outline: string, symbol: string]>
 
 /** Shows the verdict as an icon, a title and one line of detail. */
 export function VerdictBanner(props: {
-  readonly verdict: Verdict;
+  readonly verdict: HealthVerdict;
   readonly children?: ComponentChildren;
 }) {
   const { verdict } = props;
@@ -40,7 +40,7 @@ export function VerdictBanner(props: {
 }
 
 /** Lists the problems with their remedies. Each command has a button that copies it. */
-export function Remedies({ problems }: Pick<Verdict, "problems">) {
+export function Remedies({ problems }: Pick<HealthVerdict, "problems">) {
   return (
     <section class="panel live-remedies" aria-label="Problems and remedies" tabIndex={0}>
       {problems.map((lines, position) => (

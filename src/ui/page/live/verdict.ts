@@ -6,7 +6,7 @@ import { formatTimeOfDay } from "./numbers.ts";
 import type { LiveState } from "./use-live-updates.ts";
 
 /** The most important fact about the cluster or the connection, with what to do about it. */
-export interface Verdict {
+export interface HealthVerdict {
   /** The choice of icon and color. */
   readonly tone: "good" | "warning" | "bad" | "neutral";
   /** One to three words. Screen readers announce them when they change. */
@@ -48,13 +48,13 @@ const SERVER_GONE = [
 ];
 
 /** Returns the verdict for the state that is on the screen. */
-export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
+export function verdictOf(state: LiveState, isPaused: boolean): HealthVerdict {
   const { connection, update } = state;
   const footnote =
     update === null
       ? ""
       : `The page shows the cluster as of ${formatTimeOfDay(state.receivedAtMs)}.`;
-  const waiting = (title: string, detail: string): Verdict => ({
+  const waiting = (title: string, detail: string): HealthVerdict => ({
     tone: "neutral",
     title,
     detail,
@@ -62,7 +62,7 @@ export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
     problems: [],
     isStale: true,
   });
-  const failure = (title: string, detail: string, remedy: MessageLines): Verdict => ({
+  const failure = (title: string, detail: string, remedy: MessageLines): HealthVerdict => ({
     ...waiting(title, detail),
     tone: "bad",
     problems: [remedy],
@@ -96,7 +96,7 @@ export function verdictOf(state: LiveState, isPaused: boolean): Verdict {
     : verdictOnCluster(update);
 }
 
-function verdictOnCluster({ health, cluster, nodes }: LiveUpdate): Verdict {
+function verdictOnCluster({ health, cluster, nodes }: LiveUpdate): HealthVerdict {
   const { level, summary, problems } = health;
   // The summary of `raft status` starts with a few stable words and a colon.
   const [, title = level, rest = summary] = /^([a-z ]+): (.*)$/s.exec(summary) ?? [];

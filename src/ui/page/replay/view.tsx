@@ -85,6 +85,8 @@ function withIntroduction(
   const introduction: Step = {
     id: "introduction",
     timeMs: first.timeMs,
+    moment: first.moment,
+    actionCount: 0,
     actor: null,
     sentence: description ?? "This is a simulated cluster.",
     details: command === null ? [] : [`$ ${command}`],

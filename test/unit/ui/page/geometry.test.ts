@@ -11,6 +11,8 @@ import {
 } from "../../../../src/ui/page/cluster/geometry.ts";
 import { nodeIds } from "../../../support/browser/scenes.ts";
 
+const MESSAGE = { type: "timeoutNow", term: 1, round: 1 } as const;
+
 const LONGEST_LABEL = "entries 3-10";
 
 function distanceTo(box: Box, { x, y }: Point): number {
@@ -29,7 +31,7 @@ function overlap(a: Box, b: Box): boolean {
 function broadcast(from: number, count: number): Arrow[] {
   return nodeIds(count)
     .filter((to) => to !== from)
-    .map((to) => ({ from, to, label: LONGEST_LABEL, phase: "sent" }));
+    .map((to) => ({ from, to, label: LONGEST_LABEL, message: MESSAGE, phase: "sent" }));
 }
 
 describe("placeNodes", () => {
@@ -49,7 +51,7 @@ describe("placeArrows", () => {
   it.each([2, 3, 4, 5, 6, 7, 8, 9])("covers no node and no label with %i nodes", (count) => {
     const layout = placeNodes(nodeIds(count));
     for (const from of nodeIds(count)) {
-      const reply: Arrow = { from: (from % count) + 1, to: from, label: "yes", phase: "received" };
+      const reply: Arrow = { from: (from % count) + 1, to: from, label: "yes", message: MESSAGE, phase: "received" };
       // Different labels, so that every arrow needs its own.
       const arrows = broadcast(from, count).map((arrow) => ({
         ...arrow,
@@ -85,12 +87,12 @@ describe("placeArrows", () => {
   });
 
   it("shows only the replies if many nodes of a large cluster answer at once", () => {
-    const requests = broadcast(1, 7).map((arrow): Arrow => ({ ...arrow, phase: "received" }));
+    const requests = broadcast(1, 7).map((arrow): Arrow => ({ ...arrow, message: MESSAGE, phase: "received" }));
     const replies = requests.map(({ to }): Arrow => ({
       from: to,
       to: 1,
       label: "no",
-      phase: "sent",
+      message: MESSAGE, phase: "sent",
     }));
     const placed = placeArrows(placeNodes(nodeIds(7)), [...requests, ...replies], []);
     expect(new Set(placed.map(({ arrow }) => arrow))).toEqual(new Set(replies));

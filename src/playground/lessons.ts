@@ -1,0 +1,63 @@
+/** Lists the scenarios, so that the page's menu and `--help` can show them without their code. */
+
+/** A scenario as a menu shows it. */
+export interface Lesson {
+  /** The heading under which the menu lists the scenario. */
+  readonly section: "Lessons" | "Challenges" | "Free play";
+  readonly title: string;
+  /** What happens or what to do, in at most 60 characters. */
+  readonly summary: string;
+}
+
+/** The scenarios by name, in the order in which a student should take them. */
+export const LESSONS = {
+  election: {
+    section: "Lessons",
+    title: "Leader election",
+    summary: "The leader crashes, and the other nodes elect a new one",
+  },
+  "split-vote": {
+    section: "Lessons",
+    title: "Split vote",
+    summary: "Two candidates tie, and random timeouts resolve the tie",
+  },
+  "partitioned-leader": {
+    section: "Lessons",
+    title: "Partitioned leader",
+    summary: "A leader that is cut off cannot commit, and is replaced",
+  },
+  "figure-7": {
+    section: "Lessons",
+    title: "Figure 7: log repair",
+    summary: "A new leader repairs six inconsistent logs",
+  },
+  "figure-8": {
+    section: "Lessons",
+    title: "Figure 8: stored on a majority, but not committed",
+    summary: "An entry is on a majority, and is still overwritten",
+  },
+  "figure-8e": {
+    section: "Lessons",
+    title: "Figure 8 (e): committed with an entry of the current term",
+    summary: "The other ending of Figure 8: the entry commits and survives",
+  },
+  "sandbox-3": {
+    section: "Free play",
+    title: "Free play with three nodes",
+    summary: "A healthy cluster of three nodes waits for your actions",
+  },
+  "sandbox-5": {
+    section: "Free play",
+    title: "Free play with five nodes",
+    summary: "A healthy cluster of five nodes waits for your actions",
+  },
+} as const satisfies Record<string, Lesson>;
+
+/** The name of a scenario, as `--scenario` accepts it. */
+export type ScenarioName = keyof typeof LESSONS;
+
+/** The names of all scenarios, in the order of the menu. */
+export const SCENARIO_NAMES = Object.keys(LESSONS) as readonly ScenarioName[];
+
+/** The seed with which the menu and `--scenario` start a scenario. */
+export const DEFAULT_SEED = 1;

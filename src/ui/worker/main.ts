@@ -1,0 +1,26 @@
+/** The entry point of the playground's Web Worker. It responds to each `Run` with a
+ *  `WorkerReply`. */
+
+import "./adapter/globals.ts";
+import { messageOf } from "../../base/text.ts";
+import { InvalidRun, type Run } from "../../playground/run.ts";
+import { simulate } from "../../sim/simulate.ts";
+import type { WorkerReply } from "../portable/api.ts";
+
+declare const self: {
+  onmessage: (event: { readonly data: Run }) => void;
+  onunhandledrejection: (event: { readonly reason: unknown }) => void;
+  postMessage(reply: WorkerReply): void;
+};
+
+function fail(error: unknown): void {
+  const type = error instanceof InvalidRun ? "invalid" : "failed";
+  self.postMessage({ type, reason: messageOf(error) });
+}
+
+self.onmessage = ({ data: run }) => {
+  simulate(run).then((outcome) => self.postMessage({ type: "done", outcome }), fail);
+};
+
+// The executable exits after such a bug, whereas a browser would continue with a wrong run.
+self.onunhandledrejection = ({ reason }) => fail(reason);
