@@ -51,12 +51,12 @@ function readLicenses(files: readonly string[]): Bundle["licenses"] {
   );
 }
 
+const entry = resolve(process.argv[2]!);
 const { outputs, metafile } = await Bun.build({
-  entrypoints: process.argv.slice(2),
+  entrypoints: [entry],
   target: "browser",
   // Chromium starts no module worker in a page that was opened from a file.
-  format: "iife",
-  banner: process.argv[2]?.endsWith(".css") ? "" : '"use strict";',
+  ...(basename(dirname(entry)) === "worker" && { format: "iife", banner: '"use strict";' }),
   minify: true,
   metafile: true,
   define: { "process.env.NODE_ENV": '"production"' },
