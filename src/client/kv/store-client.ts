@@ -138,6 +138,25 @@ export class StoreClient implements KvClient {
     return { revision, entries, count };
   }
 
+  async listPage(
+    prefix: KvData,
+    { from, ...options }: Parameters<KvClient["listPage"]>[1],
+  ): ReturnType<KvClient["listPage"]> {
+    const limits = this.#begin(options, LIST_RULES);
+    const { limit = Number.MAX_SAFE_INTEGER, revision = 0, keysOnly } = options;
+    const range = toPrefixRange(prefix);
+    const startsLater = from !== undefined && Buffer.compare(from, range.key) > 0;
+    const { key } = startsLater ? toKeyRange(from) : range;
+    const query = toRangeQuery({ ...range, key }, revision, limit, keysOnly);
+    const { reply, storeId } = await this.#readPage(query, limits);
+    return {
+      storeId,
+      revision: reply.revision,
+      entries: reply.kvs.map(toEntry),
+      count: reply.count,
+    };
+  }
+
   async put(key: KvData, value: KvData, options: KvPutOptions = {}): Promise<KvWriteResult> {
     const limits = this.#begin(options, PUT_RULES);
     const request = toPut(key, value, options.lease);

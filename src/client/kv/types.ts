@@ -199,6 +199,18 @@ export interface KvClient {
   list(prefix?: KvData, options?: KvListOptions): Promise<KvList>;
 
   /**
+   * Reads only the first page of a list, which ends with the entry that reaches 256 KiB. Keys
+   * before `from` are neither returned nor counted.
+   *
+   * @returns The page, and the ID of the store, which is 0 if the cluster has none.
+   * @internal
+   */
+  listPage(
+    prefix: KvData,
+    options: KvListOptions & { readonly from?: Uint8Array },
+  ): Promise<KvList & { readonly storeId: number }>;
+
+  /**
    * Writes one key. The key and the value together must be smaller than 1.5 MiB.
    *
    * @throws {RaftError} `TOO_LARGE`, `STORE_FULL` or `LEASE_NOT_FOUND`.
