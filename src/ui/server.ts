@@ -5,6 +5,7 @@
 
 import { hostname } from "node:os";
 import { Hono } from "hono";
+import { bodyLimit } from "hono/body-limit";
 import { type Clock, sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isSameSecret } from "../os/secrets.ts";
@@ -15,10 +16,14 @@ import { parseAction } from "./actions.ts";
 import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
 import { checkSender } from "./sender-check.ts";
+import { parseKeysRequest } from "./keys.ts";
+import type { KeysRequest, KeysResponse } from "./portable/keys-api.ts";
 
 const LOOPBACK_HOST = "127.0.0.1";
-/** The size limit of a request body. The largest action is an append of a line of text. */
-const MAX_BODY_BYTES = 64 << 10;
+/** The size limit of a request body. A list can name three keys of 1.5 MiB each, in base64. */
+const MAX_BODY_BYTES = 7 << 20;
+/** The size limit of an action. The largest is an append of a line of text. */
+const MAX_ACTION_BYTES = 64 << 10;
 /** The time that pending requests have to finish when the server closes. */
 const DRAIN_TIMEOUT_MS = 500;
 
@@ -45,6 +50,8 @@ export interface LiveSource {
    * @param generation - The generation for which the action is meant, or null for the current one.
    */
   perform(action: Action, generation: number | null): Promise<ActionResult>;
+  /** Reads or writes the key-value store, unless the cluster of `generation` has been replaced. */
+  keys(request: KeysRequest, generation: number): Promise<KeysResponse>;
 }
 
 /** What the page shows: a running cluster, or the playground with its first run. */
@@ -162,7 +169,16 @@ function createRouter(
     if (!/^\d{1,15}$/.test(cursor)) return c.text("The cursor must be a whole number.", 400);
     return Response.json(await content.live.update(Number(cursor)));
   });
-  router.post("/api/action", async (c) => {
+  router.post("/api/keys", async (c) => {
+    const request = parseKeysRequest(await c.req.json<unknown>().catch(() => null));
+    if (request === null) return c.text("The body is not a valid request for keys.", 400);
+    return Response.json(await content.live.keys(request, Number(c.req.query("generation"))));
+  });
+  const actionLimit = bodyLimit({
+    maxSize: MAX_ACTION_BYTES,
+    onError: (c) => c.text("The action is too large.", 413),
+  });
+  router.post("/api/action", actionLimit, async (c) => {
     const action = parseAction(await c.req.json<unknown>().catch(() => null));
     if (action === null) return c.text("The body is not a valid action.", 400);
     const generation = c.req.query("generation");

@@ -1,11 +1,14 @@
 /** Connects the page of `raft ui` to the cluster that the command's options select. */
 
 import type { NodeId } from "../../base/types.ts";
+import type { RaftClient } from "../../client/client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../os/clock.ts";
 import { type ActionDependencies, performAction } from "../../ui/actions.ts";
 import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../../ui/portable/api.ts";
 import { Collector } from "../../ui/collector.ts";
+import { serveKeys } from "../../ui/keys.ts";
+import type { KeysRequest, KeysResponse } from "../../ui/portable/keys-api.ts";
 import type { LiveSource } from "../../ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { readTarget } from "../cluster/target.ts";
@@ -16,6 +19,12 @@ import { createPageFormatter, formatPageCommands } from "./formatter.ts";
 
 /** The interval at which the default cluster is chosen again, until a cluster has responded. */
 const CLUSTER_CHOICE_INTERVAL_MS = 1_000;
+
+/** The response to a request that was meant for a cluster that has been replaced. */
+const PREVIOUS_CLUSTER = {
+  outcome: "failed",
+  message: "Nothing was changed, because the page was showing a previous cluster.",
+} as const;
 
 /** The settings of {@link LiveCluster.run}. */
 interface WatchOptions {
@@ -31,6 +40,7 @@ interface WatchOptions {
 
 /** The objects that belong to one cluster, and the fields that every update about it repeats. */
 interface Connection extends ActionDependencies {
+  readonly client: RaftClient;
   readonly constants: Omit<LiveUpdate, keyof ClusterUpdate>;
 }
 
@@ -61,8 +71,13 @@ export class LiveCluster implements LiveSource {
     const connection = await this.#connection.promise;
     if (generation === null || generation === connection.constants.generation)
       return performAction(action, connection);
-    const message = "Nothing was changed, because the page was showing a previous cluster.";
-    return { outcome: "failed", message };
+    return PREVIOUS_CLUSTER;
+  }
+
+  async keys(request: KeysRequest, generation: number): Promise<KeysResponse> {
+    const { client, formatter, constants } = await this.#connection.promise;
+    if (generation !== constants.generation) return PREVIOUS_CLUSTER;
+    return serveKeys(request, client.kv, formatter.formatError);
   }
 
   /**

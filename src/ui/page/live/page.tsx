@@ -1,8 +1,10 @@
-/** Connects the page of a running cluster to the server, and switches between its two views. */
+/** Connects the page of a running cluster to the server, and switches between its views. */
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { buildReplay } from "../../../trace/replay.ts";
+import { useKeys } from "../keys/use-keys.ts";
+import { KeysView } from "../keys/view.tsx";
 import { ReplayView } from "../replay/view.tsx";
 import { App, type View } from "../shell/app.tsx";
 import { useActions } from "./actions.tsx";
@@ -22,7 +24,8 @@ const REBUILD_INTERVAL_FACTOR = 20;
 /** The time for which the page says that it has moved on to a new cluster. */
 const RESTART_NOTICE_MS = 60_000;
 
-/** Shows the live view of the cluster that `raft ui` watches, or the replay of its events. */
+/** Shows the live view of the cluster that `raft ui` watches, its keys, or the replay of its
+ *  events. */
 export function LivePage(): VNode {
   const token = useToken();
   const state = useLiveUpdates(token);
@@ -31,10 +34,17 @@ export function LivePage(): VNode {
   const [opened, setOpened] = useState<{ history: PageHistory; recording: GrowingRecording }>();
   const { history, update, replacedAtMs, receivedAtMs } = state;
   const recording = opened?.history === history ? opened.recording : undefined;
-  const view = recording === undefined ? "live" : "replay";
+  const [wantsKeys, setWantsKeys] = useState(false);
+  // Until the first update, the live view explains what is missing, such as the token.
+  const showsKeys = wantsKeys && update !== null;
+  const keys = useKeys(token, update?.generation ?? 0, showsKeys);
+  const view = showsKeys ? "keys" : recording === undefined ? "live" : "replay";
   const showView = (next: View) => {
+    setWantsKeys(next === "keys");
     if (next === view) return;
-    setOpened(next === "live" ? undefined : { history, recording: new GrowingRecording(history) });
+    setOpened(
+      next === "replay" ? { history, recording: new GrowingRecording(history) } : undefined,
+    );
   };
 
   const title = update === null ? "Cluster" : `Cluster “${update.cluster}”`;
@@ -64,7 +74,9 @@ export function LivePage(): VNode {
   );
   return (
     <App title={title} views={{ current: view, onChange: showView }} status={recording && status}>
-      {recording === undefined ? (
+      {showsKeys ? (
+        <KeysView keys={keys} verdict={verdict} />
+      ) : recording === undefined ? (
         // A new cluster ends a pause, and closes any dialog about the previous one.
         <LiveView
           key={update?.generation}

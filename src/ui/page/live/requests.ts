@@ -1,4 +1,4 @@
-/** Sends the page's two kinds of request to the server of `raft ui`. */
+/** Sends the page's requests to the server of `raft ui`. */
 
 import {
   type Action,
@@ -6,6 +6,7 @@ import {
   type LiveUpdate,
   PAGE_ORIGIN_HEADER,
 } from "../../portable/api.ts";
+import type { KeysFailure, KeysRequest, KeysResponse } from "../../portable/keys-api.ts";
 
 /** The time after which the page gives up on a request for an update. */
 const UPDATE_TIMEOUT_MS = 5_000;
@@ -27,7 +28,7 @@ export function baseUrl(): string {
  * @param path - The path and query relative to the page, such as "api/live".
  * @throws If the server does not respond before `signal` is aborted.
  */
-export function fetchApi(
+function fetchApi(
   token: string,
   path: string,
   signal: AbortSignal,
@@ -68,15 +69,32 @@ export async function requestUpdate(
  *
  * @param generation - The generation of the cluster that the page shows.
  */
-export async function requestAction(
+export function requestAction(
   token: string,
   action: Action,
   generation: number,
 ): Promise<ActionResult> {
+  return post(`api/action?generation=${generation}`, token, action);
+}
+
+/** Reads or writes the key-value store of the cluster of `generation`. Never throws. */
+export function requestKeys<Request extends KeysRequest>(
+  token: string,
+  request: Request,
+  generation: number,
+): Promise<KeysResponse<Request["type"]>> {
+  return post(`api/keys?generation=${generation}`, token, request);
+}
+
+async function post<Result>(
+  path: string,
+  token: string,
+  body: object,
+): Promise<Result | KeysFailure> {
   try {
     const signal = AbortSignal.timeout(ACTION_TIMEOUT_MS);
-    const response = await fetchApi(token, `api/action?generation=${generation}`, signal, action);
-    if (response.ok) return (await response.json()) as ActionResult;
+    const response = await fetchApi(token, path, signal, body);
+    if (response.ok) return (await response.json()) as Result;
     return {
       // The server checks a request before it acts, so only its own errors leave a doubt.
       outcome: response.status < 500 ? "failed" : "unknown",

@@ -8,8 +8,8 @@ import { Help } from "./help.tsx";
 import { useMediaQuery, useStoredSetting } from "./settings.ts";
 import { handleKeyDown, useShortcuts } from "./shortcuts.ts";
 
-/** One of the two views of a running cluster. */
-export type View = "live" | "replay";
+/** One of the views of a running cluster. */
+export type View = "live" | "keys" | "replay";
 
 interface AppProps {
   /** The name of the cluster or scenario. */
@@ -73,11 +73,14 @@ export function App({ title, views, status, children }: AppProps): VNode {
 
 function ViewSwitch({ current, onChange }: NonNullable<AppProps["views"]>): VNode {
   const other = current === "live" ? "replay" : "live";
-  useShortcuts([{ keys: ["v"], label: "Live view or replay", run: () => onChange(other) }]);
-  const button = (view: View, label: string) => (
+  useShortcuts([
+    { keys: ["v"], label: "Live view or replay", run: () => onChange(other) },
+    { keys: ["k"], label: "Keys of the store", run: () => onChange("keys") },
+  ]);
+  const button = (view: View, label: string, key = "V") => (
     <button
       type="button"
-      title={`${label} (V)`}
+      title={`${label} (${key})`}
       aria-pressed={view === current}
       onClick={() => onChange(view)}
     >
@@ -87,6 +90,7 @@ function ViewSwitch({ current, onChange }: NonNullable<AppProps["views"]>): VNod
   return (
     <div class="view-switch" role="group" aria-label="View">
       {button("live", "Live")}
+      {button("keys", "Keys", "K")}
       {button("replay", "Replay")}
     </div>
   );

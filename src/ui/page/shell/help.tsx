@@ -75,7 +75,7 @@ export function Help({ allowsCharacters, onAllowCharacters, onClose }: HelpProps
     <Dialog title="Help" class="help" onClose={onClose}>
       <div class="help-columns">
         <section>
-          <h3>Keys</h3>
+          <h3>Keyboard</h3>
           <dl>
             {listShortcuts().map(({ keys, label }) => (
               <Fragment key={label}>

@@ -1,0 +1,173 @@
+/** Shows the user's draft above the value that it would replace. */
+
+import type { VNode } from "preact";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
+import { type Base64, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
+import { Button, MAX_HEADING_BYTES, Value, VALUE_LIMIT } from "./controls.tsx";
+import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
+import { ESCAPE_ADVICE, formatCountdown, formatKeyName, parseText, toggleEscapes } from "./text.ts";
+import { type KeyDraft, type Keys, whyUnwritable } from "./use-keys.ts";
+
+interface EditorProps {
+  readonly keys: Keys;
+  readonly draft: KeyDraft;
+  /** The latest reading of the draft's key, or null if there is none yet. */
+  readonly reading: Reading | null;
+}
+
+/** Shows the editor. A change in the store affects only the part below the text field. */
+export function Editor({ keys, draft, reading }: EditorProps): VNode {
+  const { name, precondition } = draft;
+  const root = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => root.current!.querySelector<HTMLElement>("input, textarea")!.focus(), []);
+  const value = useMemo(() => parseText(draft), [draft]);
+  const toggled = useMemo(() => toggleEscapes(draft), [draft]);
+  const isPending = keys.status?.outcome === "pending";
+  // While the write is pending, the change that the page sees may be that write itself.
+  const conflict = reading === null || isPending ? null : describeConflict(precondition, reading);
+  const defect = findDefect(name, keys.viewport.selected, value);
+  const reason = defect ?? whyUnwritable(keys) ?? conflict;
+  const save = () => {
+    if (reason === null && value !== null) void keys.write(value, precondition);
+  };
+  const discard = () => {
+    keys.setDraft(null);
+    if (name !== null) keys.select("");
+  };
+  const focusDraft = () => root.current!.querySelector("textarea")!.focus();
+  const handleKeyDown = (event: KeyboardEvent) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) save();
+    else if (event.key === "Enter" && event.target instanceof HTMLInputElement) {
+      event.preventDefault();
+      focusDraft();
+    } else if (event.key === "Escape") root.current!.focus();
+  };
+  return (
+    <div ref={root} class="keys-editor" tabIndex={-1} onKeyDown={handleKeyDown}>
+      <div class="keys-bar">
+        <Name keys={keys} draft={draft} />
+        <SaveButton reason={reason} save={save} />
+        <Button
+          label="Discard"
+          hotkey="q"
+          reason={isPending ? whyUnwritable(keys) : null}
+          run={discard}
+        />
+      </div>
+      <textarea
+        aria-label="Your draft"
+        placeholder="Value"
+        spellcheck={false}
+        readOnly={isPending}
+        value={draft.text}
+        onInput={(event) => keys.setDraft({ ...draft, text: event.currentTarget.value })}
+      />
+      <div class="keys-bar">
+        <p class="muted">{defect ?? "Esc leaves the field."}</p>
+        <label
+          title={toggled === null ? "This value cannot be written without escapes." : undefined}
+        >
+          <input
+            type="checkbox"
+            checked={draft.isEscaped}
+            disabled={isPending || toggled === null}
+            onChange={() => keys.setDraft({ ...draft, ...toggled })}
+          />
+          Use escapes such as \x00
+        </label>
+      </div>
+      {reading !== null && reading.viewport.selected !== "" && (
+        <Stored {...{ keys, draft, reading, conflict, value }} onContinue={focusDraft} />
+      )}
+    </div>
+  );
+}
+
+/** Shows the Save button. Its shortcut is not a letter, so that a stray key press writes
+ *  nothing. */
+function SaveButton({ reason, save }: { reason: string | null; save: () => void }): VNode {
+  return (
+    <button
+      type="button"
+      class="primary"
+      title={reason ?? undefined}
+      aria-keyshortcuts="Control+Enter"
+      aria-disabled={reason !== null}
+      onClick={save}
+    >
+      Save <kbd aria-hidden="true">Ctrl+Enter</kbd>
+    </button>
+  );
+}
+
+function findDefect(name: string | null, key: Base64, value: Base64 | null): string | null {
+  if (name === "") return "Enter the name of the key.";
+  if (key === "" || value === null) return ESCAPE_ADVICE;
+  const isTooLarge = atob(value).length > MAX_VALUE_BYTES;
+  return isTooLarge ? `Use “raft kv put” for more than ${VALUE_LIMIT}.` : null;
+}
+
+function Name({ keys, draft }: Omit<EditorProps, "reading">): VNode {
+  if (draft.name === null)
+    return <h2 tabIndex={0}>{formatKeyName(keys.viewport.selected, MAX_HEADING_BYTES)}</h2>;
+  const rename = (name: string) => {
+    // The user may have agreed to replace the value of the previous name, but not of this one.
+    keys.setDraft({ ...draft, name, precondition: { ...draft.precondition, revision: 0 } });
+    keys.select(parseText({ text: name, isEscaped: true }) ?? "");
+  };
+  return (
+    <input
+      aria-label="Name of the new key"
+      placeholder="Name of the new key"
+      autocomplete="off"
+      spellcheck={false}
+      readOnly={keys.status?.outcome === "pending"}
+      value={draft.name}
+      onInput={(event) => rename(event.currentTarget.value)}
+    />
+  );
+}
+
+interface StoredProps extends EditorProps {
+  readonly reading: Reading;
+  readonly conflict: string | null;
+  /** The bytes of the draft. */
+  readonly value: Base64 | null;
+  readonly onContinue: () => void;
+}
+
+/** Shows what the store has now. After a conflict, the user must accept that before saving. */
+function Stored({ keys, draft, reading, conflict, value, onContinue }: StoredProps): VNode {
+  const { current } = reading;
+  const lease = reading.list.selected?.lease;
+  const isSaved = current?.value === value && current.sizeBytes <= MAX_VALUE_BYTES;
+  let effect = "Saving replaces the value below, unless it changes first.";
+  if (current === null) effect = "Saving creates the key, without a lease.";
+  else if (lease)
+    effect = `Saving keeps the lease, with ${formatCountdown(lease.remainingMs)} left.`;
+  return (
+    <div class="keys-stored" data-conflict={conflict !== null}>
+      {conflict === null ? (
+        <p>{keys.failure === null ? effect : "You can save when the store responds again."}</p>
+      ) : (
+        <div class="keys-bar">
+          <p role="alert">
+            <strong class="keys-warning">{conflict}</strong>
+            <br />
+            {isSaved ? "It has the same value as your draft." : "Your draft is still above."}
+          </p>
+          <Button
+            label="Continue with my draft"
+            hotkey="c"
+            reason={whyUnwritable(keys)}
+            run={() => {
+              keys.setDraft({ ...draft, precondition: preconditionOf(reading) });
+              onContinue();
+            }}
+          />
+        </div>
+      )}
+      {current !== null && <Value label="Stored value" version={current} />}
+    </div>
+  );
+}

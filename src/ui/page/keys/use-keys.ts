@@ -1,0 +1,133 @@
+/** Holds the state of the Keys view, polls the server for it, and sends the user's writes. */
+
+import { useEffect, useMemo, useState } from "preact/hooks";
+import type { Base64, KeysFailure } from "../../portable/keys-api.ts";
+import { requestKeys } from "../live/requests.ts";
+import {
+  type Precondition,
+  type Reading,
+  readViewport,
+  type SendKeysRequest,
+  type Viewport,
+} from "./reading.ts";
+import { type FieldText, parseText } from "./text.ts";
+
+/** The time from one reading to the next. It lets a countdown show every second. */
+const POLL_INTERVAL_MS = 500;
+/** The time from a change of the viewport to its reading, which merges quick key presses. */
+const DEBOUNCE_MS = 30;
+
+const CONFLICT: KeysFailure = {
+  outcome: "failed",
+  message: "Nothing was changed, because another write to this key came first.",
+};
+
+/** An edit that has not been saved. Only the user changes it. */
+export interface KeyDraft extends FieldText {
+  /** The escaped name of a new key, or null if the draft is for an existing key. */
+  readonly name: string | null;
+  readonly precondition: Precondition;
+}
+
+/** The state of the Keys view. It outlives the view, so a visit to another view keeps a draft. */
+export interface Keys {
+  /** The escaped text of the search field. */
+  readonly search: string;
+  /** The `from` of each page after the first, up to the current one. */
+  readonly pageStarts: readonly Base64[];
+  readonly viewport: Viewport;
+  /** The latest successful reading, which may be of an earlier viewport. */
+  readonly reading: Reading | null;
+  /** The reason why the latest reading has failed, or null. */
+  readonly failure: KeysFailure | null;
+  readonly draft: KeyDraft | null;
+  /** The state of the latest write to the selected key. */
+  readonly status: KeysFailure | { outcome: "pending" | "done"; message: string } | null;
+  readonly send: SendKeysRequest;
+  readonly browse: (search: string, pageStarts?: readonly Base64[]) => void;
+  readonly select: (key: Base64) => void;
+  readonly setDraft: (draft: KeyDraft | null) => void;
+  /** Puts the selected key, or deletes it if `value` is null. Only a success ends the draft. */
+  readonly write: (value: Base64 | null, precondition: Precondition) => Promise<void>;
+}
+
+/** Returns the state of the Keys view. It reads the store only while `isShown` is true. */
+export function useKeys(token: string | null, generation: number, isShown: boolean): Keys {
+  const [search, setSearch] = useState("");
+  const [prefix, setPrefix] = useState("");
+  const [pageStarts, setPageStarts] = useState<readonly Base64[]>([]);
+  const [selected, setSelected] = useState("");
+  const [draft, setDraft] = useState<KeyDraft | null>(null);
+  const [status, setStatus] = useState<Keys["status"]>(null);
+  const [writes, setWrites] = useState(0);
+  useEffect(() => setStatus(null), [generation]);
+  const from = pageStarts.at(-1) ?? "";
+  const send: SendKeysRequest = (request, meantFor) => requestKeys(token ?? "", request, meantFor);
+  // A new object starts a reading at once, and marks the previous one as outdated.
+  const viewport = useMemo(
+    () => ({ token, generation, prefix, from, selected }),
+    [token, generation, prefix, from, selected, writes, isShown],
+  );
+  return {
+    ...useReading(isShown ? viewport : null, send),
+    ...{ search, pageStarts, viewport, draft, status, send },
+    browse(text, starts = []) {
+      setSearch(text);
+      setPrefix(parseText({ text, isEscaped: true }) ?? prefix);
+      setPageStarts(starts);
+    },
+    select(key) {
+      setSelected(key);
+      setStatus(null);
+    },
+    setDraft(next) {
+      setDraft(next);
+      if (status?.outcome !== "unknown") setStatus(null);
+    },
+    async write(value, { generation: meantFor, storeId, revision }) {
+      setStatus({ outcome: "pending", message: value === null ? "Deleting…" : "Saving…" });
+      const request = { type: "write", key: selected, value, storeId, revision } as const;
+      const response = await send(request, meantFor);
+      setWrites((count) => count + 1);
+      if (response.outcome !== "done") return setStatus(response);
+      if (response.result === "conflict") return setStatus(CONFLICT);
+      const message = `${value === null ? "Deleted" : "Saved"} at revision ${response.result}.`;
+      setStatus({ outcome: "done", message });
+      setDraft(null);
+    },
+  };
+}
+
+/** Returns the reason why the selected key cannot be written now, or null if it can. */
+export function whyUnwritable({ status, failure, reading, viewport }: Keys): string | null {
+  if (status?.outcome === "pending") return "A write is in progress.";
+  if (failure !== null) return "The store cannot be read now.";
+  return reading?.viewport === viewport ? null : "The page is reading the store.";
+}
+
+/** Reads a viewport again and again, one reading at a time. A hidden tab reads nothing. */
+function useReading(viewport: Viewport | null, send: SendKeysRequest) {
+  const [reading, setReading] = useState<Reading | null>(null);
+  const [failure, setFailure] = useState<KeysFailure | null>(null);
+  useEffect(() => {
+    if (viewport === null) return;
+    let latest = reading;
+    let isActive = true;
+    const poll = async () => {
+      if (!document.hidden) {
+        const result = await readViewport(viewport, latest, send);
+        if (!isActive) return;
+        if (!("outcome" in result)) latest = result;
+        setReading(latest);
+        setFailure("outcome" in result ? result : null);
+      }
+      timer = setTimeout(() => void poll(), POLL_INTERVAL_MS);
+    };
+    let timer = setTimeout(() => void poll(), DEBOUNCE_MS);
+    return () => {
+      isActive = false;
+      clearTimeout(timer);
+    };
+  }, [viewport]);
+  return { reading, failure };
+}
