@@ -38,6 +38,8 @@ const INVALID: readonly Files[] = [
   { "src/etcd/store/a.ts": 'import { b } from "../../os/b.ts";' },
   { "src/http/a.ts": 'import { b } from "../index.ts";' },
   { "src/ui/a.ts": 'import { b } from "../cli/b.ts";' },
+  { "src/ui/a.ts": 'import { b } from "../sim/b.ts";' },
+  { "src/cli/a.ts": 'import { b } from "../ui/worker/adapter/b.ts";' },
   { "src/trace/a.ts": 'import { b } from "../os/b.ts";' },
   { "src/trace/a.ts": 'import { h } from "preact";' },
   { "src/ui/page/a.tsx": 'import { b } from "../html.ts";' },

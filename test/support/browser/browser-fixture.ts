@@ -72,6 +72,8 @@ export class BrowserFixture {
       void dialog.dismiss();
     });
     page.on("request", (request) => {
+      // The playground loads its worker from memory.
+      if (request.url().startsWith("blob:")) return;
       if (![siteOf(url), expectedOrigin].includes(siteOf(request.url())))
         problems.push(`request: ${request.url()}`);
     });

@@ -18,7 +18,7 @@ const TOOL_TIMEOUT_MS = 120_000;
 const EXIT_TIMEOUT_MS = 60_000;
 
 /** The search path without the directory in which `bun --bun` disguises itself as `node`. */
-const PATH = (process.env["PATH"] ?? "")
+export const PATH = (process.env["PATH"] ?? "")
   .split(delimiter)
   .filter((directory) => !directory.includes("bun-node-"))
   .join(delimiter);

@@ -65,9 +65,11 @@ function runIn(worker: Worker, run: Run, signal?: AbortSignal): Promise<Outcome>
       if (reply.type === "done") resolve(reply.outcome);
       else fail(reply.type === "invalid" ? reply.reason : formatFailure(reply.reason));
     };
-    // If the browser refuses to load the worker, the event has no message.
-    const handleError = ({ message }: ErrorEvent): void =>
-      fail(message ? formatFailure(message) : NO_WORKER);
+    const handleError = (event: ErrorEvent): void => {
+      event.preventDefault();
+      // If the browser refuses to load the worker, the event has no message.
+      fail(event.message ? formatFailure(event.message) : NO_WORKER);
+    };
     worker.addEventListener("message", handleReply, options);
     worker.addEventListener("error", handleError, options);
     signal?.addEventListener("abort", () => reject(signal.reason as Error), options);
