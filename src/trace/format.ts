@@ -10,7 +10,8 @@ import type { AppendEntriesReply, RaftMessage } from "../raft/messages.ts";
 import type { CoreEvent, VoteDecision } from "../raft/ready.ts";
 import type { NodeTraceEvent, TracedMessage } from "./events.ts";
 
-const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
+/** The name of each type of message. */
+export const MESSAGE_NAMES: Readonly<Record<RaftMessage["type"], string>> = {
   preVote: "PreVote",
   preVoteReply: "PreVote reply",
   vote: "RequestVote",

@@ -6,7 +6,6 @@ import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import type { NodeState, Recording, TraceEvent } from "../../src/trace/events.ts";
-import { renderPage } from "../../src/ui/html.ts";
 import {
   BrowserFixture,
   findAccessibilityViolations,
@@ -15,6 +14,7 @@ import {
   type PageOptions,
   VIEWPORTS,
 } from "../support/browser/browser-fixture.ts";
+import { renderWithReply, replyWith } from "../support/browser/fake-worker.ts";
 import {
   columnOf,
   positionOf,
@@ -22,6 +22,7 @@ import {
   stepUntil,
   visitSteps,
 } from "../support/browser/page-contents.ts";
+import { PlaygroundDriver } from "../support/browser/playground-page.ts";
 import { nodeIds, recordingOf, startEvent } from "../support/browser/scenes.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -45,18 +46,24 @@ const LAYOUT = `JSON.stringify({
 describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () => {
   const browser = new BrowserFixture();
 
+  async function openFile(file: string, options: PageOptions): Promise<Page> {
+    const page = await browser.open(pathToFileURL(file).href, options);
+    await new PlaygroundDriver(page).waitUntilReady();
+    return page;
+  }
+
   /** Opens the file that `raft simulate --html` writes, without a network. */
   async function openSimulation(args: string, options: PageOptions = {}): Promise<Page> {
     const fixture = createFixture();
     const file = join(fixture.directory, "page.html");
     await fixture.mustRun(["simulate", ...args.split(" "), "--html", file]);
-    return browser.open(pathToFileURL(file).href, { offline: true, ...options });
+    return openFile(file, { offline: true, ...options });
   }
 
   function openRecording(fields: Partial<Recording>, options: PageOptions = {}): Promise<Page> {
     const file = join(temporaryDirectory("page"), "page.html");
-    writeFileSync(file, renderPage(recordingOf(fields)));
-    return browser.open(pathToFileURL(file).href, options);
+    writeFileSync(file, renderWithReply(replyWith({ recording: recordingOf(fields) })));
+    return openFile(file, options);
   }
 
   async function positionAfter(page: Page, ...keys: string[]): Promise<number> {
@@ -205,7 +212,7 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     const page = await browser.open(`${url}#token=abc&step=7`);
     expect(await positionOf(page)).toBe(7);
     await page.keyboard.press("ArrowRight");
-    await page.waitForURL(/#token=abc&step=8$/);
+    await page.waitForURL(/#step=8$/);
     await page.goto(`${url}#step=999999`);
     await page.locator('[aria-label="Next step"][aria-disabled="true"]').waitFor();
   });
@@ -225,6 +232,7 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     await help.waitFor({ state: "detached" });
 
     await page.reload();
+    await new PlaygroundDriver(page).waitUntilReady();
     expect(await positionAfter(page, "n", "d", "ArrowRight")).toBe(1);
     expect(await themeOf(page)).toBe("light");
   });

@@ -1,29 +1,13 @@
-/** Starts the page: the replay of an embedded simulation, or the views of a running cluster. */
+/** Starts the page: the playground if a run is embedded, or else the views of a running cluster. */
 
-import { render, type VNode } from "preact";
+import { render } from "preact";
 import type { Run } from "../../playground/run.ts";
-import type { Recording } from "../../trace/events.ts";
-import { buildReplay } from "../../trace/replay.ts";
 import { RUN_ELEMENT_ID } from "../portable/api.ts";
 import { LivePage } from "./live/page.tsx";
-import { Simulator } from "./playground/simulator.ts";
-import { ReplayView } from "./replay/view.tsx";
-import { App } from "./shell/app.tsx";
-
-function simulationPage(recording: Recording): VNode {
-  return (
-    <App title={recording.title}>
-      <ReplayView replay={buildReplay(recording)} simulation={recording} />
-    </App>
-  );
-}
+import { PlaygroundPage } from "./playground/page.tsx";
 
 const json = document.getElementById(RUN_ELEMENT_ID)?.textContent;
 render(
-  json ? (
-    simulationPage((await new Simulator().run(JSON.parse(json) as Run)).recording)
-  ) : (
-    <LivePage />
-  ),
+  json ? <PlaygroundPage firstRun={JSON.parse(json) as Run} /> : <LivePage />,
   document.getElementById("app")!,
 );

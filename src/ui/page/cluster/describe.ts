@@ -1,8 +1,11 @@
 /** Puts the state of a node into words, for the diagram, the logs and screen readers. */
 
 import { printable } from "../../../base/text.ts";
-import type { Term } from "../../../base/types.ts";
-import type { NodeView, Scene } from "../../../trace/steps.ts";
+import type { NodeId, Term } from "../../../base/types.ts";
+import { formatEntryText } from "../../../trace/entry-text.ts";
+import type { EntryLabel } from "../../../trace/events.ts";
+import { termAt } from "../../../trace/node-state.ts";
+import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 
 /** The number of colors that the terms take turns with. `tokens.css` defines them. */
 const TERM_COLORS = 8;
@@ -30,8 +33,7 @@ export function formatBadge(node: NodeView, scene: Scene): string | null {
   const tally = `${new Set([id, ...state.votes]).size} of ${state.voters.length}`;
   if (state.role === "candidate") return `${tally} votes`;
   if (state.role === "pre-candidate") return `${tally} pre-votes`;
-  const cutCount = scene.cuts.filter((pair) => pair.includes(id)).length;
-  if (cutCount > 0 && cutCount >= scene.nodes.length - 1) return "cut off";
+  if (isCutOff(scene, id)) return "cut off";
   // A node retains its vote for the whole term, but the vote is of interest only in its election.
   const isElectionOpen = scene.nodes.some(
     (other) =>
@@ -56,4 +58,35 @@ export function describeNode(node: NodeView, scene: Scene, host: string | null =
     host !== null && `host ${printable(host)}`,
   ];
   return `Node ${node.id}: ${facts.filter(Boolean).join(", ")}`;
+}
+
+/** Checks whether the link between two nodes is cut. */
+export function isCut(scene: Scene, a: NodeId, b: NodeId): boolean {
+  return scene.cuts.some((pair) => pair.includes(a) && pair.includes(b));
+}
+
+/** Checks whether a node has links, and all of them are cut. */
+export function isCutOff(scene: Scene, id: NodeId): boolean {
+  const cutCount = scene.cuts.filter((pair) => pair.includes(id)).length;
+  return cutCount > 0 && cutCount >= scene.nodes.length - 1;
+}
+
+/** Returns the text or the kind of an entry, or "" if the recording does not have its label. */
+export function formatLabel(label: EntryLabel | undefined): string {
+  if (label === undefined) return "";
+  if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
+  return label.kind === "noop" ? "no-op" : label.kind;
+}
+
+/** Returns the newest client entry that each node knows to be committed, if it has one. */
+export function storedValuesOf(scene: Scene, labelOf: Replay["labelOf"]): Map<NodeId, string> {
+  const values = new Map<NodeId, string>();
+  for (const { id, state } of scene.nodes) {
+    if (state === null) continue;
+    for (let index = state.commitIndex; index > 0 && !values.has(id); index--) {
+      const label = labelOf(index, termAt(state, index) ?? 0);
+      if (label?.kind === "entry") values.set(id, label.text);
+    }
+  }
+  return values;
 }

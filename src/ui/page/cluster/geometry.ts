@@ -9,6 +9,9 @@ export const DIAGRAM = { width: 520, height: 480 };
 /** The size of an arrow's label. */
 export const LABEL = { height: 28, fontSize: 16 };
 
+/** The box of the client, in a corner that the nodes leave free. */
+export const CLIENT: Box = { x: -184, y: -212, width: 144, height: 48 };
+
 /** The largest cluster whose diagram has room for straight arrows that each have a label. */
 export const MAX_SPARSE_NODES = 5;
 
@@ -96,6 +99,18 @@ export function connect(layout: NodeLayout, from: NodeId, to: NodeId, offset = 0
   const edge = (center: Point) =>
     between(center, control, (layout.radius + CLEARANCE) / distance(center, control));
   return { start: edge(a), control, end: edge(b) };
+}
+
+/** Returns the curve from the client to a node, or null if the layout lacks the node. */
+export function connectClient(layout: NodeLayout, id: NodeId): Curve | null {
+  const center = layout.centers.get(id);
+  if (center === undefined) return null;
+  const start = { x: CLIENT.x + CLIENT.width / 8, y: CLIENT.y + CLIENT.height / 2 + CLEARANCE };
+  // The way to a distant node leads through the middle, where there is no other node.
+  const isDistant = distance(start, center) > DIAGRAM.height / 2 && layout.centers.size > 3;
+  const control = isDistant ? { x: -70, y: -30 } : { x: start.x, y: start.y + 30 };
+  const end = between(center, control, (layout.radius + CLEARANCE) / distance(center, control));
+  return { start, control, end };
 }
 
 /** Places the arrows so that their labels cover no node, no obstacle and no other label. */
@@ -216,7 +231,7 @@ function pointsOn(curve: Curve): Point[] {
 }
 
 /** Returns the point of a curve at `position`, from 0 at its start to 1 at its end. */
-function pointOn({ start, control, end }: Curve, position: number): Point {
+export function pointOn({ start, control, end }: Curve, position: number): Point {
   return between(between(start, control, position), between(control, end, position), position);
 }
 

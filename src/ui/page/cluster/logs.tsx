@@ -4,12 +4,11 @@ import type { RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
-import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { EntryLabel } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { ComparedEntry, NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
-import { formatRole, termColor } from "./describe.ts";
+import { formatLabel, formatRole, termColor } from "./describe.ts";
 import {
   chooseColumns,
   type EntryStatus,
@@ -17,6 +16,7 @@ import {
   overwrittenTermAt,
   statusAt,
 } from "./log-window.ts";
+import { type PictureSelection, selectable } from "./selection.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
@@ -32,6 +32,8 @@ interface LogTableProps {
   readonly focus?: LogIndex | null;
   /** The highest index that any scene will have, so that the columns keep their width. */
   readonly highestIndex?: LogIndex;
+  /** The selection, if the user can select entries. */
+  readonly selection?: PictureSelection;
 }
 
 interface RowProps {
@@ -88,6 +90,7 @@ export function LogTable(props: LogTableProps): VNode {
                   node={node}
                   labelOf={labelOf}
                   columns={columns}
+                  selection={props.selection}
                   comparedIndex={compared.find((entry) => entry.node === node.id)?.index}
                 />
               </tr>
@@ -101,7 +104,7 @@ export function LogTable(props: LogTableProps): VNode {
 }
 
 /** Keeps only the last six digits of an index that is too wide, as it is after a restore. */
-function formatColumnIndex(index: LogIndex): string {
+export function formatColumnIndex(index: LogIndex): string {
   const text = formatNumber(index);
   return index < 1e8 ? text : `…${text.slice(-"000,000".length)}`;
 }
@@ -109,9 +112,10 @@ function formatColumnIndex(index: LogIndex): string {
 interface CellsProps extends RowProps {
   readonly columns: readonly LogIndex[];
   readonly comparedIndex: LogIndex | undefined;
+  readonly selection: PictureSelection | undefined;
 }
 
-function Cells({ node, labelOf, columns, comparedIndex }: CellsProps): VNode {
+function Cells({ node, labelOf, columns, comparedIndex, selection }: CellsProps): VNode {
   const summary = summarizeHiddenLog(node, columns);
   if (summary !== null) {
     return (
@@ -120,6 +124,14 @@ function Cells({ node, labelOf, columns, comparedIndex }: CellsProps): VNode {
       </td>
     );
   }
+  const buttonAt = (index: LogIndex) => {
+    const currentTerm = termAt(node.state!, index);
+    const term = currentTerm ?? overwrittenTermAt(node, index);
+    if (term === undefined) return {};
+    const status = currentTerm === undefined ? "overwritten" : statusAt(node.state!, index);
+    const label = `Entry ${index} of node ${node.id}: ${formatLabel(labelOf(index, term))} term ${term} ${status}`;
+    return selectable(selection, { kind: "entry", node: node.id, index }, label);
+  };
   const repeatsTerm = (index: LogIndex) =>
     index !== columns[0] &&
     index !== comparedIndex &&
@@ -133,6 +145,7 @@ function Cells({ node, labelOf, columns, comparedIndex }: CellsProps): VNode {
             class="cell"
             data-compared={index === comparedIndex}
             data-repeats-term={repeatsTerm(index)}
+            {...buttonAt(index)}
           >
             <Cell node={node} labelOf={labelOf} index={index} />
           </div>
@@ -222,12 +235,6 @@ function Legend(): VNode {
       ))}
     </ul>
   );
-}
-
-function formatLabel(label: EntryLabel | undefined): string {
-  if (label === undefined) return "";
-  if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
-  return label.kind === "noop" ? "no-op" : label.kind;
 }
 
 /** Returns the width of an element in rem, and renders again if it changes. */

@@ -204,7 +204,7 @@ export function KeyButton(props: {
       class={props.class}
       aria-keyshortcuts={keys.join(" ")}
       aria-disabled={props.isDisabled}
-      onClick={run}
+      onClick={() => run()}
     >
       {label} <kbd aria-hidden="true">{formatKey(keys[0]!)}</kbd>
     </button>

@@ -67,7 +67,7 @@ export function Context({ steps, position }: { steps: readonly Step[]; position:
  * Returns the ref for a box of fixed height, and sets the box's CSS variable `--fit` to the largest
  * scale at which its text fits. This keeps the rest of the page in place from step to step.
  */
-function useFittedText<T extends HTMLElement>(text: string): RefObject<T | null> {
+export function useFittedText<T extends HTMLElement>(text: string): RefObject<T | null> {
   const box = useRef<T>(null);
   useLayoutEffect(() => {
     const element = box.current!;

@@ -32,11 +32,22 @@ export interface Playback {
 /**
  * Returns the player for a list of steps, which must not be empty. If the list is replaced, the
  * player stays at the same step, or goes to the next one in time if that step is gone.
+ *
+ * @param options.key - A value that changes if the steps belong to another run. The player then
+ * goes
+ *   to `initialPosition` again, and keeps playing if it was playing.
+ * @param options.isHeld - True while the player must not advance by itself.
  */
-export function usePlayback(steps: readonly Step[], initialPosition: () => number): Playback {
+export function usePlayback(
+  steps: readonly Step[],
+  initialPosition: () => number,
+  { key, isHeld = false }: { readonly key?: object; readonly isHeld?: boolean } = {},
+): Playback {
   const last = steps.length - 1;
   const stepAt = (position: number) => steps[Math.max(0, Math.min(last, position))]!;
-  const [{ id, timeMs }, setStep] = useState(() => stepAt(initialPosition()));
+  const start = useMemo(() => ({ key, step: stepAt(initialPosition()) }), [key]);
+  const [chosen, choose] = useState(start);
+  const { id, timeMs } = (chosen.key === key ? chosen : start).step;
   const [arrivingId, setArrivingId] = useState<string | null>(null);
   const [wantsToPlay, setPlaying] = useState(false);
   const [speed, setSpeed] = useState(1);
@@ -50,11 +61,11 @@ export function usePlayback(steps: readonly Step[], initialPosition: () => numbe
     const step = stepAt(target);
     const hasArrival = step.scene.arrows.some((arrow) => arrow.phase === "received");
     setArrivingId(step === steps[position + 1] && hasArrival && !reducesMotion ? step.id : null);
-    setStep(step);
+    choose({ key, step });
     if (target >= last) setPlaying(false);
   };
   const readingMs = STEP_BASE_MS + READING_MS_PER_CHARACTER * steps[position]!.sentence.length;
-  useTimeout(isPlaying ? id : null, readingMs / speed, () => show(position + 1));
+  useTimeout(isPlaying && !isHeld ? id : null, readingMs / speed, () => show(position + 1));
   useTimeout(arrivingId, TRAVEL_MS, () => setArrivingId(null));
 
   const seek = (target: number) => {

@@ -18,12 +18,14 @@ interface AppProps {
   readonly views?: { readonly current: View; readonly onChange: (view: View) => void };
   /** Short content for the header, after the title. */
   readonly status?: ComponentChildren;
+  /** An explanation of the view, for the top of the help. */
+  readonly instructions?: ComponentChildren;
   /** The view. It gets the rest of the window, and the page scrolls if the view needs more. */
   readonly children: ComponentChildren;
 }
 
 /** Shows a view below the header, and passes key presses to the shortcuts. */
-export function App({ title, views, status, children }: AppProps): VNode {
+export function App({ title, views, status, instructions, children }: AppProps): VNode {
   const [isHelpOpen, setHelpOpen] = useState(false);
   const [characterKeys, setCharacterKeys] = useStoredSetting("characterKeys");
   const allowsCharacters = characterKeys !== "off";
@@ -65,7 +67,9 @@ export function App({ title, views, status, children }: AppProps): VNode {
           allowsCharacters={allowsCharacters}
           onAllowCharacters={(allows) => setCharacterKeys(allows ? "on" : "off")}
           onClose={() => setHelpOpen(false)}
-        />
+        >
+          {instructions}
+        </Help>
       )}
     </div>
   );

@@ -14,6 +14,7 @@ const ICONS = {
   pause: "M8 5v14M16 5v14",
   check: "M4 13l5 5L20 6",
   close: "M6 6l12 12M18 6L6 18",
+  pointer: "M5 3l14 9-6.5 1.5L9 20z",
   theme: "M20 14.5A8.5 8.5 0 1 1 9.5 4a7 7 0 0 0 10.5 10.5z",
   fullScreen: "M4 9V4h5M15 4h5v5M20 15v5h-5M9 20H4v-5",
   help: "M12 2a10 10 0 1 0 0 20 10 10 0 0 0 0-20M9.2 9.5a2.8 2.8 0 1 1 4.2 2.4c-.9.5-1.4 1-1.4 1.8M12 17.2v.1",
@@ -51,7 +52,7 @@ export function ShortcutButton(props: ShortcutButtonProps): VNode {
       aria-label={icon === undefined ? undefined : shortcut.label}
       aria-keyshortcuts={shortcut.keys.map((key) => (key === " " ? "Space" : key)).join(" ")}
       aria-disabled={isDisabled}
-      onClick={isDisabled ? undefined : shortcut.run}
+      onClick={isDisabled ? undefined : () => shortcut.run()}
     >
       {icon === undefined ? shortcut.label : <Icon name={icon} />}
     </button>

@@ -1,6 +1,6 @@
 /** Explains the keys, the pictures and the words of the page to a newcomer. */
 
-import { Fragment, type VNode } from "preact";
+import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { Dialog } from "./controls.tsx";
 import { formatKey, listShortcuts } from "./shortcuts.ts";
 
@@ -14,7 +14,7 @@ const LEGEND: Definitions = [
     "The election timer. If it runs out before the leader resets it, the node starts an election.",
   ],
   ["Halo", "The node that acts in this step."],
-  ["Dashed node", "A node that is down. Its last known log stays visible."],
+  ["Dashed node", "A node that is down or paused. Its last known log stays visible."],
   ["Last known", "The node may have advanced, but the page lacks those events."],
   [
     "Arrow",
@@ -23,6 +23,7 @@ const LEGEND: Definitions = [
   ["would vote", "A reply to a pre-vote. It is dashed, because it is not a vote."],
   ["ok up to 4", "A follower has the leader's log up to index 4 on disk."],
   ["1 -> 2 …", "A message of this step, with the field names of the paper's Figure 2."],
+  ["Small triangle", "A message of an earlier step that is still in flight."],
   ["Dotted line", "Two nodes that cannot communicate."],
   [
     "Cell",
@@ -34,7 +35,10 @@ const LEGEND: Definitions = [
     "This node knows that the entry is committed. Followers learn that after the leader. Any node that restarts must learn it again.",
   ],
   ["Framed cells", "The last entries that a voter compares: its own and the candidate's."],
-  ["Timeline", "The steps, divided into terms. ● marks an election, ▼ a fault and ■ a note."],
+  [
+    "Timeline",
+    "The steps, divided into terms. ● marks an election, ▼ a fault, ■ a note and ◆ your action.",
+  ],
 ];
 
 const GLOSSARY: Definitions = [
@@ -67,19 +71,22 @@ interface HelpProps {
   readonly allowsCharacters: boolean;
   readonly onAllowCharacters: (allows: boolean) => void;
   readonly onClose: () => void;
+  /** An explanation of the current view, which comes first. */
+  readonly children?: ComponentChildren;
 }
 
 /** Shows the help dialog, with the shortcuts of the current view. */
-export function Help({ allowsCharacters, onAllowCharacters, onClose }: HelpProps): VNode {
+export function Help({ allowsCharacters, onAllowCharacters, onClose, children }: HelpProps): VNode {
   return (
     <Dialog title="Help" class="help" onClose={onClose}>
+      {children}
       <div class="help-columns">
         <section>
           <h3>Keyboard</h3>
           <dl>
             {listShortcuts().map(({ keys, label }) => (
               <Fragment key={label}>
-                <dt>{keys.flatMap((key) => [<kbd key={key}>{formatKey(key)}</kbd>, " "])}</dt>
+                <dt>{namesOf(keys).flatMap((name) => [<kbd key={name}>{name}</kbd>, " "])}</dt>
                 <dd>{label}</dd>
               </Fragment>
             ))}
@@ -98,6 +105,11 @@ export function Help({ allowsCharacters, onAllowCharacters, onClose }: HelpProps
       </div>
     </Dialog>
   );
+}
+
+/** Returns the names of a shortcut's keys. More than two keys are a range, such as the digits. */
+function namesOf(keys: readonly string[]): string[] {
+  return keys.length > 2 ? [`${keys[0]} to ${keys.at(-1)}`] : keys.map(formatKey);
 }
 
 function DefinitionList(props: { title: string; definitions: Definitions }): VNode {

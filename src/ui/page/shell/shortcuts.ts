@@ -8,7 +8,8 @@ export interface Shortcut {
   readonly keys: readonly string[];
   /** The name of the action in the help and in tooltips, such as "Next step". */
   readonly label: string;
-  readonly run: () => void;
+  /** Performs the action. It receives the key that was pressed, or nothing after a click. */
+  readonly run: (key?: string) => void;
 }
 
 const KEY_NAMES: Readonly<Record<string, string>> = {
@@ -61,5 +62,5 @@ export function handleKeyDown(event: KeyboardEvent, allowsCharacters: boolean): 
   const shortcut = listShortcuts().find(({ keys }) => keys.includes(key));
   if (shortcut === undefined) return;
   event.preventDefault();
-  shortcut.run();
+  shortcut.run(key);
 }

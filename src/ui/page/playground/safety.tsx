@@ -1,0 +1,77 @@
+/** Shows the five safety properties of Figure 3, which the simulator checks throughout a run. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { formatNumber } from "../../../base/text.ts";
+import type { SafetyStatus } from "../../../playground/safety.ts";
+import { Dialog, Icon } from "../shell/controls.tsx";
+
+interface SafetyChecksProps {
+  readonly properties: readonly SafetyStatus[];
+  /** All violations in the run, including those of other checks than the five properties. */
+  readonly violations: readonly string[];
+}
+
+/** Lists the properties on one button, which opens their explanation. */
+export function SafetyChecks({ properties, violations }: SafetyChecksProps): VNode {
+  const [isOpen, setOpen] = useState(false);
+  const total = properties.reduce((sum, { checks }) => sum + checks, 0);
+  const isViolated = violations.length > 0;
+  return (
+    <>
+      <button
+        type="button"
+        class="quiet safety"
+        title="Explain the safety properties"
+        onClick={() => setOpen(true)}
+      >
+        {properties.map((property) => (
+          <PropertyName key={property.name} {...property} />
+        ))}
+        <u data-is-violated={isViolated}>
+          {isViolated ? "A check has failed" : `${formatChecks(total)} passed`}
+        </u>
+      </button>
+      {isOpen && (
+        <Dialog title="Safety properties" class="safety-details" onClose={() => setOpen(false)}>
+          <p>
+            Raft guarantees these five properties (Figure 3 of the paper). The simulator checks them
+            as the nodes change. You can stop the cluster, but nothing that you do here should break
+            one of them.
+          </p>
+          <dl>
+            {properties.map((property) => (
+              <div key={property.name}>
+                <dt>
+                  <PropertyName {...property} />{" "}
+                  <small>{formatChecks(property.checks)} so far</small>
+                </dt>
+                <dd>{property.statement}</dd>
+              </div>
+            ))}
+          </dl>
+          {isViolated && (
+            <p data-is-violated>
+              You have found a bug in raft. Please report it with the link from Share.{" "}
+              {violations.join(" ")}
+            </p>
+          )}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function PropertyName({ name, violation }: SafetyStatus): VNode {
+  return (
+    <span class="safety-property" data-is-violated={violation !== null}>
+      <Icon name={violation === null ? "check" : "close"} />
+      {name}
+      <span class="visually-hidden">{violation === null ? " holds." : " is violated."}</span>
+    </span>
+  );
+}
+
+function formatChecks(count: number): string {
+  return `${formatNumber(count)} ${count === 1 ? "check" : "checks"}`;
+}

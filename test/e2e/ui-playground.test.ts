@@ -1,0 +1,294 @@
+/** Tests the playground in Chromium: its actions, inspector, history, links and failures. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import type { Page } from "playwright-core";
+import { describe, expect, it } from "vitest";
+import { version } from "../../package.json";
+import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
+import {
+  BrowserFixture,
+  findAccessibilityViolations,
+  lacksBrowser,
+  measureOverflow,
+  VIEWPORTS,
+} from "../support/browser/browser-fixture.ts";
+import { renderWithReply, replyWith } from "../support/browser/fake-worker.ts";
+import { region, waitForRole } from "../support/browser/live-page.ts";
+import { columnOf, positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
+import { PlaygroundDriver } from "../support/browser/playground-page.ts";
+import { recordingOf, startEvent } from "../support/browser/scenes.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+/** Returns the actions in the page's address without their moments, such as "crash.1". */
+async function actionsOf(page: Page): Promise<string[]> {
+  const [run] = (await page.evaluate<string>("location.hash")).split("&");
+  return run!
+    .split("/")
+    .slice(4)
+    .map((action) => action.replace(/^\d+\.\d+\./, ""));
+}
+
+/** Checks that the page fits the window, and that axe finds no violation in either theme. */
+async function expectPresentable(page: Page): Promise<void> {
+  for (const theme of ["dark", "light"]) {
+    await page.evaluate(`document.documentElement.dataset.theme = "${theme}"`);
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+  }
+  expect(await measureOverflow(page)).toEqual({ right: 0, down: 0 });
+}
+
+describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
+  const browser = new BrowserFixture();
+
+  /** Opens the file that `raft simulate --html` writes, without a network. */
+  async function open(scenario: ScenarioName, fragment = "") {
+    const fixture = createFixture();
+    const file = join(fixture.directory, "page.html");
+    await fixture.mustRun(["simulate", "--scenario", scenario, "--html", file]);
+    const url = pathToFileURL(file).href;
+    const page = await browser.open(url + fragment, { offline: true });
+    const user = new PlaygroundDriver(page);
+    await user.waitUntilReady();
+    return { page, user, url, fixture };
+  }
+
+  function openHtml(html: string): Promise<Page> {
+    const file = join(temporaryDirectory("page"), "page.html");
+    writeFileSync(file, html);
+    return browser.open(pathToFileURL(file).href);
+  }
+
+  it.each(["mouse", "keyboard"] as const)("performs every action by %s", async (device) => {
+    const { page } = await open("sandbox-3");
+    const user = new PlaygroundDriver(page, device);
+    await user.send(1, "hi");
+    await stepUntil(page, /appends "hi"/);
+    await user.actOnMessage(1, 2, "Drop");
+    expect(await sentenceOf(page)).toMatch(/(loses|drop).*"hi".*node 2/);
+    await user.actOnMessage(1, 3, "Delay 2 s");
+    expect(await sentenceOf(page)).toMatch(/delay.*"hi".*node 3/);
+    await page.keyboard.press("End");
+    await user.actOnNode(2, "Read");
+    await stepUntil(page, /reads "hi" from node 2/);
+
+    for (const [button, state] of [
+      ["Pause", /paused/],
+      ["Resume", /follower/],
+      ["Cut off", /cut off/],
+      ["Reconnect", /term 1, election timer/],
+      ["Time out", /pre-candidate/],
+      ["Crash", /crashed/],
+    ] as const) {
+      await user.press(button);
+      expect(await page.getByLabel(/^Node 2:/).getAttribute("aria-label")).toMatch(state);
+    }
+    await user.press("Restart");
+    await page.keyboard.press("End");
+    await waitForRole(page, 2, "follower");
+
+    await user.actOnLink(2, 3, "Cut link");
+    expect(await sentenceOf(page)).toContain("nodes 2 and 3 is cut");
+    await user.press("Heal link");
+    expect(await sentenceOf(page)).toContain("nodes 2 and 3 works again");
+    expect(await page.locator('.mark[data-kind="action"]').count()).toBe(13);
+    await user.press("Speed: 1×");
+    expect(await page.locator(".speed").textContent()).toBe("2×");
+  });
+
+  it("queues the keys that are pressed during a simulation, and acts at one instant", async () => {
+    const { page, user } = await open("sandbox-3");
+    // Without a pause for the event loop, no reply from the worker can arrive between the keys.
+    await page.evaluate(`(async () => {
+      for (const key of "1tsc2rr3e") {
+        document.dispatchEvent(new KeyboardEvent("keydown", { key }));
+        await Promise.resolve();
+      }
+    })()`);
+    await user.waitUntilReady();
+    // A leader cannot time out, and a repeated key does not restart the node.
+    expect(await actionsOf(page)).toEqual(["send.1.ant", "isolate.1", "crash.2", "pause.3"]);
+    expect(await page.locator(".position").textContent()).toContain("0.000 s");
+  });
+
+  it("plays with Space after a click on an action, and keeps playing after the next", async () => {
+    const { page, user } = await open("sandbox-3");
+    await page.clock.install();
+    await page.clock.pauseAt(Date.now() + 3_600_000);
+    await user.actOnNode(1, "Crash");
+    await page.keyboard.press("Space");
+    await user.press("Restart");
+    const position = await positionOf(page);
+    await page.clock.runFor(10_000);
+    expect(await positionOf(page)).toBeGreaterThan(position);
+    expect(await actionsOf(page)).toEqual(["crash.1", "restart.1"]);
+  });
+
+  it("shows the fields of a node, message and entry, with markup as text", async () => {
+    const { page, user } = await open("sandbox-3");
+    const logs = await region(page, "Logs").boundingBox();
+    await user.send(1, "<img src=x>");
+    await stepUntil(page, /appends "<img src=x>"/);
+    expect(await user.fields()).toEqual({
+      currentTerm: "1",
+      votedFor: "1",
+      commitIndex: "1",
+      lastLogIndex: "2",
+    });
+    const rows = await page.getByLabel("Followers").locator("tr").allInnerTexts();
+    expect(rows).toEqual(["follower\t2\t3", "nextIndex\t3\t3", "matchIndex\t1\t1"]);
+    const timeOut = page.getByRole("button", { name: "Time out", disabled: true });
+    expect(await timeOut.getAttribute("title")).toBe("A leader has no election timer.");
+    expect(await region(page, "Logs").boundingBox()).toEqual(logs);
+    await expectPresentable(page);
+
+    await page.keyboard.press("m");
+    expect(await user.fields()).toEqual({
+      term: "1",
+      prevLogIndex: "1",
+      prevLogTerm: "1",
+      entries: "[2]",
+      leaderCommit: "1",
+    });
+    await expectPresentable(page);
+
+    await stepUntil(page, /commits/);
+    await new PlaygroundDriver(page, "keyboard").press(/^Entry 2 of node 1/);
+    expect(await user.fields()).toMatchObject({
+      command: "<img src=x>",
+      "on the disk of": "nodes 1, 2, 3",
+      "known as committed by": "node 1",
+    });
+    expect(await page.locator("img").count()).toBe(0);
+    await page.keyboard.press("Escape");
+    expect(await page.locator(":focus").getAttribute("aria-label")).toMatch(/^Entry 2 of node 1/);
+
+    await page.setViewportSize(VIEWPORTS.narrowPhone);
+    await user.actOnNode(1, "Pause");
+    expect((await measureOverflow(page)).right).toBe(0);
+  });
+
+  it("branches from Figure 8 so that the entry survives, and brings each future back", async () => {
+    const { page, user } = await open("figure-8");
+    const finalEntry = async () => {
+      await page.keyboard.press("End");
+      return (await columnOf(page, 3))[1];
+    };
+    await stepUntil(page, /is on a majority.*§5\.4\.2/);
+    const fork = await positionOf(page);
+    await user.actOnNode(5, "Cut off");
+    expect(await finalEntry()).toBe("ant term 2 committed");
+
+    await user.press("Undo");
+    expect(await positionOf(page)).toBe(fork);
+    expect(await finalEntry()).toMatch(/no-op term 3 committed$/);
+    await page.goForward();
+    await page.locator('.mark[data-kind="action"]').waitFor();
+
+    await page.keyboard.press("Home");
+    await user.actOnNode(4, "Pause");
+    expect(await actionsOf(page)).toEqual(["pause.4"]);
+    await page.goBack();
+    await page.getByLabel("Link between nodes 1 and 5: cut").waitFor();
+    expect(await actionsOf(page)).toEqual(["isolate.5"]);
+    await user.press("Start over");
+    expect([await positionOf(page), await actionsOf(page)]).toEqual([0, []]);
+  });
+
+  it("shares a link that another page and the terminal replay", async () => {
+    const { page, user, fixture } = await open("sandbox-3");
+    await user.send(2, "a/b.c&d#é");
+    await stepUntil(page, /commits/);
+    await user.actOnNode(1, "Crash");
+    await stepUntil(page, /becomes the leader/);
+    const sentence = await sentenceOf(page);
+    await user.press("Share");
+    const link = await page.getByRole("textbox", { name: "Link", exact: true }).inputValue();
+    const command = await page.getByLabel("Command for a terminal").inputValue();
+    const stdout = await fixture.mustRun(["simulate", "--replay", link]);
+    expect(stdout.replaceAll(/\s+/g, " ")).toContain(sentence);
+    expect(stdout).toContain(command);
+
+    const teacher = await open("sandbox-5");
+    await teacher.user.press("Share");
+    const field = teacher.page.getByLabel("Open a link");
+    await field.fill("homework");
+    await teacher.user.press("Open");
+    expect(await teacher.page.getByRole("alert").textContent()).toContain("does not contain a run");
+    await expectPresentable(teacher.page);
+    await field.fill(link);
+    await teacher.user.press("Open");
+    await teacher.page.reload();
+    expect(await sentenceOf(teacher.page)).toBe(sentence);
+    await teacher.user.press("Undo");
+    await waitForRole(teacher.page, 1, "leader");
+    expect(await actionsOf(teacher.page)).toHaveLength(1);
+  });
+
+  it("explains a link that it cannot show, and offers a way out", async () => {
+    const { page, user, url } = await open("sandbox-3", "#run=0.9.0/election/1/00000000");
+    expect(await page.getByRole("alert").textContent()).toContain("is from raft 0.9.0");
+    await expectPresentable(page);
+    await user.openLesson("sandbox-3");
+    await user.actOnNode(3, "Crash");
+    const start = `run=${version}/sandbox-3/1/00000000`;
+    for (const [fragment, problem] of [
+      ["nonsense", "does not contain a run"],
+      [`${start}/1.1.<img>.1`, "is malformed"],
+      [start + "/1.1.crash.1".repeat(20_000), "is too long"],
+      [start, "goes differently here"],
+    ] as const) {
+      await page.goto(`${url}#${fragment}`);
+      expect(await page.getByRole("alert").textContent()).toContain(problem);
+      if (fragment === start) await expectPresentable(page);
+      await user.press("Back to the previous run");
+      expect(await actionsOf(page)).toEqual(["crash.3"]);
+    }
+  });
+
+  it("lets the user cancel a simulation that never ends", async () => {
+    const page = await openHtml(renderWithReply(null));
+    await expectPresentable(page);
+    const user = new PlaygroundDriver(page);
+    await user.press("Cancel");
+    await user.press("Choose a lesson");
+    expect(await page.locator("dialog li").count()).toBe(SCENARIO_NAMES.length);
+  });
+
+  it("reports a failure of the simulator", async () => {
+    const page = await openHtml(renderWithReply({ type: "failed", reason: "out of memory" }));
+    expect(await page.getByRole("alert").textContent()).toContain("has failed: out of memory");
+  });
+
+  it("reports a violated safety property, and a run that has reached its limit", async () => {
+    const violations = ["Election Safety: term 1 has two leaders"];
+    const recording = recordingOf({ events: [startEvent(1, {})] });
+    const page = await openHtml(
+      renderWithReply(replyWith({ recording, violations, isTruncated: true })),
+    );
+    const user = new PlaygroundDriver(page);
+    await user.press("Next step");
+    expect(await page.getByRole("status").textContent()).toContain("size limit");
+    await user.press(/Election Safety is violated.*Log Matching holds.*A check has failed/);
+    expect(await page.getByRole("dialog").textContent()).toContain(violations[0]);
+    await expectPresentable(page);
+  });
+
+  it("counts the safety checks, leads to the next lesson, and remembers finished ones", async () => {
+    const { page, user } = await open("election");
+    const checks = async () => Number.parseInt(await page.getByText("checks passed").innerText());
+    const checksAtStart = await checks();
+    await page.keyboard.press("End");
+    expect(await checks()).toBeGreaterThan(checksAtStart);
+    await user.press("Next lesson");
+    await page.reload();
+    await user.waitUntilReady();
+    await page.keyboard.press("l");
+    expect(await page.locator(":focus b").textContent()).toBe(LESSONS["split-vote"].title);
+    const finished = page.getByRole("button", { name: "(finished)" }).locator("b");
+    expect(await finished.allTextContents()).toEqual([LESSONS.election.title]);
+    await expectPresentable(page);
+  });
+});

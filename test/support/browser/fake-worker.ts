@@ -1,0 +1,29 @@
+/** Gives the playground a worker that does not simulate, for cases that no scenario produces. */
+
+import type { Outcome } from "../../../src/playground/run.ts";
+import { renderPage } from "../../../src/ui/html.ts";
+import { WORKER_ELEMENT_ID, type WorkerReply } from "../../../src/ui/portable/api.ts";
+
+/** Returns the HTML of a playground whose worker always sends `reply`, or nothing if that is
+ *  null. */
+export function renderWithReply(reply: WorkerReply | null): string {
+  const code = reply === null ? "" : `onmessage = () => postMessage(${JSON.stringify(reply)});`;
+  return renderPage({ scenario: "election", seed: 1, actions: [] }).replace(
+    new RegExp(`(?<=id="${WORKER_ELEMENT_ID}">)[^<]*`),
+    () => JSON.stringify(code).replaceAll("<", "\\u003c"),
+  );
+}
+
+/** Returns the reply for a run whose outcome is empty except for the given fields. */
+export function replyWith(fields: Partial<Outcome> & Pick<Outcome, "recording">): WorkerReply {
+  const empty = {
+    messages: [],
+    safety: [],
+    violations: [],
+    fingerprint: "0".repeat(16),
+    isTruncated: false,
+    showsValue: false,
+    challenge: null,
+  };
+  return { type: "done", outcome: { ...empty, ...fields } };
+}
