@@ -168,7 +168,7 @@ function completes(
     const hasEntries = main.type === "receive" && main.message.type !== "timeoutNow";
     return topic === "append" || (topic === "receipt" && hasEntries);
   }
-  if (next.type !== "send") return false;
+  if (next.type !== "send" || shown.some((event) => isRepeatOf(event, next))) return false;
   const { to, message } = next;
   const isToSender = main.type === "receive" && main.from === to;
   switch (topic) {
@@ -204,6 +204,18 @@ function completes(
     default:
       return false;
   }
+}
+
+/**
+ * Checks whether a send repeats an acknowledgment or a request for a vote. A group must not take
+ * the repeat, because an action of the user at its step would then come later than the step shows.
+ */
+function isRepeatOf(first: NodeTraceEvent, { to, message }: Send): boolean {
+  if (first.type !== "send" || first.to !== to) return false;
+  const earlier = first.message;
+  if (earlier.type === "appendReply" && message.type === "appendReply")
+    return earlier.result === message.result && earlier.matchIndex === message.matchIndex;
+  return earlier.type === message.type && (message.type === "preVote" || message.type === "vote");
 }
 
 /** Checks whether `reply` belongs to `request`, and not to an earlier request of the same node. */
