@@ -11,6 +11,16 @@ export interface Lesson {
 
 /** The scenarios by name, in the order in which a student should take them. */
 export const LESSONS = {
+  "one-server": {
+    section: "Lessons",
+    title: "Why one server is not enough",
+    summary: "A client stores a value, and the only server crashes",
+  },
+  "three-servers": {
+    section: "Lessons",
+    title: "Three servers, one value",
+    summary: "The value survives a crash, because a majority has it",
+  },
   election: {
     section: "Lessons",
     title: "Leader election",
@@ -40,6 +50,31 @@ export const LESSONS = {
     section: "Lessons",
     title: "Figure 8 (e): committed with an entry of the current term",
     summary: "The other ending of Figure 8: the entry commits and survives",
+  },
+  "bare-majority": {
+    section: "Challenges",
+    title: "A bare majority",
+    summary: "Commit an entry with as few nodes as possible",
+  },
+  "two-leaders": {
+    section: "Challenges",
+    title: "Two leaders",
+    summary: "Make two nodes believe that they lead",
+  },
+  "lost-entry": {
+    section: "Challenges",
+    title: "Lose an entry",
+    summary: "Make an entry disappear from the leader's disk",
+  },
+  "rigged-election": {
+    section: "Challenges",
+    title: "Rig an election",
+    summary: "Make node 3 win because of its log",
+  },
+  "overwritten-majority": {
+    section: "Challenges",
+    title: "Overwrite a majority",
+    summary: "Get an entry on a majority overwritten",
   },
   "sandbox-3": {
     section: "Free play",

@@ -6,12 +6,13 @@
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import { captureState } from "../node/recorder/node-state.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
-import type { UserAction, Verdict } from "../playground/run.ts";
+import type { UserAction } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
-import type { NodeState, TracedMessage, TraceEvent } from "../trace/events.ts";
+import type { NodeState, TracedMessage } from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 import type { Moment } from "../trace/steps.ts";
 import { CLIENT_TIMEOUT_MS, performAction } from "./actions.ts";
+import type { Challenge } from "./challenges/challenge.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK } from "./network.ts";
 import { RecordedRun } from "./recorded-run.ts";
@@ -36,16 +37,6 @@ export interface Scenario {
   readonly challenge?: Challenge;
   /** Runs the script. All nodes have just been started, and have no data yet. */
   readonly run: (script: Script) => Promise<void>;
-}
-
-/** A task for the user of the playground. */
-export interface Challenge {
-  /** The task, in one or two sentences. */
-  readonly goal: string;
-  /** The hints, from a nudge to the full solution. */
-  readonly hints: readonly string[];
-  /** Returns each change of the verdict in a run, oldest first. */
-  readonly judge: (events: readonly TraceEvent[]) => readonly Verdict[];
 }
 
 /** A cluster that a script has stopped steering. */
@@ -124,11 +115,6 @@ export class Script {
   /** The IDs of all nodes. */
   get ids(): readonly NodeId[] {
     return [...this.#simulation.cluster.machines.keys()];
-  }
-
-  /** The events since `startRecording`, oldest first. */
-  get events(): readonly TraceEvent[] {
-    return this.#recorded.events;
   }
 
   /** Ends the hidden setup. The recording begins with the current state. Call this method once. */
@@ -233,6 +219,17 @@ export class Script {
   async outcome(text: string): Promise<LogIndex | null> {
     await this.until(`the client stops waiting for "${text}"`, () => this.#outcomes.has(text));
     return this.#outcomes.get(text) ?? null;
+  }
+
+  /** Reads the newest client entry through node `id`. Returns its text, or null if the read
+   *  fails. */
+  async read(id: NodeId): Promise<string | null> {
+    const { events } = this.#recorded;
+    const start = events.length;
+    const findResponse = () => events.slice(start).find((event) => event.type === "read response");
+    this.perform({ type: "read", node: id });
+    await this.until(`the read from node ${id} ends`, () => findResponse() !== undefined);
+    return findResponse()!.text;
   }
 
   /**

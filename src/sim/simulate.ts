@@ -19,6 +19,7 @@ import {
 } from "../playground/run.ts";
 import type { Moment } from "../trace/steps.ts";
 import { describeAction, performAction } from "./actions.ts";
+import { judgeRun } from "./challenges/challenge.ts";
 import { injectRandomFaults, planRandomFaults } from "./demonstration.ts";
 import { RecordedRun } from "./recorded-run.ts";
 import { SCENARIOS } from "./scenarios/all.ts";
@@ -72,18 +73,17 @@ export async function simulate(run: Run): Promise<DetailedOutcome> {
   if (isTruncated) recordTruncation(recorded);
   const result = simulation.finish(true);
   const { fingerprint, violations } = result;
+  const command = formatCommand(run, fingerprint);
+  const recording = { title, description, command, events, labels };
   return {
-    recording: { title, description, command: formatCommand(run, fingerprint), events, labels },
+    recording,
     messages,
     safety,
     violations,
     fingerprint,
     isTruncated,
     showsValue,
-    challenge:
-      challenge === undefined
-        ? null
-        : { goal: challenge.goal, hints: challenge.hints, verdicts: challenge.judge(events) },
+    challenge: challenge === undefined ? null : judgeRun(challenge, recording),
     result,
     failures,
   };

@@ -52,10 +52,18 @@ const winners = (events: readonly TraceEvent[]): [NodeId, number][] =>
 const responses = (events: readonly TraceEvent[]) =>
   events.flatMap((event) => (event.type === "response" ? [[event.text, event.index]] : []));
 
+/** The scenarios that leave a crashed node or an uncommitted entry to the user. */
+const UNREPAIRED: readonly ScenarioName[] = [
+  "one-server",
+  "three-servers",
+  "lost-entry",
+  "overwritten-majority",
+];
+
 describe.each(SCENARIO_NAMES)("the scenario %s", (name) => {
   const seeds = Number(process.env["RAFT_SEEDS"] ?? 3);
 
-  it("reaches its situations, stays safe and converges with every seed", async () => {
+  it("reaches its situations, stays safe and ends as planned with every seed", async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const { failures, result } = await (seed === 1 ? runOnce(name) : runScenario(name, seed));
       expect({ seed, failures, violations: result.violations }).toEqual({
@@ -63,7 +71,7 @@ describe.each(SCENARIO_NAMES)("the scenario %s", (name) => {
         failures: [],
         violations: [],
       });
-      expect(result.lastIndex).not.toBeNull();
+      expect(result.lastIndex === null).toBe(UNREPAIRED.includes(name));
     }
   });
 

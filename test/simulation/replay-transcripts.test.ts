@@ -10,6 +10,8 @@ import { formatTranscript, recordAdministration } from "../support/trace/simulat
 
 describe("the replay of a simulation", () => {
   it.each([
+    ["one-server", "The read fails, because node 1 is not running."],
+    ["three-servers", 'The client reads "x = 5" from node 2.'],
     ["election", "and its election timer runs out (§5.2)."],
     ["split-vote", "it has already voted for itself"],
     ["partitioned-leader", '"bee" is gone, but it was never committed'],

@@ -30,7 +30,7 @@ const APPEND_OVERHEAD_BYTES = 160;
  * The size up to which an AppendEntries message is filled even if datagrams are smaller, because
  * much of the cost is per message, not per record. The transport splits the message.
  */
-const TARGET_APPEND_BYTES = 32_768;
+export const TARGET_APPEND_BYTES = 32_768;
 
 type RaftFrame = Extract<Frame, { type: "raft" }>;
 

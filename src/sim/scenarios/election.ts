@@ -18,7 +18,7 @@ export const election: Scenario = {
     script.note(
       "Normal operation",
       `Node 1 leads term 1, and is about to receive the entry "ant" from a client.`,
-      `The leader copies each entry to the followers, and commits it once two of the three nodes have it on disk. Entry 1, "format", is the cluster's own.`,
+      `A term is a numbered period with at most one leader, and each election begins a new one. The leader commits an entry once two of the three nodes have it. Entry 1, "format", is the cluster's own.`,
     );
     await script.send(1, "ant");
     await script.untilCommitted(1);
@@ -27,7 +27,7 @@ export const election: Scenario = {
     script.note(
       "The leader has crashed",
       "Without a leader, no heartbeat resets the election timers of the followers.",
-      "Each timeout is random, and that of node 2 is the shortest. Next, node 2 asks in a trial election, a pre-vote, whether it could win.",
+      "Each timeout is random, and that of node 2 is the shortest. Next, node 2 asks in a trial election, a pre-vote, whether it could win. Only then does it become a candidate and ask for real votes.",
     );
     await script.until("node 2 campaigns", () => script.hasRole(2, "candidate"));
 

@@ -160,7 +160,7 @@ export function describeCommit({ main }: NodeGroup, context: SentenceContext): s
   const pronoun = firstIndex === index ? "it" : "them";
   const voters = syncedVotersOf(state, index);
   if (state.voters.length === 1 && voters[0] === node)
-    return `Leader ${node} is the only voter, so it commits ${entries} as soon as it has synced ${pronoun} to disk (§5.3).`;
+    return `Leader ${node} is the only ${context.cluster.nodes.length > 1 ? "voter" : "node"}, so it commits ${entries} as soon as it has synced ${pronoun} to disk (§5.3).`;
   return `${formatSubject(voters)}, a majority, ${voters.length > 1 ? "have" : "has"} ${entries} on disk, so leader ${node} commits ${pronoun} (§5.3).`;
 }
 

@@ -62,7 +62,7 @@ export function describeObserved(
     case "note":
       return event.headline;
     case "read request":
-      return `A client asks node ${event.via} for the newest entry.`;
+      return `A client asks node ${event.via} for the newest entry that a client has stored.`;
     case "read response":
       return describeReadResponse(event, context);
     case "action":
@@ -70,7 +70,7 @@ export function describeObserved(
     case "ignored timeout":
       return context.cluster.viewOf(event.target)?.state?.role === "leader"
         ? `Node ${event.target} cannot time out, because it has just become the leader.`
-        : `Node ${event.target} cannot time out yet: its timer stands still while it saves a vote, or looks for the other nodes after a restart.`;
+        : `Node ${event.target} cannot time out now. A node does not campaign while it saves a vote, while it is alone, or just after it was down or alone.`;
     case "idle":
       return event.isStable
         ? `Nothing more changes until you act: ${describeStableState(context)}.`
@@ -108,7 +108,7 @@ function describeStableState({ cluster }: SentenceContext): string {
   const running = cluster.nodes.filter(({ down }) => down === null);
   if (running.length === 0) return "no node is running";
   const leader = running.find(({ state }) => state?.role === "leader");
-  if (leader === undefined) return "there is no leader, because no node can win a majority (§5.2)";
+  if (leader === undefined) return "no running node leads, and none can win a majority (§5.2)";
   const activity = cluster.nodes.length > 1 ? "keeps sending heartbeats" : "waits for clients";
   return `node ${leader.id} leads term ${leader.state!.term}, and ${activity}`;
 }
@@ -124,8 +124,10 @@ function describeLinkChange({
     return `The link between ${formatNodeSet([node, peer])} ${isIsolated ? "is cut" : "works again"}.`;
   if (isIsolated && cuts.length === 0)
     return `Node ${node} is partitioned, which changes nothing, because it is the only node.`;
+  if (isIsolated && cuts.some((cut) => !cut.includes(node)))
+    return `Node ${node} is cut off from all other nodes, and the earlier cuts remain.`;
   if (!isIsolated && cuts.length > 0)
-    return `The partition of node ${node} ends, but other nodes are still cut off.`;
+    return `The links of node ${node} work again, but at least one other link is still cut.`;
   return null;
 }
 

@@ -1,0 +1,50 @@
+/**
+ * Defines a challenge, and judges a run of it. A judge sees the same scenes as the user, and not
+ * the user's actions, so every way to the goal counts.
+ */
+
+import type { ChallengeState, Verdict } from "../../playground/run.ts";
+import type { Recording } from "../../trace/events.ts";
+import { buildReplay } from "../../trace/replay.ts";
+import type { Replay, Scene } from "../../trace/steps.ts";
+
+/** A task for the user of the playground. */
+export interface Challenge extends Pick<ChallengeState, "goal" | "hints"> {
+  /** Creates the judge of one run. */
+  readonly createJudge: (labelOf: Replay["labelOf"]) => Judge;
+}
+
+/** Returns the verdict at one step. It is called for each step in order, so it may keep state. */
+export type Judge = (scene: Scene) => Pick<Verdict, "status" | "text">;
+
+/** Judges each step of a run, up to the first one at which the challenge is solved or failed. */
+export function judgeRun(
+  { goal, hints, createJudge }: Challenge,
+  recording: Recording,
+): ChallengeState {
+  const { steps, labelOf } = buildReplay(recording);
+  const judge = createJudge(labelOf);
+  const verdicts: Verdict[] = [];
+  for (const { scene, moment } of steps) {
+    const verdict = judge(scene);
+    if (verdict.text !== verdicts.at(-1)?.text)
+      verdicts.push({ ...verdict, events: moment.events });
+    if (verdict.status !== "open") break;
+  }
+  return { goal, hints, verdicts };
+}
+
+/** Returns the verdict that the goal can still be reached. */
+export function open(progress: string): ReturnType<Judge> {
+  return { status: "open", text: progress };
+}
+
+/** Returns the verdict that the goal is reached. `lesson` says why the cluster is still safe. */
+export function solved(lesson: string): ReturnType<Judge> {
+  return { status: "solved", text: lesson };
+}
+
+/** Returns the verdict that no action can reach the goal. `advice` says where to go back to. */
+export function failed(advice: string): ReturnType<Judge> {
+  return { status: "failed", text: advice };
+}

@@ -1,0 +1,195 @@
+/** Plays the challenges and the first lessons of the playground, as students would. */
+
+import { describe, expect, it } from "vitest";
+import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
+import type { UserAction, Verdict } from "../../src/playground/run.ts";
+import { Player } from "../support/playground.ts";
+
+/** With `RAFT_SEEDS` above 1, the tests also play more than three solutions of each challenge. */
+const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 1);
+/** The longest texts that fit into the page's panel at 1280 x 720. */
+const MAX_LENGTHS = { goalOrHint: 200, open: 140, solved: 240, failed: 240 };
+
+/**
+ * Plays moves from the end of a scenario. Semicolons separate the moves. A move is an action, such
+ * as "crash 1" or "cut 1 2", or "wait" to go to the last step, or "until" and a part of a sentence.
+ */
+async function play(name: ScenarioName, moves: string, seed?: number): Promise<Player> {
+  const player = (await Player.open(name, seed)).goToEnd();
+  for (const move of moves.split("; ")) {
+    const [type, ...words] = move.split(" ");
+    const [node, peer] = words.map(Number);
+    if (type === "wait") player.goToEnd();
+    else if (type === "until") player.goTo(new RegExp(words.join(" ")));
+    else if (type === "send") await player.act({ type, node: node!, text: "cat" });
+    else if (type === "drop") await player.act({ type, message: player.message(node!, peer!) });
+    else await player.act({ type, node, ...(peer === undefined ? {} : { peer }) } as UserAction);
+  }
+  expect(player.outcome.violations).toEqual([]);
+  return player;
+}
+
+/** Returns the last verdict, with the sentence of the step at which the page first shows it. */
+function verdictOf({ outcome, steps }: Player): Verdict & { sentence: string } {
+  const { verdicts } = outcome.challenge!;
+  expect(verdicts.filter(({ status, text }) => text.length > MAX_LENGTHS[status])).toEqual([]);
+  const verdict = verdicts.at(-1)!;
+  return {
+    ...verdict,
+    sentence: steps.find(({ moment }) => moment.events >= verdict.events)!.sentence,
+  };
+}
+
+interface Attempts {
+  readonly name: ScenarioName;
+  /** The moves of the last hint. */
+  readonly hinted: string;
+  readonly otherSolutions: readonly string[];
+  /** The sentence of the step that solves the challenge. */
+  readonly solvingStep: RegExp;
+  readonly misses: readonly (readonly [moves: string, status: Verdict["status"], advice: string])[];
+}
+
+const SECOND_COPY = 'until Node 3 appends entry 2 ."ant"';
+
+const ATTEMPTS: readonly Attempts[] = [
+  {
+    name: "bare-majority",
+    hinted: "crash 5; crash 4; send 1",
+    otherSolutions: [
+      "crash 1; wait; crash 2; wait; send 3",
+      "pause 2; wait; isolate 3; wait; send 4",
+      "cut 1 4; cut 1 5; send 1",
+      "crash 5; crash 4; crash 3; send 1; wait; restart 3; wait; send 1",
+    ],
+    solvingStep: /leader \d commits it/,
+    misses: [
+      ["crash 5; send 1", "open", "can spare more"],
+      ["crash 5; crash 4; crash 3; send 1", "open", "Too many nodes are out"],
+      ["send 1; wait; crash 5; crash 4", "open", "Can leader 1 still commit"],
+      // The no-op of a new leader is not an entry of the user.
+      ["crash 1; crash 5", "open", "Can leader 2 still commit"],
+    ],
+  },
+  {
+    name: "two-leaders",
+    hinted: "isolate 1",
+    otherSolutions: [
+      "cut 1 2; wait; cut 1 3",
+      "pause 1; wait; resume 1",
+      "cut 1 3; wait; cut 1 2",
+      "timeout 3; wait; isolate 1",
+      "crash 1; wait; restart 1; wait; isolate 2",
+    ],
+    solvingStep: /becomes the leader|Node 1 resumes/,
+    misses: [
+      ["crash 1", "open", "Restart node 1"],
+      ["crash 1; wait; restart 1", "open", "Only node 2 leads"],
+      ["pause 1", "open", "Resume it"],
+      ["isolate 2; timeout 2", "open", "Only node 1 leads"],
+      ["isolate 1; isolate 2", "open", "No node leads"],
+    ],
+  },
+  {
+    name: "lost-entry",
+    hinted: "crash 1; wait; restart 1",
+    otherSolutions: [
+      "isolate 1; wait; reconnect 1",
+      "pause 1; wait; resume 1",
+      "cut 1 2; cut 1 3; wait; heal 1 2",
+      "crash 1; until becomes the leader; restart 1",
+    ],
+    solvingStep: /Node 1 .*replaces .*"ant"/,
+    misses: [
+      ["crash 1", "open", 'Node 1 keeps "ant" until it is back'],
+      ["crash 1; crash 2; crash 3", "open", "A crash does not erase a disk"],
+      ["crash 2", "failed", "Start over"],
+      ["send 1; until append.* entr.*ant; crash 1", "failed", '"ant" is committed'],
+    ],
+  },
+  {
+    name: "rigged-election",
+    hinted: "isolate 2; send 1; until commits it; crash 1; reconnect 2",
+    otherSolutions: [
+      "crash 2; wait; send 1; wait; crash 1; wait; restart 2",
+      "cut 1 2; send 1; wait; cut 1 3",
+      "send 1; until Leader 1 appends; drop 1 2; crash 1",
+      "crash 1; wait; crash 2; restart 1",
+    ],
+    solvingStep: /Node 3 becomes the leader/,
+    misses: [
+      ["crash 1", "open", "The log of node 1 is behind"],
+      ["cut 1 3; wait; crash 1", "open", "only because it asked first"],
+      ["crash 2; send 1; wait; restart 2", "open", "no advantage"],
+    ],
+  },
+  {
+    name: "overwritten-majority",
+    hinted: `crash 2; restart 1; ${SECOND_COPY}; crash 1; restart 2`,
+    otherSolutions: [
+      `isolate 2; wait; restart 1; ${SECOND_COPY}; isolate 1; wait; heal 2 3`,
+      `crash 2; wait; restart 1; ${SECOND_COPY}; pause 1; wait; restart 2`,
+      "crash 2; restart 1; until does not commit it; isolate 1; restart 2",
+    ],
+    solvingStep: /Node 3 overwrites entry 2 \("ant"\), which was on a majority/,
+    misses: [
+      ["restart 1", "failed", "stop node 2 first"],
+      ["crash 2; restart 1", "failed", "stop node 1 there"],
+      [`crash 2; restart 1; ${SECOND_COPY}; crash 1`, "open", "Node 2 can still win"],
+      [
+        "crash 2; restart 1; until Node 3 appends .*bee; crash 1",
+        "open",
+        "will not vote for node 2",
+      ],
+    ],
+  },
+];
+
+describe.each(ATTEMPTS)(
+  "the challenge $name",
+  ({ name, hinted, otherSolutions, solvingStep, misses }) => {
+    const solution = { status: "solved", sentence: expect.stringMatching(solvingStep) as string };
+
+    it("is open until the user acts, and has three short hints", async () => {
+      const player = await Player.open(name);
+      const { goal, hints } = player.outcome.challenge!;
+      expect(verdictOf(player).status).toBe("open");
+      expect(hints).toHaveLength(3);
+      expect([goal, ...hints].filter(({ length }) => length > MAX_LENGTHS.goalOrHint)).toEqual([]);
+    });
+
+    it("is solved by its last hint with every seed", async () => {
+      for (let seed = 1; seed <= SEEDS; seed++)
+        expect(verdictOf(await play(name, hinted, seed)), `seed ${seed}`).toMatchObject(solution);
+    });
+
+    it.each(SEEDS > 1 ? otherSolutions : otherSolutions.slice(0, 2))(
+      "is solved by: %s",
+      async (moves) => {
+        expect(verdictOf(await play(name, moves))).toMatchObject(solution);
+      },
+    );
+
+    it.each(misses)("is not solved by: %s", async (moves, status, advice) => {
+      const verdict = verdictOf(await play(name, moves));
+      expect([verdict.status, verdict.text]).toEqual([status, expect.stringContaining(advice)]);
+    });
+  },
+);
+
+describe("the challenges", () => {
+  it("are all played above, in the order of the menu", () => {
+    const names = SCENARIO_NAMES.filter((name) => LESSONS[name].section === "Challenges");
+    expect(ATTEMPTS.map(({ name }) => name)).toEqual(names);
+  });
+});
+
+describe("the experiments that the first lessons suggest", () => {
+  it.each([
+    ["one-server", "restart 1; read 1", 'The client reads "x = 5" from node 1.'],
+    ["three-servers", "restart 3", 'stores entry 3 ("x = 6")'],
+    ["three-servers", "crash 2; send 1", "nothing can be committed"],
+  ] as const)("%s: %s", async (name, moves, sentence) => {
+    expect((await play(name, moves)).future).toContain(sentence);
+  });
+});
