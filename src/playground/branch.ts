@@ -77,6 +77,7 @@ export function obstacleTo(action: UserAction, { nodes, cuts }: Scene): string |
       return view.down === "paused" ? null : `Node ${id} is not paused.`;
     case "timeout":
       if (view.down !== null) return describeOutage(view);
+      if (view.state.role === "pre-candidate") return `Node ${id} has already timed out.`;
       return view.state.role === "leader" ? "A leader has no election timer." : null;
     case "isolate":
       return ownCuts.length < nodes.length - 1 ? null : `Node ${id} has no link to cut.`;

@@ -19,3 +19,25 @@ describe("the moment of a step", () => {
     expect(scene.arrows).toHaveLength(2);
   });
 });
+
+describe("the sentence of an action", () => {
+  it("describes overlapping partitions by their links", async () => {
+    const player = await Player.open("sandbox-3");
+    await player.act({ type: "isolate", node: 1 }, { type: "isolate", node: 2 });
+    expect(player.step.sentence).toMatch(/^Node 2 is cut off from all other nodes/);
+    // Node 2 is then no longer cut off, because it reaches node 1.
+    await player.act({ type: "reconnect", node: 1 });
+    expect(player.step.sentence).toMatch(/at least one other link is still cut/);
+  });
+
+  it("says why a node that is alone cannot be timed out", async () => {
+    const player = await Player.open("two-leaders");
+    await player.act({ type: "isolate", node: 2 });
+    const timeout = { type: "timeout", node: 2 } as const;
+    await expect(player.goTo(/starts a pre-vote/).act(timeout)).rejects.toThrow(
+      "already timed out",
+    );
+    await player.goTo(/stops campaigning/).act(timeout);
+    expect(player.step.sentence).toMatch(/cannot time out now.*while it is alone/);
+  });
+});
