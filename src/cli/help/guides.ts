@@ -23,6 +23,11 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/getting-started.md", { with: { type: "text" } }),
   },
   {
+    name: "playground",
+    description: "Learn Raft by breaking a simulated cluster in the browser",
+    load: () => import("../../docs/playground.md", { with: { type: "text" } }),
+  },
+  {
     name: "lab",
     description: "A lab course: six exercises with a real cluster",
     load: () => import("../../docs/lab.md", { with: { type: "text" } }),
