@@ -70,7 +70,8 @@ export function formatSteps(recording: Recording, isTrace: boolean): string {
   const { steps } = buildReplay(recording);
   const actions = events.filter((event) => event.type === "action");
   const lines = steps.flatMap(({ landmark, actionCount, timeMs, sentence, details }, position) => {
-    const prefix = `${String(position + 1).padStart(4)} ${(timeMs / 1_000).toFixed(3).padStart(8)}  `;
+    const seconds = ((timeMs - steps[0]!.timeMs) / 1_000).toFixed(3);
+    const prefix = `${String(position + 1).padStart(4)} ${seconds.padStart(8)}  `;
     const text = [
       Bun.wrapAnsi(sentence, MAX_TABLE_WIDTH - prefix.length),
       ...(isTrace ? details : []),
