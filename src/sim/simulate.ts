@@ -42,6 +42,8 @@ export interface DetailedOutcome extends Outcome {
   readonly failures: readonly string[];
 }
 
+type Checkpoint = () => Promise<void>;
+
 /** The part of a run before the user's first action. */
 interface Opening extends Pick<Scenario, "description" | "showsValue" | "challenge"> {
   readonly title: string;
@@ -53,9 +55,14 @@ interface Opening extends Pick<Scenario, "description" | "showsValue" | "challen
  * Simulates a run from its start. It ends with its script or, after an action, when the cluster is
  * idle. It ends early at a safety violation, and at the limits for events and time.
  *
+ * @param checkpoint - Awaited between the parts of a long run, which otherwise never yields to the
+ *   event loop. If it rejects, so does the run.
  * @throws {InvalidRun} If the run has too many actions, or one that cannot be performed.
  */
-export async function simulate(run: Run): Promise<DetailedOutcome> {
+export async function simulate(
+  run: Run,
+  checkpoint: Checkpoint = () => Promise.resolve(),
+): Promise<DetailedOutcome> {
   const { scenario, seed, actions } = run;
   if (actions.length > RUN_LIMITS.actions)
     throw new InvalidRun(
@@ -65,9 +72,9 @@ export async function simulate(run: Run): Promise<DetailedOutcome> {
   const opening =
     typeof scenario === "string"
       ? await openWithScript(scenario, seed, firstActionAt)
-      : await openWithRandomFaults(scenario, seed, firstActionAt);
+      : await openWithRandomFaults(scenario, seed, firstActionAt, checkpoint);
   const { recorded, title, description, failures, challenge, showsValue = false } = opening;
-  await performActions(recorded, actions);
+  await performActions(recorded, actions, checkpoint);
 
   const { simulation, events, labels, messages, safety, isFull: isTruncated } = recorded;
   if (isTruncated) recordTruncation(recorded);
@@ -102,12 +109,13 @@ async function openWithRandomFaults(
   faults: RandomFaults,
   seed: number,
   endAt: Moment | null,
+  checkpoint: Checkpoint,
 ): Promise<Opening> {
   const recorded = new RecordedRun(planRandomFaults(faults, seed));
   recorded.nextActionAt = endAt;
   recorded.startRecording();
   await injectRandomFaults(recorded.simulation, faults, {
-    advance: (untilMs, isDone) => recorded.advance(untilMs, isDone),
+    advance: (untilMs, isDone) => recorded.advance(untilMs, isDone).then(checkpoint),
     isAborted: () => recorded.mustStop,
   });
   const { crashes, partitions, loss, duplicate, reorder } = faults;
@@ -124,6 +132,7 @@ async function openWithRandomFaults(
 async function performActions(
   recorded: RecordedRun,
   actions: readonly TimedAction[],
+  checkpoint: Checkpoint,
 ): Promise<void> {
   const { cluster, violations } = recorded.simulation;
   for (const [position, action] of actions.entries()) {
@@ -140,6 +149,7 @@ async function performActions(
     performAction(recorded, action);
     recorded.nextActionAt = actions[position + 1]?.at ?? null;
     await runUntilIdle(recorded);
+    await checkpoint();
   }
 }
 

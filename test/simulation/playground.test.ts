@@ -188,6 +188,13 @@ describe("simulate", () => {
     ]);
   });
 
+  it("stops at a checkpoint that rejects, as after Ctrl-C", async () => {
+    const interrupt = () => Promise.reject(new Error("interrupted"));
+    const random = { scenario: { ...NO_FAULTS, nodes: 1, entries: 1 }, seed: 1, actions: [] };
+    for (const run of [random, { scenario: "sandbox-3", seed: 1, actions: [crash] } as const])
+      await expect(simulate(run, interrupt)).rejects.toThrow("interrupted");
+  });
+
   it("records the nextIndex and matchIndex of a leader", async () => {
     const player = (await withEntryInFlight()).goToEnd();
     expect(statesOf(player)[0]!.matchIndexes).toContainEqual({

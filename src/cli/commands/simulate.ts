@@ -187,7 +187,13 @@ async function printRun(
     return printOutcome(run, await simulate(run), formatScenario, output, context);
   }
   if ("run" in choice)
-    return printOutcome(choice.run, await simulateLink(choice), formatSteps, output, context);
+    return printOutcome(
+      choice.run,
+      await simulateLink(choice, context),
+      formatSteps,
+      output,
+      context,
+    );
   const wantsRun =
     output.json || output.trace || RANDOM_RUN_FLAGS.some((name) => args.isSpecified(name));
   if (output.hasPage && !wantsRun) return { run: runOf(SCENARIO_NAMES[0]!), exitCode: 0 };
@@ -343,9 +349,16 @@ async function runWithRandomFaults(
  *
  * @throws {UsageError} If the run is impossible, or differs from the one that made the link.
  */
-async function simulateLink(link: Link): Promise<DetailedOutcome> {
+async function simulateLink(
+  link: Link,
+  { clock, signal }: CommandContext,
+): Promise<DetailedOutcome> {
   try {
-    const outcome = await simulate(link.run);
+    const outcome = await simulate(link.run, async () => {
+      // Yield to the event loop, so that the process can handle Ctrl-C.
+      await new Promise<void>((resolve) => clock.defer(resolve));
+      signal.throwIfAborted();
+    });
     // A violation matters more than a mismatch, which it may have caused.
     const mismatch = outcome.violations.length > 0 ? null : findMismatch(link, outcome);
     if (mismatch !== null) throw new InvalidRun(mismatch);
