@@ -146,7 +146,7 @@ export class RequestRouter {
       case "leader":
         return respond(this.#leaderResponse());
       case "trace":
-        return respond(this.#traceResponse(request, nowMs));
+        return respond(this.#traceResponse(from, request, nowMs));
       case "stop":
         return this.#handleStop(from, request, respond);
       case "resume":
@@ -311,7 +311,11 @@ export class RequestRouter {
   }
 
   /** Returns this node's recent events. Every client that may read the log may read them. */
-  #traceResponse(request: Extract<Request, { type: "trace" }>, nowMs: MonotonicMs): Response {
+  #traceResponse(
+    from: Connection,
+    request: Extract<Request, { type: "trace" }>,
+    nowMs: MonotonicMs,
+  ): Response {
     const { id: node, bootId } = this.#deps.self;
     const fromSequence = request.bootId === bootId ? request.fromSequence : 0;
     const recorder = this.#deps.replica()?.recorder;
@@ -319,7 +323,8 @@ export class RequestRouter {
       return rejection("busy", "the node is serving too many requests for its events");
     const recorded = recorder?.report(fromSequence);
     const empty = { nowMs, state: null, tail: [], firstSequence: 0, events: [], hasMore: false };
-    return { type: "trace", report: { node, bootId, ...(recorded ?? empty) } };
+    const isAdmin = this.#deps.peers.isAdmin(from);
+    return { type: "trace", report: { node, bootId, ...(recorded ?? empty), isAdmin } };
   }
 
   #handleStop(

@@ -21,6 +21,7 @@ import {
   struct,
   text,
   uint,
+  withDefault,
   type ValueOf,
 } from "../base/schema.ts";
 import type { CoreEvent, VoteDecision } from "../raft/ready.ts";
@@ -220,6 +221,7 @@ const reportFields = struct({
   firstSequence: uint,
   events: list(event, MAX_EVENTS),
   hasMore: bool,
+  isAdmin: withDefault<boolean | undefined>(bool, undefined),
 });
 
 /** The schema of `TraceReport`. It rejects a report that contains the events of another node. */

@@ -20,6 +20,12 @@ const TRACE_STALE_MS = 2_000;
 /** The time for which a node counts as sampling after it has reported a skipped event. */
 const SAMPLING_NOTICE_MS = 3_000;
 
+/** What a client without administrative permission lacks, by the cluster's authentication. */
+const NO_ADMIN_REASONS = {
+  key: "A client key cannot transfer leadership or stop a node. To do that, run raft ui with the cluster key.",
+  open: "To transfer leadership or stop a node, run raft ui on the machine of a running member, or set up a cluster key.",
+};
+
 /** What is known about one process of the node. */
 interface TrackedProcess {
   readonly bootId: string;
@@ -45,6 +51,8 @@ export class NodeTracker {
   #row: NodeStatus | null = null;
   #state: NodeState | null = null;
   #down: DownCause | null = null;
+  #auth: NodeReport["auth"] = "open";
+  #isAdmin = true;
   #lastContactMs: MonotonicMs = -Infinity;
   #lastTraceMs: MonotonicMs = -Infinity;
   #lastEventMs: MonotonicMs = -Infinity;
@@ -98,6 +106,7 @@ export class NodeTracker {
     process.nextSequence = report.firstSequence + report.events.length;
     this.#state = report.state;
     this.#lastTraceMs = nowMs;
+    this.#isAdmin = report.isAdmin ?? true;
     this.tail = report.tail;
     return this.#summary() !== before;
   }
@@ -121,6 +130,7 @@ export class NodeTracker {
   ): void {
     this.#row = row ?? this.#row;
     if (report !== null) {
+      this.#auth = report.auth;
       const process = this.#handleContact(report.bootId, startedMs, nowMs);
       if (process === null || nowMs - this.#lastTraceMs < TRACE_STALE_MS) return;
       this.#state = stateOf(report);
@@ -150,7 +160,15 @@ export class NodeTracker {
   view(nowMs: MonotonicMs): LiveNode {
     const noEventsReason = this.#down === null ? this.#noEventsReason(nowMs) : null;
     const host = this.#row?.host ?? null;
-    return { id: this.id, host, state: this.#state, down: this.#down, noEventsReason };
+    const noAdminReason = this.#isAdmin ? null : NO_ADMIN_REASONS[this.#auth];
+    return {
+      id: this.id,
+      host,
+      state: this.#state,
+      down: this.#down,
+      noEventsReason,
+      noAdminReason,
+    };
   }
 
   #noEventsReason(nowMs: MonotonicMs): string | null {

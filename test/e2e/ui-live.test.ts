@@ -151,10 +151,14 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await pressKeyOf(page, `Node ${chosen}`);
     await waitForRegion(page, "Actions", `Done: Node ${chosen} is now the leader`);
     await waitForRole(page, chosen, "leader");
+    await pressKeyOf(page, "Transfer leadership");
+    await page.getByRole("dialog").press(String(chosen));
+    await waitForRegion(page, "Actions", `Done: Node ${chosen} is already the leader`);
     const { term } = await fixture.leader(1);
 
     const stopButton = page.getByRole("button", { name: "Stop the leader" });
     const placeBefore = await stopButton.boundingBox();
+    const { width } = (await region(page, "Logs").boundingBox())!;
     const dialog = page.getByRole("dialog", { name: `Stop node ${chosen} on ` });
     await stopButton.click();
     await dialog.getByText("This page cannot start it again").waitFor();
@@ -173,6 +177,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await page.getByRole("button", { name: /^Copied/ }).waitFor();
     expect(await page.evaluate("navigator.clipboard.readText()")).toContain(`up --id ${chosen}`);
     expect(await stopButton.boundingBox()).toEqual(placeBefore);
+    expect(await region(page, "Logs").boundingBox()).toMatchObject({ width });
     await expectPresentable(page);
 
     await pressKeyOf(page, "Replay the election");
@@ -216,12 +221,11 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRole(page, leader, "stopped");
     await waitForVerdict(page, "No leader");
     await page.getByRole("button", { name: "Stop the leader", disabled: true }).waitFor();
-    await typeEntry(page, "patient");
-    await waitForRegion(page, "Actions", "Failed:");
-    await waitForRegion(page, "Problems and remedies", "safe to retry");
+    await page.getByRole("button", { name: "Append", disabled: true }).waitFor();
+    await page.keyboard.type("apatient\n");
+    await waitForRegion(page, "Actions", "Without a leader, the page cannot append");
     expect(await page.getByRole("textbox").inputValue()).toBe("patient");
     await expectPresentable(page);
-    await pressKeyOf(page, "Dismiss");
 
     await fixture.node(follower).kill();
     await waitForVerdict(page, "Unreachable");
@@ -279,9 +283,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(page.url()).toBe(`${origin}/`);
     await page.reload();
     await waitForRole(page, 1, "leader");
-    await pressKeyOf(page, "Transfer leadership");
-    await page.getByRole("dialog").getByText("No other voter is running").waitFor();
-    await page.keyboard.press("Escape");
+    await page.getByRole("button", { name: "Transfer leadership", disabled: true }).press("Enter");
+    await waitForRegion(page, "Actions", "No other voter is running");
     await expectPresentable(page);
 
     // The response to this append never arrives.
@@ -311,11 +314,6 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRole(page, 1, "leader");
     await page.keyboard.type("astale\n");
     await waitForRegion(page, "Actions", "Done: Entry");
-    await page.keyboard.press("t");
-    await page.getByRole("dialog").waitFor();
-    await page.keyboard.press("1");
-    const result = page.getByText("Done: Node 1 is already the leader");
-    await result.waitFor();
     await waitForRegion(page, "Logs", "stale");
     await page.clock.fastForward(10_000);
     await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
@@ -335,7 +333,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.locator("main").innerText()).not.toContain("stale");
     await page.keyboard.press("v");
 
-    await pressKeyOf(page, "Transfer leadership");
+    await pressKeyOf(page, "Stop the leader");
     await page.getByRole("dialog").waitFor();
     await server.kill();
     await page.getByRole("dialog").waitFor({ state: "detached" });
@@ -348,9 +346,9 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await fixture.mustRun(["key", "client", "--key-file", "raft.key"]);
     await fixture.bootstrap(1, "--key-file", "raft.key");
     const { page } = await openPage(fixture, ["--key-file", "client.key"]);
-    await pressKeyOf(page, "Stop the leader");
-    await pressKeyOf(page, "Kill, like a power failure");
-    await waitForRegion(page, "Problems and remedies", /Failed at .*client key/);
+    await waitForRegion(page, "Actions", "A client key cannot");
+    await page.getByRole("button", { name: "Stop the leader", disabled: true }).press("Enter");
+    expect(await page.getByRole("dialog").count()).toBe(0);
     await typeEntry(page, "allowed");
     await waitForRegion(page, "Newest entries", "allowed");
     expect(fixture.node(1).isRunning).toBe(true);

@@ -97,6 +97,8 @@ export interface LiveNode {
    * `state` then has no timer, and only the term of the last entry. Null for all other nodes.
    */
   readonly noEventsReason: string | null;
+  /** Why the node would refuse to stop or transfer leadership. Null unless it has said so. */
+  readonly noAdminReason: string | null;
 }
 
 /** The verdict of `raft status`. */

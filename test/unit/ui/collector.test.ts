@@ -290,6 +290,16 @@ describe("performAction", () => {
     expect(scenario.exits).toEqual([]);
   });
 
+  it("is known to be refused on a machine without a member, before any attempt", async () => {
+    const { scenario, page, leader, term } = await watchCluster();
+    const lectern = await CollectorFixture.connect(scenario);
+    const node = await lectern.untilNode(leader.id, ({ noAdminReason }) => noAdminReason !== null);
+    expect(node.noAdminReason).toContain("machine of a running member");
+    const stop = { type: "stop", id: leader.id, term, kill: true } as const;
+    expect(await lectern.perform(stop)).toMatchObject({ outcome: "failed" });
+    for (const { noAdminReason } of (await page.poll()).nodes) expect(noAdminReason).toBeNull();
+  });
+
   it("does not stop a follower, even if the term is current", async () => {
     const { scenario, page, follower, term } = await watchCluster();
     const result = await page.perform({ type: "stop", id: follower.id, term, kill: true });

@@ -3,11 +3,11 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
-import type { NodeId } from "../../../base/types.ts";
-import type { Action, ActionResult, MessageLines } from "../../portable/api.ts";
+import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
-import type { Leader } from "./cluster.ts";
+import { findDisabledReasons } from "./availability.ts";
+import { findLeader, type Leader } from "./cluster.ts";
 import { StopDialog, TransferDialog } from "./dialogs.tsx";
 import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
@@ -25,6 +25,8 @@ const PENDING_MESSAGES = {
 };
 
 const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
+
+const NO_ELECTION = "The page has no events of an election yet.";
 
 const UNKNOWN_APPEND_ADVICE =
   "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it with “raft log”.";
@@ -94,9 +96,8 @@ export function adviceOf(result: Actions["result"]): readonly MessageLines[] {
 interface ActionBarProps {
   readonly actions: Actions;
   readonly isConnected: boolean;
-  readonly leader: Leader | null;
-  /** The node that serves the page, or null. */
-  readonly servingNode: NodeId | null;
+  /** The latest update, even if the view is paused. */
+  readonly update: LiveUpdate;
   /** Called when the user starts an action. */
   readonly onAction: () => void;
   /** Opens the replay at the latest election. Null if the page has no events of an election. */
@@ -107,26 +108,24 @@ interface ActionBarProps {
 
 /** Shows the text field, the buttons and the result of the latest action. */
 export function ActionBar(props: ActionBarProps): VNode {
-  const { actions, isConnected, leader, onReplay } = props;
-  const field = useRef<HTMLInputElement>(null);
+  const { actions, isConnected, update, onReplay } = props;
   // A dialog keeps the leader that it has named. The server refuses to stop any other.
   const [dialog, setDialog] = useState<{ type: "transfer" | "stop"; leader: Leader } | null>(null);
   useEffect(() => {
     if (!isConnected) setDialog(null);
   }, [isConnected]);
-  // A user who has reached the field with its shortcut expects the next key to be a shortcut too.
-  const submitButton = useRef<HTMLButtonElement>(null);
-  const isFocusedByShortcut = useRef(false);
-  const focusByShortcut = () => {
-    field.current?.focus();
-    field.current?.select();
-    isFocusedByShortcut.current = true;
+  const reasons = {
+    ...findDisabledReasons(isConnected ? update : null, actions.pending !== null),
+    replay: onReplay === null ? NO_ELECTION : null,
   };
-  const isIdle = isConnected && actions.pending === null;
-  const hasTarget = isIdle && leader !== null;
-  const open = (type: "transfer" | "stop") => () => {
-    if (hasTarget) setDialog({ type, leader });
+  // A tooltip reaches neither a keyboard nor an audience, so a disabled button answers a press.
+  const [refused, setRefused] = useState<keyof typeof reasons | null>(null);
+  const attempt = (name: keyof typeof reasons, run: () => void) => () => {
+    setRefused(reasons[name] === null ? null : name);
+    if (reasons[name] === null) run();
   };
+  const open = (type: "transfer" | "stop") =>
+    attempt(type, () => setDialog({ type, leader: findLeader(update.nodes)! }));
   const perform = (action: Action) => {
     props.onAction();
     actions.perform(action);
@@ -135,46 +134,22 @@ export function ActionBar(props: ActionBarProps): VNode {
     setDialog(null);
     if (action !== null) perform(action);
   };
-  const handleSubmit = (event: Event) => {
-    event.preventDefault();
-    if (actions.draft === "") field.current?.focus();
-    else if (isIdle) {
-      if (isFocusedByShortcut.current) submitButton.current?.focus();
-      perform({ type: "append", text: actions.draft });
-    }
-  };
 
-  const append = { keys: ["a"], label: "Append an entry", run: focusByShortcut };
+  const append = attempt("append", () => perform({ type: "append", text: actions.draft }));
   const transfer = { keys: ["t"], label: "Transfer leadership", run: open("transfer") };
   const stop = { keys: ["s"], label: "Stop the leader", run: open("stop") };
-  const replay = { keys: ["e"], label: "Replay the election", run: () => onReplay?.() };
-  useShortcuts([append, transfer, stop, replay]);
+  const replay = { keys: ["e"], label: "Replay the election", run: attempt("replay", onReplay!) };
+  useShortcuts([transfer, stop, replay]);
 
+  const hint = (refused && reasons[refused]) ?? (actions.result === null ? reasons.stop : null);
   return (
     <section class="live-actions" aria-label="Actions">
-      <form onSubmit={handleSubmit}>
-        <input
-          ref={field}
-          aria-label="Text of a new entry"
-          placeholder="Text of a new entry"
-          aria-keyshortcuts="a"
-          autocomplete="off"
-          maxLength={MAX_ENTRY_LENGTH}
-          value={actions.draft}
-          onInput={(event) => actions.setDraft(event.currentTarget.value)}
-          onBlur={() => (isFocusedByShortcut.current = false)}
-          // The other shortcuts work again once the field has lost the focus.
-          onKeyDown={(event) => event.key === "Escape" && event.currentTarget.blur()}
-        />
-        <button ref={submitButton} type="submit" aria-disabled={!isIdle}>
-          Append <kbd aria-hidden="true">A</kbd>
-        </button>
-      </form>
-      <KeyButton shortcut={transfer} isDisabled={!hasTarget} />
-      <KeyButton shortcut={stop} isDisabled={!hasTarget} class="live-stop" />
-      <KeyButton shortcut={replay} isDisabled={onReplay === null} class="primary live-replay" />
+      <AppendForm actions={actions} disabledReason={reasons.append} onSubmit={append} />
+      <KeyButton shortcut={transfer} disabledReason={reasons.transfer} />
+      <KeyButton shortcut={stop} disabledReason={reasons.stop} class="live-stop" />
+      <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary live-replay" />
       <div class="live-messages">
-        <Result actions={actions} />
+        <Result actions={actions} hint={hint} />
         {props.children}
       </div>
       {dialog?.type === "transfer" && (
@@ -183,7 +158,7 @@ export function ActionBar(props: ActionBarProps): VNode {
       {dialog?.type === "stop" && (
         <StopDialog
           leader={dialog.leader}
-          servesPage={dialog.leader.id === props.servingNode}
+          servesPage={dialog.leader.id === update.servingNode}
           onClose={handleClose}
         />
       )}
@@ -191,11 +166,61 @@ export function ActionBar(props: ActionBarProps): VNode {
   );
 }
 
+function AppendForm(props: {
+  readonly actions: Actions;
+  readonly disabledReason: string | null;
+  readonly onSubmit: () => void;
+}): VNode {
+  const { actions, disabledReason } = props;
+  const field = useRef<HTMLInputElement>(null);
+  // A user who has reached the field with its shortcut expects the next key to be a shortcut too.
+  const submitButton = useRef<HTMLButtonElement>(null);
+  const isFocusedByShortcut = useRef(false);
+  const focusByShortcut = () => {
+    field.current?.focus();
+    field.current?.select();
+    isFocusedByShortcut.current = true;
+  };
+  useShortcuts([{ keys: ["a"], label: "Append an entry", run: focusByShortcut }]);
+  const handleSubmit = (event: Event) => {
+    event.preventDefault();
+    if (actions.draft === "" && disabledReason === null) return field.current?.focus();
+    if (isFocusedByShortcut.current) submitButton.current?.focus();
+    props.onSubmit();
+  };
+  return (
+    <form onSubmit={handleSubmit}>
+      <input
+        ref={field}
+        aria-label="Text of a new entry"
+        placeholder="Text of a new entry"
+        aria-keyshortcuts="a"
+        autocomplete="off"
+        maxLength={MAX_ENTRY_LENGTH}
+        value={actions.draft}
+        onInput={(event) => actions.setDraft(event.currentTarget.value)}
+        onBlur={() => (isFocusedByShortcut.current = false)}
+        // The other shortcuts work again once the field has lost the focus.
+        onKeyDown={(event) => event.key === "Escape" && event.currentTarget.blur()}
+      />
+      <button
+        ref={submitButton}
+        type="submit"
+        aria-disabled={disabledReason !== null}
+        title={disabledReason ?? undefined}
+      >
+        Append <kbd aria-hidden="true">A</kbd>
+      </button>
+    </form>
+  );
+}
+
 /** Shows a button with the label and the key of a shortcut. */
 export function KeyButton(props: {
   readonly shortcut: Shortcut;
   readonly class?: string;
-  readonly isDisabled?: boolean;
+  /** Why the action cannot work now. The shortcut still runs, so that it can say that. */
+  readonly disabledReason?: string | null;
 }): VNode {
   const { keys, label, run } = props.shortcut;
   return (
@@ -203,7 +228,8 @@ export function KeyButton(props: {
       type="button"
       class={props.class}
       aria-keyshortcuts={keys.join(" ")}
-      aria-disabled={props.isDisabled}
+      aria-disabled={typeof props.disabledReason === "string"}
+      title={props.disabledReason ?? undefined}
       onClick={() => run()}
     >
       {label} <kbd aria-hidden="true">{formatKey(keys[0]!)}</kbd>
@@ -211,7 +237,8 @@ export function KeyButton(props: {
   );
 }
 
-function Result({ actions }: { readonly actions: Actions }): VNode {
+/** Shows the action in progress, or else why a button is disabled, or else the latest result. */
+function Result({ actions, hint }: { actions: Actions; hint: string | null }): VNode {
   const { pending, result } = actions;
   const dismiss = { keys: ["x"], label: "Dismiss", run: actions.dismiss };
   useShortcuts([{ ...dismiss, label: "Dismiss the result of an action" }]);
@@ -219,7 +246,8 @@ function Result({ actions }: { readonly actions: Actions }): VNode {
     <div class="live-result" data-outcome={result?.outcome}>
       <p role="status">
         {pending !== null && PENDING_MESSAGES[pending.type]}
-        {result !== null && (
+        {pending === null && hint !== null && <span class="muted">{hint}</span>}
+        {result !== null && hint === null && (
           <>
             <strong>{OUTCOME_LABELS[result.outcome]}:</strong>{" "}
             {printable(result.message.split("\n")[0]!)}

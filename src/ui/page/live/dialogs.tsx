@@ -24,8 +24,7 @@ export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
   const choices = leader.otherVoters.map(({ id, host }) =>
     choice(id, id < 10 ? String(id) : null, `Node ${id}`, <Untrusted text={host ?? ""} />),
   );
-  if (choices.length > 0)
-    choices.unshift(choice(null, "a", "Automatic", "The most up-to-date voter"));
+  choices.unshift(choice(null, "a", "Automatic", "The most up-to-date voter"));
   return (
     <ChoiceDialog
       title={`Transfer leadership from node ${leader.id}`}
@@ -34,11 +33,7 @@ export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
       unlisted={{ key: String(leader.id), action: { type: "transfer", to: leader.id } }}
       onClose={onClose}
     >
-      <p>
-        {choices.length === 0
-          ? "No other voter is running, so no node can take over."
-          : "The leader brings the chosen node up to date, and tells it to start an election."}
-      </p>
+      <p>The leader brings the chosen node up to date, and tells it to start an election.</p>
     </ChoiceDialog>
   );
 }

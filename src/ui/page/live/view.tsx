@@ -8,7 +8,7 @@ import { LogTable } from "../cluster/logs.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { ActionBar, type Actions, adviceOf, KeyButton } from "./actions.tsx";
 import { Chart } from "./chart.tsx";
-import { findLeader, sceneOf } from "./cluster.ts";
+import { sceneOf } from "./cluster.ts";
 import { Remedies, VerdictBanner } from "./health.tsx";
 import { EntriesPanel, LocksPanel, ServicesPanel, StateMachinesPanel } from "./panels.tsx";
 import type { LiveState } from "./use-live-updates.ts";
@@ -49,7 +49,12 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
   const problems = [...adviceOf(actions.result), ...verdict.problems];
   const isConnected = latest.connection === "connected";
   return (
-    <div class="live" data-stale={verdict.isStale} data-has-problems={problems.length > 0}>
+    <div
+      class="live"
+      style={{ "--rows": String(scene.nodes.length) }}
+      data-stale={verdict.isStale}
+      data-has-problems={problems.length > 0}
+    >
       <VerdictBanner verdict={verdict}>
         <KeyButton shortcut={pause} />
       </VerdictBanner>
@@ -60,8 +65,7 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
       <ActionBar
         actions={actions}
         isConnected={isConnected}
-        leader={isConnected ? findLeader(latest.update?.nodes ?? []) : null}
-        servingNode={update.servingNode}
+        update={latest.update ?? update}
         onAction={() => setPaused(null)}
         onReplay={history.hasElection ? onReplay : null}
       >

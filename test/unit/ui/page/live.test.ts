@@ -34,6 +34,7 @@ function nodesOf(...states: Shorthand[]): LiveNode[] {
     state: nodeState(state === "killed" ? LEADER : state),
     down: state === "killed" ? state : null,
     noEventsReason: null,
+    noAdminReason: null,
   }));
 }
 
