@@ -97,6 +97,21 @@ export class ParentLink implements ParentInfo {
     return this.#pipe.request("clusterKey");
   }
 
+  /** See {@link ParentMethods.listNodes}. The list is empty if the parent is stopping. */
+  async listNodes(): Promise<ReturnType<ParentMethods["listNodes"]>> {
+    return (await this.#pipe.request("listNodes")) ?? [];
+  }
+
+  /** See {@link ParentMethods.announceStop}. */
+  announceStop(id: NodeId): void {
+    void this.#pipe.request("announceStop", id);
+  }
+
+  /** See {@link ParentMethods.restartNode}. */
+  async restartNode(id: NodeId): Promise<string> {
+    return (await this.#pipe.request("restartNode", id)) ?? "the local cluster is stopping";
+  }
+
   /**
    * Requests the state of the parent's node. Resolves with null if the parent is stopping. While
    * the node is frozen, the promise stays pending and further calls share it.

@@ -6,7 +6,7 @@
 
 import type { Readable, Writable } from "node:stream";
 import { deserialize, serialize } from "node:v8";
-import type { LogIndex } from "../base/types.ts";
+import type { LogIndex, NodeId } from "../base/types.ts";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;
@@ -22,8 +22,18 @@ export type ServiceMethods = {
   ) => Promise<Uint8Array | null> | null;
 };
 
+/** The requests with which the page of `raft up --local` controls the nodes. */
+export type LocalClusterControl = {
+  /** Returns the nodes that the parent can start. */
+  listNodes(): readonly { readonly id: NodeId; readonly isRunning: boolean }[];
+  /** Announces that the page stops a node, and must stay even if that node is the last one. */
+  announceStop(id: NodeId): void;
+  /** Starts a node. Resolves with "" once it has opened its data, or else with the reason. */
+  restartNode(id: NodeId): Promise<string>;
+};
+
 /** The requests that `raft up` handles. */
-export type ParentMethods = {
+export type ParentMethods = LocalClusterControl & {
   /** Announces a new status without waiting for the next probe. */
   readonly status: (status: ServiceStatus) => void;
   /** Announces that the service is completing work, although it may not respond to probes. */

@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import type { LogIndex } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { processActivity } from "../os/process.ts";
-import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
+import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import type { ServiceStatus } from "./service.ts";
 
@@ -27,6 +27,8 @@ export interface ProcessListener {
   readonly onStarted: () => void;
   readonly clusterKey: ParentMethods["clusterKey"];
   readonly describeNode: ParentMethods["describeNode"];
+  /** The nodes that the service may restart, if any. */
+  readonly localCluster?: LocalClusterControl | undefined;
 }
 
 /** Probes a child process that runs a service, and kills the process if it hangs. */
@@ -63,6 +65,9 @@ export class ServiceProcess {
       progress: () => this.#detector.handleProgress(),
       clusterKey: listener.clusterKey,
       describeNode: listener.describeNode,
+      listNodes: () => listener.localCluster?.listNodes() ?? [],
+      announceStop: (id) => listener.localCluster?.announceStop(id),
+      restartNode: async (id) => listener.localCluster?.restartNode(id) ?? "it is not a local node",
     });
     this.#probe();
   }

@@ -1,6 +1,7 @@
 /**
  * Validates and performs the actions of the page. Each is an ordinary client operation with the
- * user's key, so the cluster permits exactly what it permits on the command line.
+ * user's key, so the cluster permits exactly what it permits on the command line. Only a restart
+ * goes to the parent process instead.
  */
 
 import { MAX_NODE_ID } from "../base/limits.ts";
@@ -10,6 +11,7 @@ import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import type { Clock } from "../os/clock.ts";
+import type { ParentLink } from "../service/child.ts";
 import type { Action, ActionResult } from "./portable/api.ts";
 import type { Collector } from "./collector.ts";
 
@@ -30,6 +32,8 @@ export interface ActionDependencies {
   readonly collector: Collector;
   readonly formatter: ActionFormatter;
   readonly clock: Clock;
+  /** The connection to `raft up --local`, if that command serves the page. */
+  readonly localCluster?: Pick<ParentLink, "announceStop" | "restartNode"> | undefined;
 }
 
 /** Returns the action that a parsed request body describes, or null if the body is invalid. */
@@ -38,6 +42,7 @@ export function parseAction(body: unknown): Action | null {
   const { type, text, to, id, term, kill } = body as Record<string, unknown>;
   if (type === "append" && typeof text === "string") return { type, text };
   if (type === "transfer" && (to === null || isIntegerUpTo(to, MAX_NODE_ID))) return { type, to };
+  if (type === "restart" && isIntegerUpTo(id, MAX_NODE_ID)) return { type, id };
   const isLeader = isIntegerUpTo(id, MAX_NODE_ID) && isIntegerUpTo(term, Number.MAX_SAFE_INTEGER);
   if (type === "stop" && isLeader && typeof kill === "boolean") return { type, id, term, kill };
   return null;
@@ -56,6 +61,7 @@ export async function performAction(
   try {
     if (action.type === "append") return await append(action.text, dependencies);
     if (action.type === "stop") return await stopLeader(action, dependencies);
+    if (action.type === "restart") return await restartNode(action.id, dependencies);
     const { id, term, wasAlreadyLeader } = await client.transferLeadership(action.to);
     const when = wasAlreadyLeader ? "already" : "now";
     return { outcome: "done", message: `Node ${id} is ${when} the leader of term ${term}.` };
@@ -87,15 +93,26 @@ async function append(
   }
 }
 
+async function restartNode(
+  id: NodeId,
+  { localCluster }: ActionDependencies,
+): Promise<ActionResult> {
+  const failure =
+    (await localCluster?.restartNode(id)) ?? "only the page of raft up --local can start a node";
+  if (failure === "") return { outcome: "done", message: `Restarted node ${id}.` };
+  return { outcome: "failed", message: `Node ${id} was not restarted: ${failure}` };
+}
+
 async function stopLeader(
   { id, term, kill }: Extract<Action, { type: "stop" }>,
-  { client, collector, formatter }: ActionDependencies,
+  { client, collector, formatter, localCluster }: ActionDependencies,
 ): Promise<ActionResult> {
   const status = await client.status();
   if (status.leader !== id || status.term !== term) {
     const message = `No node was stopped, because node ${id} is no longer the leader of term ${term}.`;
     return { outcome: "failed", message };
   }
+  localCluster?.announceStop(id);
   // Address the node by its ID. `stopLeader` would stop a successor that is elected meanwhile.
   await collector.observeStop(id, kill, () => client.stopNode(id, { kill }));
   const restart = formatter.formatRestartAdvice(id, status);

@@ -201,6 +201,37 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.locator(".sentence").innerText()).toBe(sentences[0]);
   });
 
+  it("restarts the nodes of a local cluster with their services, even after three kills", async () => {
+    const fixture = createFixture();
+    const demo = fixture.start(["up", "--local", "3", "--ui", "--etcd", "0", ...STABLE]);
+    const page = await browser.open((await demo.waitForLine(/http:\S+#token=\w+/))[0]);
+    await waitForVerdict(page, "Healthy");
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await page.keyboard.press("r");
+    await waitForRegion(page, "Actions", "Every node is running");
+    for (const id of ["1", "2"]) await fixture.mustRun(["stop", id, "--kill"]);
+    await waitForVerdict(page, "No leader");
+    await waitForRegion(page, "Problems and remedies", /^Nodes 1 and 2 are not running.*Restart/);
+    expect(await page.locator("main").innerText()).not.toMatch(/--local|partitioned/);
+    await fixture.mustRun(["stop", "3", "--kill"]);
+    await waitForVerdict(page, "Stopped");
+    await expectPresentableOnPhone(page);
+
+    await page.getByRole("button", { name: "Restart a node" }).click();
+    await expectPresentable(page);
+    await page.getByRole("dialog").getByRole("button", { name: "Node 3" }).click();
+    for (const id of [1, 2]) {
+      await pressKeyOf(page, "Restart a node");
+      await page.getByRole("dialog").press(String(id));
+      await waitForRegion(page, "Actions", `Done: Restarted node ${id}`);
+    }
+    await waitForVerdict(page, "Healthy");
+    expect(await fixture.mustRun(["kv", "get", "color"])).toContain("blue");
+    await waitForRegion(page, "Services", /store serving nodes 1, 2/);
+    await waitForRegion(page, "Services", "ui serving node 3");
+    expect(await demo.stop("SIGINT")).toBe(130);
+  });
+
   it("follows a cluster that bootstraps, loses its quorum, disappears and returns", async () => {
     const fixture = createFixture();
     const flags = ["--size", "2", ...STABLE];

@@ -277,17 +277,22 @@ describe("raft up --ui", () => {
     const ui = await UiFixture.start(fixture, ["up", "--local", "3", "--ui"]);
     await ui.process.waitForLine(new RegExp(`node\\.ready.*${ui.token}$`));
     if (isLinux) expect(allCommandLines()).not.toContain(ui.token);
+    // A separate page cannot restart a node, so it has exactly the advice of `raft status`.
+    const separate = await UiFixture.start(fixture);
+    expect(await separate.perform({ type: "restart", id: 1 })).toMatchObject({ outcome: "failed" });
 
     for (const kill of [true, false]) {
+      await separate.untilHealth("healthy");
       const { outcome, message } = await ui.stopLeader(await ui.untilHealth("healthy"), kill);
       expect(outcome).toBe("done");
       const cause = kill ? "killed" : "stopped";
-      const { health } = await ui.until(
+      await ui.until(
         `a new leader and a ${cause} node`,
         ({ health, events }) =>
           health.level === "degraded" &&
           events.some((event) => event.type === "down" && event.cause === cause),
       );
+      const { health } = await separate.untilHealth("degraded");
       const status = await fixture.mustRun(["status"]);
       expect(linesOf(health)).toEqual(normalize(status.slice(status.search(/^degraded: /m))));
       // With `up --id`, the node would also listen on the network.
@@ -313,6 +318,27 @@ describe("raft up --ui", () => {
     await fixture.mustRun(["stop", "all"]);
     expect((await ui.process.exited).code).toBe(0);
     await ui.process.waitForLine(/ui\.stopped.*raft ui --cluster /);
+  });
+
+  it("outlives the last node that it stops, explains a failed restart, and starts a node once", async () => {
+    const fixture = createFixture();
+    const data = join(fixture.directory, "data");
+    const ui = await UiFixture.start(fixture, ["up", "--local", "1", "--ui", "--data-dir", data]);
+    await ui.stopLeader(await ui.untilHealth("healthy"), false);
+    await ui.process.waitForLine(/ui\.continuing/);
+    const restart = (id: number) => ui.perform({ type: "restart", id });
+    expect((await restart(2)).message).toContain("not a node of this local cluster");
+
+    const options = join(data, ".options.json");
+    const intact = readFileSync(options);
+    writeFileSync(options, "{");
+    expect((await restart(1)).message).toMatch(/not restarted.*OPTIONS_CORRUPT/);
+    writeFileSync(options, intact);
+    const results = await Promise.all([restart(1), restart(1)]);
+    expect(results.map(({ outcome }) => outcome).sort()).toEqual(["done", "failed"]);
+    await fixture.mustRun(["send", "again"]);
+    await fixture.mustRun(["stop", "all"]);
+    expect((await ui.process.exited).code).toBe(0);
   });
 
   it("responds to the request that stops its own node", async () => {

@@ -86,7 +86,7 @@ async function startPage(
 ) {
   const { LiveCluster } = await import("../ui/live-cluster.ts");
   const { openPageServer } = await import("../../ui/server.ts");
-  const live = new LiveCluster(args, context);
+  const live = new LiveCluster(args, context, parent?.nodeId === null ? parent : undefined);
   const server = openPageServer(address, { live }, context.clock);
   const closing = new AbortController();
   const ended = live.run({

@@ -4,6 +4,7 @@ import type { NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../os/clock.ts";
+import type { ParentLink } from "../../service/child.ts";
 import { type ActionDependencies, performAction } from "../../ui/actions.ts";
 import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../../ui/portable/api.ts";
 import { Collector } from "../../ui/collector.ts";
@@ -16,6 +17,7 @@ import { type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
 import { createPageFormatter, formatPageCommands } from "./formatter.ts";
+import { withRestartAdvice } from "./restart-advice.ts";
 
 /** The interval at which the default cluster is chosen again, until a cluster has responded. */
 const CLUSTER_CHOICE_INTERVAL_MS = 1_000;
@@ -41,7 +43,7 @@ interface WatchOptions {
 /** The objects that belong to one cluster, and the fields that every update about it repeats. */
 interface Connection extends ActionDependencies {
   readonly client: RaftClient;
-  readonly constants: Omit<LiveUpdate, keyof ClusterUpdate>;
+  readonly constants: Omit<LiveUpdate, keyof ClusterUpdate | "localNodes">;
 }
 
 /**
@@ -52,25 +54,39 @@ interface Connection extends ActionDependencies {
 export class LiveCluster implements LiveSource {
   readonly #args: ArgumentReader;
   readonly #context: CommandContext;
+  readonly #localCluster: ParentLink | undefined;
+  #localNodes: LiveUpdate["localNodes"] = [];
+  /** True while a request for `#localNodes` is pending. */
+  #isListing = false;
   #connection = Promise.withResolvers<Connection>();
   #generation = 0;
   /** The name of the cluster, once a cluster of that name has been replaced. */
   #fixedName: string | null = null;
 
-  constructor(args: ArgumentReader, context: CommandContext) {
+  /** @param localCluster - The connection to `raft up --local`, if that serves the page. */
+  constructor(args: ArgumentReader, context: CommandContext, localCluster?: ParentLink) {
     this.#args = args;
     this.#context = context;
+    this.#localCluster = localCluster;
   }
 
   async update(cursor: number): Promise<LiveUpdate> {
     const { collector, constants } = await this.#connection.promise;
-    return { ...(await collector.update(cursor)), ...constants };
+    // Do not wait for the list, because the user may have suspended the parent with Ctrl-Z.
+    void this.#refreshLocalNodes();
+    const update = await collector.update(cursor);
+    // A node that was removed from the cluster needs no restart.
+    const localNodes = this.#localNodes.filter(
+      ({ id }) => update.nodes.length === 0 || update.nodes.some((node) => node.id === id),
+    );
+    const health = withRestartAdvice({ ...update, localNodes });
+    return { ...update, ...constants, localNodes, health };
   }
 
   async perform(action: Action, generation: number | null): Promise<ActionResult> {
     const connection = await this.#connection.promise;
     if (generation === null || generation === connection.constants.generation)
-      return performAction(action, connection);
+      return performAction(action, { ...connection, localCluster: this.#localCluster });
     return PREVIOUS_CLUSTER;
   }
 
@@ -124,6 +140,13 @@ export class LiveCluster implements LiveSource {
     if (replaced.signal.aborted) this.#fixedName = cluster;
     if (!options.signal.aborted) this.#connection = Promise.withResolvers();
     return 0;
+  }
+
+  async #refreshLocalNodes(): Promise<void> {
+    if (this.#localCluster === undefined || this.#isListing) return;
+    this.#isListing = true;
+    this.#localNodes = await this.#localCluster.listNodes();
+    this.#isListing = false;
   }
 
   #isAnotherSelected(cluster: string): boolean {

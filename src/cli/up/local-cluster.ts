@@ -11,29 +11,27 @@ import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
-import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { readInitialVoters, readLockState } from "../host/local-nodes.ts";
-import { type Logger, parseChildLine } from "../output/logger.ts";
-import { CHILD_VARIABLE, type UpSettings } from "./node-options.ts";
+import { readInitialVoters } from "../host/local-nodes.ts";
+import type { Logger } from "../output/logger.ts";
+import type { UpSettings } from "./node-options.ts";
+import { NodeProcesses } from "./node-processes.ts";
 import { logPageEnd, Services } from "./services.ts";
 
 /** The time within which identical log messages from different nodes are printed only once. */
 const DUPLICATE_WINDOW_MS = 5_000;
 /** The maximum number of log messages that are remembered in order to detect duplicates. */
 const MAX_REMEMBERED_MESSAGES = 1_000;
-/** The time that stopping nodes get to transfer leadership and sync, before they are killed. */
-const STOP_TIMEOUT_MS = 5_000;
-/** The interval at which a process that only serves the page checks whether a node still runs. */
+/** The interval at which a process that serves the page checks whether a node still runs. */
 const NODE_CHECK_INTERVAL_MS = 200;
 /** The interval at which the parent process passes the state of its services to a node. */
 const SHARE_INTERVAL_MS = 200;
 
 /**
  * Starts the nodes of the local cluster that are not running yet, and waits until they exit. With
- * `--ui`, also waits for the nodes that other processes have started, so that the page stays.
+ * `--ui`, also waits while the page has nodes to show or to restart.
  *
  * @throws {CommandError} If a node fails, or the existing data belongs to a cluster of another
  *   size.
@@ -47,8 +45,8 @@ export async function runLocalCluster(
   const { nodes, suggestions, logLevel } = settings;
   const [{ key }] = nodes;
   checkClusterSize(settings);
-  const missing = nodes.filter(({ dataDir }) => readLockState(dataDir) === null);
-  if (missing.length === 0) {
+  const processes = new NodeProcesses(nodes, context, log);
+  if (processes.listNodes().every(({ isRunning }) => isRunning)) {
     const ids = nodes.map(({ id }) => id);
     const message = advice(
       `${formatNodes(ids)} of cluster "${key.cluster}" ${ids.length === 1 ? "is" : "are"} already running on this machine\nTo check the cluster:`,
@@ -65,24 +63,23 @@ export async function runLocalCluster(
   };
   const services = new Services(context, log);
   // The services must be listening when the nodes report that they are ready.
-  await services.start(settings.services, inherited, null);
-  const children = missing.map(({ id }) => startChild(id, context, log));
-  const exits = Promise.all(children.map(({ exit }) => exit));
-  if (settings.services.length > 0) void shareReports(services, children, clock);
+  await services.start(settings.services, inherited, null, processes);
+  // The page may have started a node in the meantime.
+  const missing = processes.listNodes().filter(({ isRunning }) => !isRunning);
+  const exits = Promise.all(missing.map(({ id }) => processes.start(id).exit));
+  if (settings.services.length > 0) void shareReports(services, processes, clock);
   const stop = async (): Promise<void> => {
     await services.stop();
-    for (const { process: child } of children) child.stdin?.end();
-    clock.after(STOP_TIMEOUT_MS, () => {
-      for (const { process: child } of children) child.kill("SIGKILL");
-    });
+    await processes.close();
   };
   if (signal.aborted) void stop();
   signal.addEventListener("abort", () => void stop(), { once: true });
-  const codes = await exits;
-  const failureCode = codes.find((code) => code !== 0);
   const hasPage = settings.services.some(({ kind }) => kind === "ui");
-  if (hasPage && failureCode === undefined) await waitForOtherNodes(settings, log, context);
-  await services.stop();
+  const pageEnd = hasPage ? waitWhilePageIsNeeded(processes, log, context) : null;
+  const failureCode = (await exits).find((code) => code !== 0);
+  // A failure ends the command, unless that would stop a node that the page has restarted.
+  if (failureCode === undefined || processes.oldest !== undefined) await pageEnd;
+  await stop();
   if (hasPage && !signal.aborted) logPageEnd(log, suggestions);
   if (failureCode === undefined || signal.aborted) return 0;
   // The error message is empty because the failed node has already logged the cause.
@@ -100,39 +97,53 @@ export function followParent(services: Services, stop: () => void): void {
     .on("error", stop);
 }
 
-/** Sends the state of the parent's services to the first running node, for `raft status`. */
+/** Sends the state of the parent's services to the oldest running node, for `raft status`. */
 async function shareReports(
   services: Services,
-  children: readonly NodeProcess[],
+  processes: NodeProcesses,
   clock: Clock,
 ): Promise<void> {
-  for (const { process: child } of children) {
-    let sent = "";
-    while (child.exitCode === null && child.signalCode === null && child.stdin?.writable === true) {
-      // The node cannot relay requests to the parent's replica of the store.
-      const line = JSON.stringify(services.reports().map((report) => ({ ...report, store: null })));
-      if (line !== sent) child.stdin.write(`${line}\n`);
-      sent = line;
-      await sleep(clock, SHARE_INTERVAL_MS);
+  const sent = new WeakMap<ChildProcess, string>();
+  while (!processes.isClosed) {
+    const child = processes.oldest;
+    // The node cannot relay requests to the parent's replica of the store.
+    const line = JSON.stringify(services.reports().map((report) => ({ ...report, store: null })));
+    if (child?.stdin?.writable === true && line !== sent.get(child)) {
+      child.stdin.write(`${line}\n`);
+      sent.set(child, line);
     }
+    await sleep(clock, SHARE_INTERVAL_MS);
   }
 }
 
-/** Waits until no node of the local cluster is running, or until the user presses Ctrl-C. */
-async function waitForOtherNodes(
-  { nodes }: UpSettings,
+/**
+ * Waits until the user presses Ctrl-C, or stops the last node as `raft stop all` does. If that node
+ * is killed or the page stops it, the wait continues, so that the page can restart the nodes.
+ */
+async function waitWhilePageIsNeeded(
+  processes: NodeProcesses,
   log: Logger,
   { signal, clock }: CommandContext,
 ): Promise<void> {
-  const isNeeded = (): boolean =>
-    !signal.aborted && nodes.some(({ dataDir }) => readLockState(dataDir) !== null);
-  if (!isNeeded()) return;
-  log({
-    event: "ui.continuing",
-    message:
-      "the nodes that this command started have stopped, but others are running; serving the page until you press Ctrl-C or stop all nodes",
-  });
-  while (isNeeded()) await sleep(clock, NODE_CHECK_INTERVAL_MS, signal);
+  const { awaitingRestart } = processes;
+  let previous: readonly NodeId[] = [];
+  let hadChild = true;
+  while (!signal.aborted && !processes.isClosed) {
+    const running = processes.listNodes().flatMap(({ id, isRunning }) => (isRunning ? id : []));
+    if (running.length === 0 && previous.some((id) => !awaitingRestart.has(id))) return;
+    // Another command may have restarted a node.
+    for (const id of running)
+      if (!previous.includes(id) && !processes.isChild(id)) awaitingRestart.delete(id);
+    const hasChild = processes.oldest !== undefined;
+    if (hadChild && !hasChild) {
+      const message =
+        "the nodes that this command started have stopped; serving the page, which can restart them, until you press Ctrl-C";
+      log({ event: "ui.continuing", message });
+    }
+    previous = running;
+    hadChild = hasChild;
+    await sleep(clock, NODE_CHECK_INTERVAL_MS, signal);
+  }
 }
 
 /**
@@ -167,42 +178,6 @@ function checkClusterSize({ nodes, suggestions }: UpSettings): void {
     ];
     throw new CommandError(lines.join("\n"), 8);
   }
-}
-
-interface NodeProcess {
-  readonly process: ChildProcess;
-  readonly exit: Promise<ExitCode>;
-}
-
-/** Starts node `id` as a child process that runs this same command line with `--id` added. */
-function startChild(id: NodeId, context: CommandContext, log: Logger): NodeProcess {
-  const child = spawnSameBuild(context, context.argv.toSpliced(1, 0, `--id=${id}`), {
-    // The node inherits standard output, on which it tells `raft up -d` that it has started.
-    stdio: ["pipe", "inherit", "pipe"],
-    env: { ...context.machine.environment, [CHILD_VARIABLE]: String(process.pid) },
-    // Ctrl-C reaches only the parent process, which then stops its children in the right order.
-    detached: true,
-  });
-  child.stdin!.on("error", () => undefined);
-  createInterface({ input: child.stderr! }).on("line", (line) => {
-    const record = parseChildLine(line);
-    log({ ...record, fields: { ...record.fields, node: id } });
-  });
-  const exit = new Promise<ExitCode>((resolve) => {
-    child.on("error", (error) => {
-      const message = `cannot start the process of node ${id}: ${error.message}`;
-      log({ event: "process.failed", message, fields: { node: id } });
-      resolve(1);
-    });
-    child.on("close", (code, signal) => {
-      if (signal !== null && !context.signal.aborted) {
-        const message = `the process of node ${id} was killed by ${signal}`;
-        log({ event: "process.failed", message, fields: { node: id, signal } });
-      }
-      resolve(code === null ? 0 : (code as ExitCode));
-    });
-  });
-  return { process: child, exit };
 }
 
 /** Returns a logger that omits a message which another node has just logged. Every node reports the

@@ -16,6 +16,7 @@ import { isExecutableReplaced, spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
+import type { LocalClusterControl } from "../../service/pipe.ts";
 import { formatKeyFile } from "../../transport/key-file.ts";
 import type { ClusterKey } from "../../transport/key.ts";
 import { FLAG_VARIABLES } from "../args/options.ts";
@@ -66,11 +67,13 @@ export class Services implements NodeServices {
    * Starts the services. Resolves when each is listening or has failed, or after 5 s.
    *
    * @param node - The node that runs in this process, or null for `up --local`.
+   * @param localCluster - The nodes of `up --local`, which only the page may restart.
    */
   async start(
     services: readonly ServiceSettings[],
     inherited: InheritedSettings,
     node: RunningNode | null,
+    localCluster?: LocalClusterControl,
   ): Promise<void> {
     for (const service of services) {
       const { kind, address } = service;
@@ -81,6 +84,7 @@ export class Services implements NodeServices {
         isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
         clusterKey: () => (inherited.key === null ? "" : formatKeyFile(inherited.key)),
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
+        localCluster: kind === "ui" ? localCluster : undefined,
         ...relayLog(service, this.#log),
       };
       this.#hosts.set(kind, new ServiceHost(options, this.#context.clock));

@@ -45,6 +45,8 @@ export interface LiveUpdate extends ClusterUpdate {
   readonly generation: number;
   /** The node whose process serves the page and takes the page with it, or null. */
   readonly servingNode: NodeId | null;
+  /** The nodes that the page can restart. Empty unless `raft up --local` serves the page. */
+  readonly localNodes: readonly { readonly id: NodeId; readonly isRunning: boolean }[];
   /** The commands that the page suggests, with the user's program name and cluster options. */
   readonly commands: Readonly<Record<"ui" | "send" | "lock" | "stateMachineHelp", string>>;
 }
@@ -156,6 +158,8 @@ export interface StateMachineSummary {
  */
 export type Action =
   | { readonly type: "append"; readonly text: string }
+  /** Starts one of {@link LiveUpdate.localNodes} again. */
+  | { readonly type: "restart"; readonly id: NodeId }
   /** Transfers leadership to node `to`, or to a voter that the leader chooses. */
   | { readonly type: "transfer"; readonly to: NodeId | null }
   /**

@@ -8,7 +8,7 @@ import { toLines } from "../../portable/message-lines.ts";
 import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import { findDisabledReasons } from "./availability.ts";
 import { findLeader, type Leader } from "./cluster.ts";
-import { StopDialog, TransferDialog } from "./dialogs.tsx";
+import { RestartDialog, StopDialog, TransferDialog } from "./dialogs.tsx";
 import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
 
@@ -22,6 +22,7 @@ const PENDING_MESSAGES = {
   append: "Appending the entry…",
   transfer: "Transferring leadership…",
   stop: "Stopping the leader…",
+  restart: "Restarting the node…",
 };
 
 const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
@@ -93,6 +94,9 @@ export function adviceOf(result: Actions["result"]): readonly MessageLines[] {
   return [toLines(lines.join("\n"))];
 }
 
+/** A dialog keeps the leader that it has named. The server refuses to stop any other. */
+type OpenDialog = { type: "transfer" | "stop"; leader: Leader } | { type: "restart" };
+
 interface ActionBarProps {
   readonly actions: Actions;
   readonly isConnected: boolean;
@@ -109,8 +113,7 @@ interface ActionBarProps {
 /** Shows the text field, the buttons and the result of the latest action. */
 export function ActionBar(props: ActionBarProps): VNode {
   const { actions, isConnected, update, onReplay } = props;
-  // A dialog keeps the leader that it has named. The server refuses to stop any other.
-  const [dialog, setDialog] = useState<{ type: "transfer" | "stop"; leader: Leader } | null>(null);
+  const [dialog, setDialog] = useState<OpenDialog | null>(null);
   useEffect(() => {
     if (!isConnected) setDialog(null);
   }, [isConnected]);
@@ -139,7 +142,10 @@ export function ActionBar(props: ActionBarProps): VNode {
   const transfer = { keys: ["t"], label: "Transfer leadership", run: open("transfer") };
   const stop = { keys: ["s"], label: "Stop the leader", run: open("stop") };
   const replay = { keys: ["e"], label: "Replay the election", run: attempt("replay", onReplay!) };
-  useShortcuts([transfer, stop, replay]);
+  const openRestart = attempt("restart", () => setDialog({ type: "restart" }));
+  const restart = { keys: ["r"], label: "Restart a node", run: openRestart };
+  const isLocal = update.localNodes.length > 0;
+  useShortcuts([transfer, stop, ...(isLocal ? [restart] : []), replay]);
 
   const hint = (refused && reasons[refused]) ?? (actions.result === null ? reasons.stop : null);
   return (
@@ -147,6 +153,9 @@ export function ActionBar(props: ActionBarProps): VNode {
       <AppendForm actions={actions} disabledReason={reasons.append} onSubmit={append} />
       <KeyButton shortcut={transfer} disabledReason={reasons.transfer} />
       <KeyButton shortcut={stop} disabledReason={reasons.stop} class="live-stop" />
+      {isLocal && (
+        <KeyButton shortcut={restart} disabledReason={reasons.restart} class="live-restart" />
+      )}
       <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary live-replay" />
       <div class="live-messages">
         <Result actions={actions} hint={hint} />
@@ -155,12 +164,9 @@ export function ActionBar(props: ActionBarProps): VNode {
       {dialog?.type === "transfer" && (
         <TransferDialog leader={dialog.leader} onClose={handleClose} />
       )}
+      {dialog?.type === "restart" && <RestartDialog update={update} onClose={handleClose} />}
       {dialog?.type === "stop" && (
-        <StopDialog
-          leader={dialog.leader}
-          servesPage={dialog.leader.id === update.servingNode}
-          onClose={handleClose}
-        />
+        <StopDialog leader={dialog.leader} update={update} onClose={handleClose} />
       )}
     </section>
   );

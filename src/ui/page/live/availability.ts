@@ -15,16 +15,16 @@ const NO_LEADER = "Without a leader, the page cannot append, transfer leadership
  * @param isBusy - True while an action is in progress.
  */
 export function findDisabledReasons(
-  update: Pick<LiveUpdate, "nodes" | "health"> | null,
+  update: Pick<LiveUpdate, "nodes" | "health" | "localNodes"> | null,
   isBusy: boolean,
 ): DisabledReasons {
   if (update === null || isBusy) {
     const reason = isBusy
       ? "Another action is in progress."
       : "The actions need a connection to raft ui.";
-    return { append: reason, transfer: reason, stop: reason };
+    return { append: reason, transfer: reason, stop: reason, restart: reason };
   }
-  const { nodes, health } = update;
+  const { nodes, health, localNodes } = update;
   const leader = findLeader(nodes);
   // A follower forwards an entry to a leader that this machine cannot reach.
   const mayCommit = leader !== null || health.level === "healthy" || health.level === "degraded";
@@ -35,5 +35,6 @@ export function findDisabledReasons(
     append: mayCommit ? null : NO_LEADER,
     transfer: stop ?? (isAlone ? "No other voter is running, so no node can take over." : null),
     stop,
+    restart: localNodes.every(({ isRunning }) => isRunning) ? "Every node is running." : null,
   };
 }

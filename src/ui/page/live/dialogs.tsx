@@ -1,9 +1,9 @@
-/** Asks the user where to transfer leadership, and to confirm that the leader is to stop. */
+/** Asks the user where to transfer leadership, whether to stop the leader, and what to restart. */
 
 import type { ComponentChildren } from "preact";
 import type { NodeId } from "../../../base/types.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
-import type { Action } from "../../portable/api.ts";
+import type { Action, LiveUpdate } from "../../portable/api.ts";
 import { Dialog } from "../shell/controls.tsx";
 import type { Leader } from "./cluster.ts";
 import { Untrusted } from "./panels.tsx";
@@ -41,9 +41,9 @@ export function TransferDialog({ leader, onClose }: LeaderDialogProps) {
 /** Names the node that would stop, warns of the consequences, and offers two ways to stop it. */
 export function StopDialog({
   leader,
-  servesPage,
+  update,
   onClose,
-}: LeaderDialogProps & { readonly servesPage: boolean }) {
+}: LeaderDialogProps & { readonly update: LiveUpdate }) {
   const { id, term, host, voterCount, quorum, otherVoters } = leader;
   const keepsQuorum = otherVoters.length >= quorum;
   const choices: Choice[] = [
@@ -68,10 +68,17 @@ export function StopDialog({
   return (
     <ChoiceDialog title={title} choices={choices} onClose={onClose}>
       <p>
-        Node {id} is the leader in term {term}. This page cannot start it again. To do that, repeat
-        the <code>raft up</code> command on its machine.
+        Node {id} is the leader in term {term}.{" "}
+        {update.localNodes.some((node) => node.id === id) ? (
+          "You can restart it from this page."
+        ) : (
+          <>
+            This page cannot start it again. To do that, repeat the <code>raft up</code> command on
+            its machine.
+          </>
+        )}
       </p>
-      {servesPage && (
+      {id === update.servingNode && (
         <p class="live-dialog-warning">
           <strong>This page will be disconnected,</strong> because node {id} serves it. To watch the
           election, use the page of <code>raft ui</code> instead.
@@ -84,6 +91,30 @@ export function StopDialog({
           accepts no appends until enough voters are running again.
         </p>
       )}
+    </ChoiceDialog>
+  );
+}
+
+/** Offers the nodes of the local cluster that are not running. */
+export function RestartDialog({
+  update,
+  onClose,
+}: Pick<LeaderDialogProps, "onClose"> & { readonly update: LiveUpdate }) {
+  const choices = update.localNodes
+    .filter(({ isRunning }) => !isRunning)
+    .map(({ id }): Choice => {
+      const state = update.nodes.find((node) => node.id === id)?.state;
+      const text = state ? `Last seen in term ${state.term}` : "Not running";
+      return {
+        action: { type: "restart", id },
+        key: id < 10 ? String(id) : null,
+        title: `Node ${id}`,
+        text,
+      };
+    });
+  return (
+    <ChoiceDialog title="Restart a node" choices={choices} onClose={onClose}>
+      <p>The node starts as a follower, with its stored term, vote and log.</p>
     </ChoiceDialog>
   );
 }

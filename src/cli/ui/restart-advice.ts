@@ -1,0 +1,42 @@
+/** Adapts the advice of `raft status` to a page that can restart the nodes of its local cluster. */
+
+import { formatNodes } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
+import { PARTITION_CAVEAT } from "../../diagnostics/format.ts";
+import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
+import type { Health, LiveUpdate, MessageLines } from "../../ui/portable/api.ts";
+
+/** Returns the health with advice that names the page's button instead of a command. */
+export function withRestartAdvice(
+  update: Pick<LiveUpdate, "health" | "nodes" | "localNodes">,
+): Health {
+  const { health, nodes, localNodes } = update;
+  if (localNodes.length === 0) return health;
+  const stopped = localNodes.filter(({ isRunning }) => !isRunning).map(({ id }) => id);
+  const problems = health.problems.map(withoutStartCommand);
+  if (stopped.length === 0) return { ...health, problems };
+  const advice = [
+    `${capitalize(formatNodes(stopped))} ${stopped.length === 1 ? "is" : "are"} not running.`,
+    "Press “Restart a node”. A node continues with the data on its disk.",
+  ].map((text) => ({ text, isCommand: false }));
+  if (health.level === "unreachable") {
+    const summary =
+      stopped.length === localNodes.length ? "stopped: no node is running" : health.summary;
+    return { ...health, summary, problems: [advice] };
+  }
+  // A node that is not running cannot lead the other side of a partition.
+  const mayBePartitioned = nodes.some(({ id, down }) => down !== null && !stopped.includes(id));
+  const details = health.details.filter((line) => mayBePartitioned || line !== PARTITION_CAVEAT);
+  const repeatsAdvice = (lines: MessageLines) =>
+    lines.length === 1 && stopped.some((id) => lines[0]!.text.startsWith(`Node ${id} `));
+  return {
+    ...health,
+    details,
+    problems: [advice, ...problems.filter((lines) => !repeatsAdvice(lines))],
+  };
+}
+
+function withoutStartCommand(lines: MessageLines): MessageLines {
+  const position = lines.findIndex(({ text }) => text === START_LOCAL_SENTENCE);
+  return position === -1 ? lines : lines.toSpliced(position, 2);
+}
