@@ -66,7 +66,15 @@ describe("latestElectionStart", () => {
   function startOf(...rows: [Step["landmark"], ...Shorthand[]][]): number {
     const steps = rows.map(([landmark, ...states], at): Step => {
       const text = { id: String(at), sentence: "", details: [], compared: [], note: null };
-      return { ...text, timeMs: at, moment: { events: 0, timeMs: 0 }, actionCount: 0, actor: null, landmark, scene: sceneOf(nodesOf(...states)) };
+      return {
+        ...text,
+        timeMs: at,
+        moment: { events: 0, timeMs: 0 },
+        actionCount: 0,
+        actor: null,
+        landmark,
+        scene: sceneOf(nodesOf(...states)),
+      };
     });
     return latestElectionStart({ steps, periods: findPeriods(steps) });
   }
