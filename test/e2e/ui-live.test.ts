@@ -229,6 +229,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await fixture.mustRun(["kv", "get", "color"])).toContain("blue");
     await waitForRegion(page, "Services", /store serving nodes 1, 2/);
     await waitForRegion(page, "Services", "ui serving node 3");
+    await page.close();
     expect(await demo.stop("SIGINT")).toBe(130);
   });
 
