@@ -225,7 +225,9 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
 
     expect(await positionAfter(page, "?", "ArrowRight")).toBe(0);
     const help = page.getByRole("dialog", { name: "Help" });
-    expect(await help.textContent()).toMatch(/PageDown\s*Next step.*Full screen.*Pre-vote/);
+    expect(await help.textContent()).toMatch(
+      /Click a node.*Full screen.*PageDown\s*Next step.*Pre-vote/,
+    );
     expect(await findAccessibilityViolations(page)).toEqual([]);
     await help.getByRole("checkbox").uncheck();
     await page.keyboard.press("Escape");

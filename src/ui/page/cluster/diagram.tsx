@@ -245,10 +245,15 @@ function Node(
       data-role={role}
       data-down={node.down !== null}
       transform={`translate(${x} ${y}) scale(${layout.radius / NODE_RADIUS})`}
-      {...selectable(props.selection, { kind: "node", node: node.id }, description)}
     >
       <title>{description}</title>
-      {props.selection && <circle class="node-selection" r={NODE_RADIUS + 6} />}
+      {props.selection && (
+        <circle
+          class="node-selection"
+          r={NODE_RADIUS + 6}
+          {...selectable(props.selection, { kind: "node", node: node.id }, description)}
+        />
+      )}
       {props.isActor && <circle class="node-halo" r={NODE_RADIUS + 7} />}
       <circle class="node-body" r={RING_RADIUS} pathLength={100} />
       {timer && (

@@ -105,10 +105,16 @@ export function connect(layout: NodeLayout, from: NodeId, to: NodeId, offset = 0
 export function connectClient(layout: NodeLayout, id: NodeId): Curve | null {
   const center = layout.centers.get(id);
   if (center === undefined) return null;
-  const start = { x: CLIENT.x + CLIENT.width / 8, y: CLIENT.y + CLIENT.height / 2 + CLEARANCE };
+  // In a large cluster, a node is directly below the client, so the curve starts at the side.
+  const isSparse = layout.centers.size <= MAX_SPARSE_NODES;
+  const start = isSparse
+    ? { x: CLIENT.x + CLIENT.width / 8, y: CLIENT.y + CLIENT.height / 2 + CLEARANCE }
+    : { x: CLIENT.x + CLIENT.width / 2 + CLEARANCE, y: CLIENT.y };
+  const nearby = isSparse ? { x: start.x, y: start.y + 30 } : { x: start.x + 20, y: start.y };
   // The way to a distant node leads through the middle, where there is no other node.
-  const isDistant = distance(start, center) > DIAGRAM.height / 2 && layout.centers.size > 3;
-  const control = isDistant ? { x: -70, y: -30 } : { x: start.x, y: start.y + 30 };
+  const middle = isSparse ? { x: -70, y: -30 } : { x: -10, y: -60 };
+  const isDistant = layout.centers.size > 3 && distance(start, center) > 3 * layout.radius;
+  const control = isDistant ? middle : nearby;
   const end = between(center, control, (layout.radius + CLEARANCE) / distance(center, control));
   return { start, control, end };
 }

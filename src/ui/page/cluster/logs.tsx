@@ -125,12 +125,15 @@ function Cells({ node, labelOf, columns, comparedIndex, selection }: CellsProps)
     );
   }
   const buttonAt = (index: LogIndex) => {
-    const currentTerm = termAt(node.state!, index);
-    const term = currentTerm ?? overwrittenTermAt(node, index);
-    if (term === undefined) return {};
-    const status = currentTerm === undefined ? "overwritten" : statusAt(node.state!, index);
-    const label = `Entry ${index} of node ${node.id}: ${formatLabel(labelOf(index, term))} term ${term} ${status}`;
-    return selectable(selection, { kind: "entry", node: node.id, index }, label);
+    const term = termAt(node.state!, index) ?? overwrittenTermAt(node, index);
+    if (selection === undefined || term === undefined) return null;
+    const label = `Entry ${index} of node ${node.id}`;
+    return (
+      <div
+        class="cell-button"
+        {...selectable(selection, { kind: "entry", node: node.id, index }, label)}
+      />
+    );
   };
   const repeatsTerm = (index: LogIndex) =>
     index !== columns[0] &&
@@ -145,10 +148,10 @@ function Cells({ node, labelOf, columns, comparedIndex, selection }: CellsProps)
             class="cell"
             data-compared={index === comparedIndex}
             data-repeats-term={repeatsTerm(index)}
-            {...buttonAt(index)}
           >
             <Cell node={node} labelOf={labelOf} index={index} />
           </div>
+          {buttonAt(index)}
         </td>
       ))}
     </>
