@@ -167,7 +167,7 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
       expect([...(await kv.get(key))!.valueBytes]).toEqual([...Buffer.from(value), 0x21]);
     }
     await row(page, "large").click();
-    await waitForKey(page, /raft kv put.*1,048,576 bytes, cut after 256 KiB/);
+    await waitForKey(page, /raft kv put.*1,048,576 bytes, cut after 64 KiB/);
     await button(page, "Edit", true).waitFor();
 
     await row(page, "counter").click();
@@ -196,7 +196,7 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
   it("keeps a draft through a lost response, a lost quorum and a new cluster", async () => {
     const fixture = await startCluster(2);
     await fixture.mustRun(["kv", "put", "color", "blue"]);
-    const { page, ui } = await openKeys(fixture, "--timeout", "1s");
+    const { page, ui } = await openKeys(fixture);
     await row(page, "color").click();
     await button(page, "Edit").click();
     await draftOf(page).fill("mine");

@@ -9,8 +9,11 @@ export type Base64 = string;
 /** The most rows in one page of the list. */
 export const PAGE_ROWS = 50;
 
-/** The size of the largest value that the page shows in full and can edit, in bytes. */
-export const MAX_VALUE_BYTES = 256 << 10;
+/**
+ * The size of the largest value that the page shows in full and can edit, in bytes. Escapes make
+ * its text up to four times as long, and the browser lays that out again after every key press.
+ */
+export const MAX_VALUE_BYTES = 64 << 10;
 
 /** The number of bytes of a key or a value that fill one line of a list. */
 export const PREVIEW_BYTES = 120;

@@ -30,9 +30,7 @@ const ENCODER = new TextEncoder();
  */
 export function formatValue(data: Base64, isCut = false): FieldText {
   const binary = atob(data);
-  const text = decodeUtf8(binary, isCut);
-  if (text !== null && text.search(HIDDEN) < 0) return { text, isEscaped: false };
-  return { text: toEscaped(binary, isCut), isEscaped: true };
+  return toPlain(binary, isCut) ?? { text: toEscaped(binary, isCut), isEscaped: true };
 }
 
 /** Returns a key as one line of escaped text, which ends with "…" if it exceeds `maxBytes`. */
@@ -50,7 +48,9 @@ export function formatPreview({ value, sizeBytes }: KeyVersion): string {
 
 /** Returns the bytes for which a text stands, or null if it has an invalid escape. */
 export function parseText({ text, isEscaped }: FieldText): Base64 | null {
-  const binary = ENCODER.encode(text).reduce((all, byte) => all + String.fromCharCode(byte), "");
+  const binary = text.replace(/\P{ASCII}+/gu, (run) =>
+    ENCODER.encode(run).reduce((all, byte) => all + String.fromCharCode(byte), ""),
+  );
   if (!isEscaped) return btoa(binary);
   let isValid = true;
   const unescaped = binary.replace(/\\(x[\da-fA-F]{2}|[\\rnt]|)/g, (_, code: string) => {
@@ -64,8 +64,7 @@ export function parseText({ text, isEscaped }: FieldText): Base64 | null {
 export function toggleEscapes(field: FieldText): FieldText | null {
   if (!field.isEscaped) return { text: field.text.replaceAll("\\", "\\\\"), isEscaped: true };
   const data = parseText(field);
-  const plain = data === null ? null : formatValue(data);
-  return plain?.isEscaped === false ? plain : null;
+  return data === null ? null : toPlain(atob(data), false);
 }
 
 /** Formats the remaining time of a lease, such as "42 s" or "5 min 3 s". */
@@ -80,6 +79,11 @@ export function formatCountdown(remainingMs: number): string {
 /** Decodes up to `maxBytes` bytes as a *binary string*, which has one character for each byte. */
 function decodeStart(data: Base64, maxBytes: number): string {
   return atob(data.slice(0, 4 * Math.ceil(maxBytes / 3))).slice(0, maxBytes);
+}
+
+function toPlain(binary: string, isCut: boolean): FieldText | null {
+  const text = decodeUtf8(binary, isCut);
+  return text !== null && text.search(HIDDEN) < 0 ? { text, isEscaped: false } : null;
 }
 
 function toEscaped(binary: string, isCut: boolean): string {
@@ -105,5 +109,5 @@ function decodeUtf8(binary: string, isCut: boolean): string | null {
 }
 
 function toBytes(binary: string): Uint8Array {
-  return Uint8Array.from(binary, (character) => character.charCodeAt(0));
+  return new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at));
 }
