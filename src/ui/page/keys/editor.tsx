@@ -63,7 +63,9 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
         onInput={(event) => keys.setDraft({ ...draft, text: event.currentTarget.value })}
       />
       <div class="keys-bar">
-        <p class="muted">{defect ?? "Esc leaves the field."}</p>
+        <p role="status" class={defect === null ? "muted" : "keys-warning"}>
+          {defect ?? "Esc leaves the field."}
+        </p>
         <label
           title={toggled === null ? "This value cannot be written without escapes." : undefined}
         >
