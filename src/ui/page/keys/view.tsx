@@ -5,7 +5,7 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { Remedies, VerdictBanner } from "../live/health.tsx";
-import type { Verdict } from "../live/verdict.ts";
+import type { HealthVerdict } from "../live/verdict.ts";
 import { KeyDetails } from "./details.tsx";
 import { Editor } from "./editor.tsx";
 import { KeyBrowser } from "./list.tsx";
@@ -15,7 +15,7 @@ const UNKNOWN_ADVICE =
   "The write may still take effect. It is safe to try again, because the page writes only if the key is unchanged.";
 
 /** Shows the key-value store. */
-export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: Verdict }): VNode {
+export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: HealthVerdict }): VNode {
   // The verdict reports an outage several seconds before a reading times out.
   const outage = { outcome: "failed", message: verdict.detail } as const;
   const keys = verdict.tone === "bad" ? { ...polled, failure: outage } : polled;
