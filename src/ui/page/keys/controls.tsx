@@ -4,7 +4,8 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import { type KeyVersion, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
-import { formatKey, useShortcuts } from "../shell/shortcuts.ts";
+import { KeyButton } from "../live/actions.tsx";
+import { useShortcuts } from "../shell/shortcuts.ts";
 import { formatValue } from "./text.ts";
 
 /** The limit on the values that the page shows and edits, for messages. */
@@ -29,19 +30,9 @@ export function Button(props: ButtonProps): VNode {
   const run = () => {
     if (reason === null) props.run();
   };
-  useShortcuts([{ keys: [hotkey], label, run }]);
-  return (
-    <button
-      type="button"
-      class={props.class}
-      title={reason ?? undefined}
-      aria-keyshortcuts={hotkey}
-      aria-disabled={reason !== null}
-      onClick={run}
-    >
-      {label} <kbd aria-hidden="true">{formatKey(hotkey)}</kbd>
-    </button>
-  );
+  const shortcut = { keys: [hotkey], label, run };
+  useShortcuts([shortcut]);
+  return <KeyButton shortcut={shortcut} class={props.class ?? ""} disabledReason={reason} />;
 }
 
 /** Shows one version of a value as text, below a line with its numbers. */
