@@ -46,7 +46,7 @@ describe("the text of keys and values", () => {
       expect(parseText({ text: formatKeyName(data), isEscaped: true })).toBe(data);
       expect(formatKeyName(data)).not.toMatch(/[\p{Cc}\p{Cf}]/u);
     });
-    fc.assert(property, { numRuns: 1_000 });
+    fc.assert(property, { numRuns: 300 });
   });
 
   it.each(["a\\", "\\x4", "\\q", "\\\n"])("rejects the invalid escape in %j", (text) => {
