@@ -6,6 +6,7 @@ import { baselineScenario } from "./baselines.ts";
 import { idleScenarios } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
 import { longLogScenarios } from "./long-logs.ts";
+import { playgroundScenario } from "./playground.ts";
 import { slowMachinesScenario } from "./slow-machines.ts";
 import { soakScenario } from "./soak.ts";
 import { startScenario } from "./start.ts";
@@ -27,4 +28,5 @@ export const SCENARIOS: readonly Scenario[] = [
   soakScenario,
   ...stateMachineScenarios,
   ...kvScenarios,
+  playgroundScenario,
 ];
