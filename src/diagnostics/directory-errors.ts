@@ -6,7 +6,7 @@ import { messageOf } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
-import { clusterFlag, CommandSuggestions } from "./command-suggestions.ts";
+import { CommandSuggestions } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 
 /** A node ID together with the name of the node's cluster. */

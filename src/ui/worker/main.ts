@@ -7,19 +7,19 @@ import { InvalidRun, type Run } from "../../playground/run.ts";
 import { simulate } from "../../sim/simulate.ts";
 import type { WorkerReply } from "../portable/api.ts";
 
+declare function postMessage(reply: WorkerReply): void;
 declare const self: {
   onmessage: (event: { readonly data: Run }) => void;
   onunhandledrejection: (event: { readonly reason: unknown }) => void;
-  postMessage(reply: WorkerReply): void;
 };
 
 function fail(error: unknown): void {
   const type = error instanceof InvalidRun ? "invalid" : "failed";
-  self.postMessage({ type, reason: messageOf(error) });
+  postMessage({ type, reason: messageOf(error) });
 }
 
 self.onmessage = ({ data: run }) => {
-  simulate(run).then((outcome) => self.postMessage({ type: "done", outcome }), fail);
+  simulate(run).then((outcome) => postMessage({ type: "done", outcome }), fail);
 };
 
 // The executable exits after such a bug, whereas a browser would continue with a wrong run.

@@ -74,6 +74,7 @@ function runIn(worker: Worker, run: Run, signal?: AbortSignal): Promise<Outcome>
     worker.addEventListener("error", handleError, options);
     signal?.addEventListener("abort", () => reject(signal.reason as Error), options);
     timer = setTimeout(() => fail(TOO_SLOW), TIME_LIMIT_MS);
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers take none.
     worker.postMessage(run);
   }).finally(() => {
     clearTimeout(timer);

@@ -2,7 +2,7 @@
 
 import * as native from "node:crypto";
 import * as zlib from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { keyPairFrom, sharedSecret } from "../../../../src/transport/crypto.ts";
 import * as adapter from "../../../../src/ui/worker/adapter/crypto.ts";
