@@ -75,11 +75,7 @@ async function runTerms1To7(script: Script): Promise<void> {
         message.type === "append" && termInFigure(to, message.lastIndex) !== message.term,
     );
     const previous = HISTORY[at - 1]?.[0];
-    if (previous !== undefined) {
-      script.isolate(previous);
-      await script.until(`node ${previous} steps down`, () => !script.hasRole(previous, "leader"));
-      script.reconnect(previous);
-    }
+    if (previous !== undefined) await endLeadership(script, previous);
     await script.untilLeader(leader, at + 1);
     await untilReplicated(script, leader);
     for (const text of entries) {
@@ -87,6 +83,22 @@ async function runTerms1To7(script: Script): Promise<void> {
       await untilReplicated(script, leader);
     }
     await script.untilHeartbeat();
+  }
+}
+
+/**
+ * Restarts a leader. Partitions would lengthen the election timeouts to seconds, which the
+ * playground would have to simulate for every action.
+ */
+async function endLeadership(script: Script, leader: NodeId): Promise<void> {
+  // If node 1 restarted after term 5, it would repair the logs in two rounds instead of one.
+  if (script.node(leader).term === 5) {
+    script.isolate(leader);
+    await script.until("node 1 steps down", () => !script.hasRole(leader, "leader"));
+    script.reconnect(leader);
+  } else {
+    script.crash(leader);
+    script.restart(leader);
   }
 }
 
