@@ -119,7 +119,7 @@ describe("raft ui", () => {
     ]);
     expect(await ui.http.status("/")).toBe(401);
     expect(await ui.http.status(`/?token=${"0".repeat(32)}`)).toBe(401);
-    expect(await (await fetch(ui.url)).text()).toContain("--seed 7");
+    expect(await (await fetch(ui.url)).text()).toContain('"seed":7');
     expect(await ui.process.stop("SIGINT")).toBe(130);
   });
 
