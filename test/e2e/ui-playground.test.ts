@@ -191,7 +191,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await user.actOnNode(4, "Pause");
     expect(await actionsOf(page)).toEqual(["pause.4"]);
     await page.goBack();
-    await page.getByLabel("Link between nodes 1 and 5: cut").waitFor();
+    await waitForRole(page, 4, "follower");
     expect(await actionsOf(page)).toEqual(["isolate.5"]);
     await user.press("Start over");
     expect([await positionOf(page), await actionsOf(page)]).toEqual([0, []]);
