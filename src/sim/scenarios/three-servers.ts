@@ -35,7 +35,7 @@ export const threeServers: Scenario = {
     script.note(
       "A server fails again",
       "All three nodes now store the value, so no single crash can take it away.",
-      `Next, node 3 crashes. The client reads the value from node 2, and then changes it to "x = 6". The two remaining nodes are still a majority.`,
+      "Next, node 3 crashes. The client reads the value from node 2, and then changes it. The two remaining nodes are still a majority.",
     );
     script.crash(3);
     script.check('the client reads "x = 5"', (await script.read(2)) === "x = 5");
