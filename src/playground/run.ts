@@ -120,10 +120,10 @@ export interface ChallengeState {
   readonly verdicts: readonly Verdict[];
 }
 
-/** The state of a challenge from one event on. */
+/** The state of a challenge from one step on. */
 export interface Verdict {
-  /** The number of recorded events on which the verdict is based. */
-  readonly events: number;
+  /** The ID of that step in the replay of the run. */
+  readonly stepId: string;
   readonly status: "open" | "solved" | "failed";
   /** The progress so far, the lesson of the solution, or the reason for the failure. */
   readonly text: string;

@@ -34,10 +34,7 @@ function verdictOf({ outcome, steps }: Player): Verdict & { sentence: string } {
   const { verdicts } = outcome.challenge!;
   expect(verdicts.filter(({ status, text }) => text.length > MAX_LENGTHS[status])).toEqual([]);
   const verdict = verdicts.at(-1)!;
-  return {
-    ...verdict,
-    sentence: steps.find(({ moment }) => moment.events >= verdict.events)!.sentence,
-  };
+  return { ...verdict, sentence: steps.find(({ id }) => id === verdict.stepId)!.sentence };
 }
 
 interface Attempts {

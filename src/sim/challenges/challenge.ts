@@ -25,10 +25,9 @@ export function judgeRun(
   const { steps, labelOf } = buildReplay(recording);
   const judge = createJudge(labelOf);
   const verdicts: Verdict[] = [];
-  for (const { scene, moment } of steps) {
+  for (const { id, scene } of steps) {
     const verdict = judge(scene);
-    if (verdict.text !== verdicts.at(-1)?.text)
-      verdicts.push({ ...verdict, events: moment.events });
+    if (verdict.text !== verdicts.at(-1)?.text) verdicts.push({ ...verdict, stepId: id });
     if (verdict.status !== "open") break;
   }
   return { goal, hints, verdicts };

@@ -36,9 +36,8 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
 
   const step = replay.steps[position]!;
   const isAtEnd = position === replay.steps.length - 1;
-  const verdict = outcome.challenge?.verdicts.findLast(
-    ({ events }) => isAtEnd || events <= step.moment.events,
-  );
+  const pastIds = new Set(replay.steps.slice(0, position + 1).map(({ id }) => id));
+  const verdict = outcome.challenge?.verdicts.findLast(({ stepId }) => pastIds.has(stepId));
   const name = typeof run.scenario === "string" ? run.scenario : null;
   const isWatched = name !== null && LESSONS[name].section === "Lessons" && isAtEnd;
   const finished = isWatched || verdict?.status === "solved" ? name : null;
