@@ -1,0 +1,94 @@
+/** Solves every challenge of the playground in Chromium by following its last hint, and fails
+ *  one. */
+
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { describe, expect, it } from "vitest";
+import type { ScenarioName } from "../../src/playground/lessons.ts";
+import {
+  BrowserFixture,
+  findAccessibilityViolations,
+  lacksBrowser,
+} from "../support/browser/browser-fixture.ts";
+import { region } from "../support/browser/live-page.ts";
+import { stepUntil } from "../support/browser/page-contents.ts";
+import { PlaygroundDriver } from "../support/browser/playground-page.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+
+/** Goes to the step that matches, and checks that exactly this step decides the challenge. */
+async function expectVerdictAt(
+  user: PlaygroundDriver,
+  sentence: RegExp,
+  status: "solved" | "failed",
+): Promise<void> {
+  await stepUntil(user.page, sentence);
+  await user.page.keyboard.press("ArrowLeft");
+  expect(await user.verdict()).toBe("open");
+  await user.page.keyboard.press("ArrowRight");
+  expect(await user.verdict()).toBe(status);
+}
+
+describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
+  const browser = new BrowserFixture();
+
+  async function open(name: ScenarioName, device: "mouse" | "keyboard"): Promise<PlaygroundDriver> {
+    const fixture = createFixture();
+    const file = join(fixture.directory, "page.html");
+    await fixture.mustRun(["simulate", "--scenario", name, "--html", file]);
+    const page = await browser.open(pathToFileURL(file).href, { offline: true });
+    const user = new PlaygroundDriver(page, device);
+    await user.waitUntilReady();
+    return user;
+  }
+
+  it("are solved one after the other", async () => {
+    const user = await open("bare-majority", "mouse");
+    const { page } = user;
+    await user.actOnNode(5, "Crash");
+    await user.actOnNode(4, "Crash");
+    await user.send(1, "cat");
+    await expectVerdictAt(user, /leader 1 commits it/, "solved");
+
+    await user.press("Next challenge");
+    await user.actOnNode(1, "Cut off");
+    await expectVerdictAt(user, /Node 2 becomes the leader/, "solved");
+
+    await user.press("Next challenge");
+    await user.actOnNode(1, "Crash");
+    await page.keyboard.press("End");
+    await user.actOnNode(1, "Restart");
+    await expectVerdictAt(user, /Node 1 replaces the uncommitted entry 2/, "solved");
+
+    await user.press("Next challenge");
+    await user.actOnNode(2, "Cut off");
+    await user.send(1, "cat");
+    await stepUntil(page, /leader 1 commits it/);
+    await user.actOnNode(1, "Crash");
+    await user.actOnNode(2, "Reconnect");
+    await expectVerdictAt(user, /Node 3 becomes the leader/, "solved");
+
+    await user.press("Next challenge");
+    await user.actOnNode(2, "Crash");
+    await user.actOnNode(1, "Restart");
+    await stepUntil(page, /Node 3 appends entry 2 \("ant"\)/);
+    await user.actOnNode(1, "Crash");
+    await user.actOnNode(2, "Restart");
+    await expectVerdictAt(user, /Node 3 overwrites entry 2/, "solved");
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+  });
+
+  it("explain a failure, and offer another try with a hint", async () => {
+    const user = await open("lost-entry", "keyboard");
+    const panel = region(user.page, "Challenge");
+    await user.actOnNode(2, "Crash");
+    await expectVerdictAt(user, /leader 1 commits it/, "failed");
+    expect(await panel.textContent()).toContain("every future leader will have it");
+    expect(await findAccessibilityViolations(user.page)).toEqual([]);
+
+    await user.press("Try again");
+    await user.press("Hint");
+    expect(await panel.textContent()).toMatch(
+      /never deletes its own entries.*Only node 1 has "ant"/,
+    );
+  });
+});
