@@ -19,6 +19,11 @@ export interface StartupSettings {
   readonly timingFlags: () => string;
   /** The path of the key file that is in use. */
   readonly keyFile: string;
+  /**
+   * The flags that select the cluster in `raft up`, with a leading space. Null if they are the same
+   * as in other commands.
+   */
+  readonly nodeClusterFlag: string | null;
   /** True if the local node was started with `--etcd`. */
   readonly hasEtcdPort: boolean;
 }
@@ -28,6 +33,7 @@ const DEFAULT_SETTINGS: StartupSettings = {
   usesCustomDirectories: false,
   timingFlags: () => "",
   keyFile: "raft.key",
+  nodeClusterFlag: null,
   hasEtcdPort: false,
 };
 /** The placeholder that the user must replace with the path of a data directory. */
@@ -150,10 +156,9 @@ export class CommandSuggestions {
       return `sudo systemctl start ${service}`;
     const nodeFlag = this.localSize === null ? `--id ${idOf(node)}` : `--local ${this.localSize}`;
     const dataFlag = this.#dataFlag(node, this.localSize !== null);
-    return this.command(
-      `up ${nodeFlag}`,
-      `${dataFlag}${this.#settings.timingFlags()}${extraFlags}`,
-    );
+    const { nodeClusterFlag, timingFlags } = this.#settings;
+    const flags = `${nodeClusterFlag ?? this.clusterFlag}${dataFlag}${timingFlags()}${extraFlags}`;
+    return `${this.executable} up ${nodeFlag}${flags}`;
   }
 
   /**

@@ -73,7 +73,12 @@ export function readTarget(
     isImplied ? "" : ` --cluster ${cluster}`,
     args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
   ];
-  const suggestions = new CommandSuggestions(executable, flags.join("")).with({ keyFile });
+  // A client key cannot start a node, which remembers its own key file anyway.
+  const namesClientKey = key.node === null && args.isSpecified("key-file");
+  const suggestions = new CommandSuggestions(executable, flags.join("")).with({
+    keyFile,
+    nodeClusterFlag: namesClientKey ? ` --cluster ${cluster}` : null,
+  });
   return { cluster, key, keyPath: found?.path ?? null, reloadKey, suggestions };
 }
 

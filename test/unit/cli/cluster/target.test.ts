@@ -1,10 +1,15 @@
 /** Tests which options a suggested command needs to refer to the same cluster and data. */
 
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import { readTarget } from "../../../../src/cli/cluster/target.ts";
 import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
+import { formatKeyFile } from "../../../../src/transport/key-file.ts";
+import { generateKey, toClientKey } from "../../../../src/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 describe("readTarget", () => {
   const machine = fakeHost({ environment: { XDG_STATE_HOME: "/nowhere" } });
@@ -40,6 +45,16 @@ describe("readTarget", () => {
     expect(suggestions.command("status")).toBe(`./raft status${flag}`);
     expect(suggestions.up(1)).toBe(`./raft up --id 1${flag}`);
     expect(suggestions.wipe(1)).toBe(`./raft wipe 1${flag}`);
+  });
+
+  it("suggests a client key for other commands, but not for starting a node", () => {
+    const path = join(temporaryDirectory(), "client.key");
+    const key = toClientKey(generateKey("lab", (count) => new Uint8Array(count).fill(1)));
+    writeFileSync(path, formatKeyFile(key), { mode: 0o600 });
+    const reader = new ArgumentReader({ "key-file": path }, {});
+    const { suggestions } = readTarget(reader, fakeCommandContext(machine, [], []), []);
+    expect(suggestions.command("status")).toBe(`./raft status --key-file ${path}`);
+    expect(suggestions.up(1)).toBe("./raft up --id 1 --cluster lab");
   });
 });
 
