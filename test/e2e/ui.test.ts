@@ -2,7 +2,7 @@
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFailed } from "vitest";
 import type { Health } from "../../src/ui/portable/api.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {
@@ -11,6 +11,7 @@ import {
   startCluster,
   until,
 } from "../support/e2e/cluster-fixture.ts";
+import { GatewayClient } from "../support/e2e/http-fixture.ts";
 import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { withoutTimeoutNotice } from "../support/e2e/process-fixture.ts";
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
@@ -339,6 +340,16 @@ describe("raft up --ui", () => {
     await fixture.mustRun(["send", "again"]);
     await fixture.mustRun(["stop", "all"]);
     expect((await ui.process.exited).code).toBe(0);
+  });
+
+  it("leaves no background process behind if the last node is killed", async () => {
+    const fixture = createFixture();
+    const http = await GatewayClient.onFreePort();
+    const pid = await fixture.mustRun(`up --local 1 -d --ui --ui-port ${http.port}`.split(" "));
+    onTestFailed(() => void process.kill(parseInt(pid)));
+    await until("the page is served", async () => (await http.status("/")) === 200);
+    await fixture.mustRun(["stop", "all", "--kill"]);
+    await until("the port is closed", async () => (await http.status("/")) === 0);
   });
 
   it("responds to the request that stops its own node", async () => {

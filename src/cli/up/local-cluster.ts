@@ -11,6 +11,7 @@ import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
+import { DETACHED_VARIABLE } from "../../os/signals.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -62,8 +63,11 @@ export async function runLocalCluster(
     logLevel,
   };
   const services = new Services(context, log);
+  const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
+  // A page that ends with the only node must not promise to restart it.
+  const restartable = isDetached && nodes.length === 1 ? undefined : processes;
   // The services must be listening when the nodes report that they are ready.
-  await services.start(settings.services, inherited, null, processes);
+  await services.start(settings.services, inherited, null, restartable);
   // The page may have started a node in the meantime.
   const missing = processes.listNodes().filter(({ isRunning }) => !isRunning);
   const exits = Promise.all(missing.map(({ id }) => processes.start(id).exit));
@@ -75,7 +79,7 @@ export async function runLocalCluster(
   if (signal.aborted) void stop();
   signal.addEventListener("abort", () => void stop(), { once: true });
   const hasPage = settings.services.some(({ kind }) => kind === "ui");
-  const pageEnd = hasPage ? waitWhilePageIsNeeded(processes, log, context) : null;
+  const pageEnd = hasPage ? waitWhilePageIsNeeded(processes, isDetached, log, context) : null;
   const failureCode = (await exits).find((code) => code !== 0);
   // A failure ends the command, unless that would stop a node that the page has restarted.
   if (failureCode === undefined || processes.oldest !== undefined) await pageEnd;
@@ -119,9 +123,13 @@ async function shareReports(
 /**
  * Waits until the user presses Ctrl-C, or stops the last node as `raft stop all` does. If that node
  * is killed or the page stops it, the wait continues, so that the page can restart the nodes.
+ *
+ * A background process always ends with the last node, because it cannot receive Ctrl-C, and
+ * `raft stop` finds only nodes.
  */
 async function waitWhilePageIsNeeded(
   processes: NodeProcesses,
+  isDetached: boolean,
   log: Logger,
   { signal, clock }: CommandContext,
 ): Promise<void> {
@@ -130,14 +138,15 @@ async function waitWhilePageIsNeeded(
   let hadChild = true;
   while (!signal.aborted && !processes.isClosed) {
     const running = processes.listNodes().flatMap(({ id, isRunning }) => (isRunning ? id : []));
-    if (running.length === 0 && previous.some((id) => !awaitingRestart.has(id))) return;
+    const mayStay = !isDetached && previous.every((id) => awaitingRestart.has(id));
+    if (running.length === 0 && !mayStay) return;
     // Another command may have restarted a node.
     for (const id of running)
       if (!previous.includes(id) && !processes.isChild(id)) awaitingRestart.delete(id);
     const hasChild = processes.oldest !== undefined;
     if (hadChild && !hasChild) {
-      const message =
-        "the nodes that this command started have stopped; serving the page, which can restart them, until you press Ctrl-C";
+      const end = isDetached ? "stop all nodes" : "press Ctrl-C";
+      const message = `the nodes that this command started have stopped; serving the page, which can restart them, until you ${end}`;
       log({ event: "ui.continuing", message });
     }
     previous = running;
