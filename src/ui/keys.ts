@@ -81,7 +81,11 @@ function dispatch(request: KeysRequest, kv: KvClient): Promise<KeysResults[keyof
     case "history":
       return readHistory(request, kv);
     case "write":
-      return write(request, kv);
+      // The client's first write after a deletion of the store goes to the deleted store, where it
+      // has no effect. The second attempt checks the precondition again.
+      return write(request, kv).catch((error: unknown) =>
+        isRaftError(error, "STORE_REPLACED") ? write(request, kv) : Promise.reject<never>(error),
+      );
   }
 }
 

@@ -20,8 +20,9 @@ const CONFLICT = { outcome: "done", result: "conflict" };
 const numbered = (prefix: string, count: number) =>
   Array.from({ length: count }, (_, at) => prefix + String(at).padStart(3, "0"));
 
-async function start() {
-  const { sim, kv, services } = await SimulatedKvFixture.start();
+async function start({ hasStore = true } = {}) {
+  const fixture = await (hasStore ? SimulatedKvFixture.start() : SimulatedKvFixture.withoutStore());
+  const { sim, kv, services } = fixture;
   const sent: string[] = [];
   const serve = (request: KeysRequest) => {
     sent.push(request.type);
@@ -52,7 +53,7 @@ async function start() {
     }
     return all;
   };
-  return { sim, kv, services, sent, serve, read, write, put, pages };
+  return { fixture, sim, kv, services, sent, serve, read, write, put, pages };
 }
 
 describe("the reads of the Keys view", () => {
@@ -68,6 +69,13 @@ describe("the reads of the Keys view", () => {
     ]);
     expect(await pages("b/")).toEqual([large.slice(0, 50), large.slice(50)]);
     expect(await pages("x")).toEqual([[]]);
+  });
+
+  it("creates no store", async () => {
+    const { read, serve } = await start({ hasStore: false });
+    await read(KEY_A);
+    await serve({ type: "history", key: KEY_A.selected, revision: 0 });
+    expect((await read({})).list).toMatchObject({ storeId: 0, rows: [] });
   });
 
   it("ends a page early if its keys are long", async () => {
@@ -153,6 +161,19 @@ describe("the writes of the Keys view", () => {
       expect(await write(await read(KEY_A), value)).toEqual(CONFLICT);
       expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "theirs" });
     }
+  });
+
+  it("writes to a store that was created again, but only if the user has seen it", async () => {
+    const { fixture, sim, put, read, write } = await start();
+    await put(["a"]);
+    const old = await read(KEY_A);
+    await sim.wait(sim.admin.deleteStateMachine("etcd", { allowReserved: true }));
+    await fixture.startServices();
+    expect(await write(await read(KEY_A), "new")).toEqual({
+      outcome: "done",
+      result: old.current!.revision,
+    });
+    expect(await write(old, "mine")).toEqual(CONFLICT);
   });
 
   it("reports an unknown outcome if the result of its transaction is lost", async () => {
