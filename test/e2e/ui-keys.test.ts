@@ -74,8 +74,10 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     await row(page, "color blue").waitFor();
     await pressKeyOf(page, "Edit");
     await keyboard.type("-green");
-    // The draft survives a visit to the live view.
-    for (const key of ["Escape", "v", "k", "Escape"]) await keyboard.press(key);
+    // The draft survives a visit to the live view, and a reload that the user cancels there.
+    for (const key of ["Escape", "v"]) await keyboard.press(key);
+    await Promise.all([page.waitForEvent("dialog"), page.evaluate("location.reload()")]);
+    for (const key of ["k", "Escape"]) await keyboard.press(key);
     await pressKeyOf(page, "Save");
     await waitForKey(page, "Saved at revision 3.");
     expect(await get()).toBe("blue-green");
@@ -85,6 +87,8 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     for (const key of ["Tab", "Enter"]) await keyboard.press(key);
     await waitForKey(page, /no longer exists.*Deleted at revision 4/);
     expect(await get()).toBe("");
+    // Without a draft, the browser does not ask.
+    await page.reload();
   });
 
   it("keeps the draft and the lease through a conflict, and overwrites nothing", async () => {

@@ -68,7 +68,7 @@ export class BrowserFixture {
       problems.push(`console: ${message.text()}`);
     });
     page.on("dialog", (dialog) => {
-      problems.push(`alert: ${dialog.message()}`);
+      if (dialog.type() !== "beforeunload") problems.push(`alert: ${dialog.message()}`);
       void dialog.dismiss();
     });
     page.on("request", (request) => {

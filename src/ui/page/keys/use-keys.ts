@@ -1,6 +1,6 @@
 /** Holds the state of the Keys view, polls the server for it, and sends the user's writes. */
 
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { Base64, KeysFailure } from "../../portable/keys-api.ts";
 import { requestKeys } from "../live/requests.ts";
 import {
@@ -61,6 +61,7 @@ export function useKeys(token: string | null, generation: number, isShown: boole
   const [status, setStatus] = useState<Keys["status"]>(null);
   const [writes, setWrites] = useState(0);
   useEffect(() => setStatus(null), [generation]);
+  useUnloadWarning(draft !== null);
   const from = pageStarts.at(-1) ?? "";
   const send: SendKeysRequest = (request, meantFor) => requestKeys(token ?? "", request, meantFor);
   // A new object starts a reading at once, and marks the previous one as outdated.
@@ -103,6 +104,16 @@ export function whyUnwritable({ status, failure, reading, viewport }: Keys): str
   if (status?.outcome === "pending") return "A write is in progress.";
   if (failure !== null) return "The store cannot be read now.";
   return reading?.viewport === viewport ? null : "The page is reading the store.";
+}
+
+/** Makes the browser ask before it reloads, leaves or closes the page. */
+function useUnloadWarning(isEnabled: boolean): void {
+  useLayoutEffect(() => {
+    if (!isEnabled) return;
+    const warn = (event: Event) => event.preventDefault();
+    addEventListener("beforeunload", warn);
+    return () => removeEventListener("beforeunload", warn);
+  }, [isEnabled]);
 }
 
 /** Reads a viewport again and again, one reading at a time. A hidden tab reads nothing. */
