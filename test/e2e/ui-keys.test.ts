@@ -48,6 +48,17 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     return { ui, page };
   }
 
+  /** Selects a key that was red and is now blue. */
+  async function openColor() {
+    const fixture = await startCluster(1);
+    const { kv } = await fixture.client({ timeoutMs: 60_000 });
+    for (const value of ["red", "blue"]) await kv.put("color", value);
+    const { page } = await openKeys(fixture);
+    await row(page, "color").click();
+    await waitForKey(page, "Current value");
+    return { kv, page };
+  }
+
   it("creates, edits and deletes a key by keyboard, with only a client key", async () => {
     const fixture = createFixture();
     await fixture.mustRun(["key", "new", "--key-file", "raft.key"]);
@@ -140,6 +151,23 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
     await waitForKey(page, "Deleted at revision");
     expect(await kv.get("app/color")).toBeNull();
+  });
+
+  it("does not deny a write that arrives late", async () => {
+    const { kv, page } = await openColor();
+    await button(page, "Edit").click();
+    await draftOf(page).fill("mine");
+    let attempts = 0;
+    await page.route("**/api/keys*", async (route) => {
+      if (!route.request().postData()!.includes('"write"')) return route.continue();
+      if (++attempts < 3) return route.fulfill({ status: attempts === 1 ? 504 : 429 });
+      await kv.put("color", "mine");
+      return route.continue();
+    });
+    for (const text of [/unknown.*504/, /unknown.*429/, /may have been your earlier attempt/]) {
+      await button(page, "Save").click();
+      await waitForKey(page, text);
+    }
   });
 
   it("shows any bytes as text, and pages through keys and versions", async () => {

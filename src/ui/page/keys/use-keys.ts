@@ -21,6 +21,11 @@ const CONFLICT: KeysFailure = {
   outcome: "failed",
   message: "Nothing was changed, because another write to this key came first.",
 };
+const RETRY_CONFLICT: KeysFailure = {
+  outcome: "failed",
+  message: "Another write to this key came first. It may have been your earlier attempt.",
+};
+const RETRY_FAILED = "Your earlier attempt has no result, and this one has failed.";
 
 /** An edit that has not been saved. Only the user changes it. */
 export interface KeyDraft extends FieldText {
@@ -90,8 +95,12 @@ export function useKeys(token: string | null, generation: number, isShown: boole
       const request = { type: "write", key: selected, value, storeId, revision } as const;
       const response = await send(request, meantFor);
       setWrites((count) => count + 1);
+      // The failure of a retry says nothing about an earlier attempt whose outcome is unknown.
+      const isRetry = status?.outcome === "unknown";
+      if (isRetry && response.outcome === "failed")
+        return setStatus({ outcome: "unknown", message: `${RETRY_FAILED} ${response.message}` });
       if (response.outcome !== "done") return setStatus(response);
-      if (response.result === "conflict") return setStatus(CONFLICT);
+      if (response.result === "conflict") return setStatus(isRetry ? RETRY_CONFLICT : CONFLICT);
       const message = `${value === null ? "Deleted" : "Saved"} at revision ${response.result}.`;
       setStatus({ outcome: "done", message });
       setDraft(null);
