@@ -170,6 +170,16 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     }
   });
 
+  it("calls no value current while a reading hangs", async () => {
+    const { page } = await openColor();
+    const resumed = Promise.withResolvers<void>();
+    await page.route("**/api/keys*", (route) => resumed.promise.then(() => route.continue()));
+    await waitForRegion(page, "Keys", "Not current");
+    await waitForKey(page, "Last known value");
+    resumed.resolve();
+    await waitForKey(page, "Current value");
+  });
+
   it("shows any bytes as text, and pages through keys and versions", async () => {
     const fixture = await startCluster(1);
     const { kv } = await fixture.client({ timeoutMs: 60_000 });

@@ -21,13 +21,13 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
   const current = reading?.current ?? null;
   const shown = chosen ?? reading?.history.versions[0];
   const isEarlier = shown !== undefined && shown !== current;
-  const lease = keys.failure === null ? reading?.list.selected?.lease : null;
+  const lease = keys.isStale ? null : reading?.list.selected?.lease;
   const whyNoEdit = shown ? (shown.sizeBytes > MAX_VALUE_BYTES ? TOO_LARGE : null) : MISSING;
   const edit = () => {
     const precondition = preconditionOf(reading!);
     keys.setDraft({ ...formatValue(shown!.value), name: null, precondition });
   };
-  const currentLabel = keys.failure === null ? "Current value" : "Last known value";
+  const currentLabel = keys.isStale ? "Last known value" : "Current value";
   return (
     <>
       <div class="keys-bar">

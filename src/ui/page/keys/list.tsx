@@ -147,14 +147,18 @@ function RowSummary({ row, reading }: { row: KeyRow; reading: Reading }): VNode 
 }
 
 function Pager({ keys }: { keys: Keys }): VNode {
-  const { search, pageStarts, reading, viewport, failure } = keys;
+  const { search, pageStarts, reading, viewport, failure, isStale } = keys;
   const isCurrent =
     reading?.viewport.prefix === viewport.prefix && reading.viewport.from === viewport.from;
   const next = isCurrent && failure === null ? reading.list.next : undefined;
   const whyNoNext = next === null ? "This is the last page." : "This page has not been read.";
   return (
     <div class="keys-bar">
-      <p class="muted">{reading !== null && failure === null && formatPosition(reading.list)}</p>
+      <p class={isStale ? "keys-warning" : "muted"}>
+        {reading !== null &&
+          failure === null &&
+          (isStale ? "Not current. Still reading…" : formatPosition(reading.list))}
+      </p>
       <Button
         label="Previous"
         hotkey="ArrowLeft"

@@ -16,6 +16,8 @@ import { type FieldText, parseText } from "./text.ts";
 const POLL_INTERVAL_MS = 500;
 /** The time from a change of the viewport to its reading, which merges quick key presses. */
 const DEBOUNCE_MS = 30;
+/** The age at which a reading is stale. The next one can take the whole `--timeout` to fail. */
+const MAX_READING_AGE_MS = 3_000;
 
 const CONFLICT: KeysFailure = {
   outcome: "failed",
@@ -45,6 +47,8 @@ export interface Keys {
   readonly reading: Reading | null;
   /** The reason why the latest reading has failed, or null. */
   readonly failure: KeysFailure | null;
+  /** True if `reading` is too old to be called current, or a later one has failed. */
+  readonly isStale: boolean;
   readonly draft: KeyDraft | null;
   /** The state of the latest write to the selected key. */
   readonly status: KeysFailure | { outcome: "pending" | "done"; message: string } | null;
@@ -149,5 +153,10 @@ function useReading(viewport: Viewport | null, send: SendKeysRequest) {
       clearTimeout(timer);
     };
   }, [viewport]);
-  return { reading, failure };
+  const [expired, setExpired] = useState<Reading | null>();
+  useEffect(() => {
+    const timer = setTimeout(() => setExpired(reading), MAX_READING_AGE_MS);
+    return () => clearTimeout(timer);
+  }, [reading]);
+  return { reading, failure, isStale: failure !== null || expired === reading };
 }

@@ -18,7 +18,7 @@ const UNKNOWN_ADVICE =
 export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: HealthVerdict }): VNode {
   // The verdict reports an outage several seconds before a reading times out.
   const outage = { outcome: "failed", message: verdict.detail } as const;
-  const keys = verdict.tone === "bad" ? { ...polled, failure: outage } : polled;
+  const keys = verdict.tone === "bad" ? { ...polled, failure: outage, isStale: true } : polled;
   const { viewport, reading, failure, draft } = keys;
   const shown = reading?.viewport.selected === viewport.selected ? reading : null;
   const panel = useRef<HTMLElement>(null);
@@ -39,7 +39,7 @@ export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: Healt
     content = <KeyDetails key={identity.join()} keys={keys} reading={shown} />;
   }
   return (
-    <div class="keys" data-stale={failure !== null}>
+    <div class="keys" data-stale={keys.isStale}>
       <VerdictBanner verdict={verdict} />
       <KeyBrowser keys={keys}>
         {failure !== null && (
