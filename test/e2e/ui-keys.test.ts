@@ -48,11 +48,11 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     return { ui, page };
   }
 
-  /** Selects a key that was red and is now blue. */
+  /** Selects the only key of a new cluster. */
   async function openColor() {
     const fixture = await startCluster(1);
     const { kv } = await fixture.client({ timeoutMs: 60_000 });
-    for (const value of ["red", "blue"]) await kv.put("color", value);
+    await kv.put("color", "blue");
     const { page } = await openKeys(fixture);
     await row(page, "color").click();
     await waitForKey(page, "Current value");
@@ -217,6 +217,9 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     await waitForRegion(page, "Versions", /^Version 3.*Version 2 .*have been compacted/);
     await row(page, "Version 2").click();
     await expectPresentable(page);
+    await button(page, "Delete").click();
+    expect(await page.getByRole("dialog").innerText()).toContain("count 13");
+    await button(page, "Cancel").click();
     await button(page, "Restore").click();
     await button(page, "Save").click();
     await waitForKey(page, "Current value: version 14");

@@ -144,6 +144,10 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
   return (
     <Dialog title="Delete this key?" class="keys-dialog" onClose={onClose}>
       <code>{formatKeyName(seen.viewport.selected, MAX_HEADING_BYTES)}</code>
+      {/* The panel behind the dialog may show only earlier versions. */}
+      <p>
+        Value: <code>{formatPreview(seen.current!) || "(empty)"}</code>
+      </p>
       <p role="status" class={reason === null ? "muted" : "keys-warning"}>
         {reason ?? `The key is deleted only if it is still at version ${seen.current!.version}.`}
       </p>
