@@ -44,7 +44,7 @@ describe.skipIf(nginx === null || lacksBrowser("the proxy"))("the page behind ng
   const browser = new BrowserFixture();
   const expectedErrors = /status of 40[134]/;
 
-  it("shows changes and appends under a prefix, with or without its last slash", async () => {
+  it("appends and writes a key under a prefix, with or without its last slash", async () => {
     const { fixture, port, origin, start } = await startProxy();
     const { token } = await start(`up --local 1 --ui --ui-port ${port} --proxy-origin ${origin}`);
     const page = await browser.open(`${origin}/raft/#token=wrong`, { expectedErrors });
@@ -52,12 +52,20 @@ describe.skipIf(nginx === null || lacksBrowser("the proxy"))("the page behind ng
     // The token of one prefix is not sent to another.
     await page.goto(`${origin}/user/ana/`);
     await waitForVerdict(page, "No token");
-    for (const path of ["/raft", "/user/ana"]) {
+    for (const path of ["//raft/", "/raft", "/user/ana"]) {
       await page.goto(`${origin}${path}#token=${token}`);
       await typeEntry(page, `through ${path}`);
       await waitForRegion(page, "Newest entries", `through ${path}`);
     }
     expect(await fixture.mustRun(["log"])).toMatch(/through \/raft\n.*through \/user\/ana/);
+
+    await page.getByRole("button", { name: "Keys", exact: true }).click();
+    await page.getByRole("button", { name: "New key" }).click();
+    await page.getByLabel("Name of the new key").fill("color");
+    await page.getByLabel("Your draft").fill("blue");
+    await page.getByRole("button", { name: "Save" }).click();
+    await waitForRegion(page, "Selected key", /blue.*Saved at revision/);
+    expect(await fixture.mustRun(["kv", "get", "color"])).toContain("blue");
   });
 
   it("names the option that it lacks, and connects with that option", async () => {

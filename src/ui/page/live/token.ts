@@ -34,7 +34,8 @@ export function useToken(): string | null {
 function takeTokenFromAddress(): string | null {
   const token = TOKEN_IN_FRAGMENT.exec(location.hash)?.[1];
   if (token === undefined) return null;
-  history.replaceState(null, "", location.pathname);
+  // Without the origin, a path that starts with two slashes would name another host.
+  history.replaceState(null, "", location.origin + location.pathname);
   try {
     sessionStorage.setItem(STORAGE_KEY, token);
   } catch {
