@@ -113,17 +113,23 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await page.locator(".position").textContent()).toContain("0.000 s");
   });
 
-  it("plays with Space after a click on an action, and keeps playing after the next", async () => {
-    const { page, user } = await open("sandbox-3");
+  it("plays with Space after a click on an action, until a verdict or a fresh start", async () => {
+    const { page, user } = await open("two-leaders");
     await page.clock.install();
     await page.clock.pauseAt(Date.now() + 3_600_000);
+    const isPlaying = () => page.getByTitle("Pause (Space)").isVisible();
     await user.actOnNode(1, "Crash");
     await page.keyboard.press("Space");
     await user.press("Restart");
-    const position = await positionOf(page);
-    await page.clock.runFor(10_000);
-    expect(await positionOf(page)).toBeGreaterThan(position);
-    expect(await actionsOf(page)).toEqual(["crash.1", "restart.1"]);
+    expect([await isPlaying(), await actionsOf(page)]).toEqual([true, ["crash.1", "restart.1"]]);
+
+    await user.press("Start over");
+    await user.press("Cut off");
+    expect(await isPlaying()).toBe(false);
+    await user.press("See what happens");
+    while (await isPlaying()) await page.clock.runFor(10_000);
+    expect(await user.verdict()).toBe("solved");
+    expect(await page.locator('.node[data-role$="leader"]').count()).toBe(2);
   });
 
   it("shows the fields of a node, message and entry, with markup as text", async () => {
@@ -209,7 +215,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     const command = await page.getByLabel("Command for a terminal").inputValue();
     const stdout = await fixture.mustRun(["simulate", "--replay", link]);
     expect(stdout.replaceAll(/\s+/g, " ")).toContain(sentence);
-    expect(stdout).toContain(command);
+    expect(command).toBe(`raft simulate --replay ${/#run=([^&]+)/.exec(link)![1]}`);
 
     const teacher = await open("sandbox-5");
     await teacher.user.press("Share");
@@ -276,19 +282,26 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await expectPresentable(page);
   });
 
-  it("counts the safety checks, leads to the next lesson, and remembers finished ones", async () => {
-    const { page, user } = await open("election");
+  it("shows the client, value and checks of the first lesson, and leads to the next", async () => {
+    const { page, user } = await open("one-server");
     const checks = async () => Number.parseInt(await page.getByText("checks passed").innerText());
     const checksAtStart = await checks();
+    await stepUntil(page, /client learns/);
+    expect(await page.locator(".client-label, .node-value").allTextContents()).toEqual([
+      "committed",
+      "value: x = 5",
+    ]);
+    await page.keyboard.press("1");
+    expect(await page.getByRole("textbox").inputValue()).toBe("x = 6");
     await page.keyboard.press("End");
     expect(await checks()).toBeGreaterThan(checksAtStart);
     await user.press("Next lesson");
     await page.reload();
     await user.waitUntilReady();
     await page.keyboard.press("l");
-    expect(await page.locator(":focus b").textContent()).toBe(LESSONS["split-vote"].title);
+    expect(await page.locator(":focus b").textContent()).toBe(LESSONS["three-servers"].title);
     const finished = page.getByRole("button", { name: "(finished)" }).locator("b");
-    expect(await finished.allTextContents()).toEqual([LESSONS.election.title]);
+    expect(await finished.allTextContents()).toEqual([LESSONS["one-server"].title]);
     await expectPresentable(page);
   });
 });

@@ -15,6 +15,9 @@ const SUGGESTIONS = "ant bee cat dog eel fox gnu hen ibis jay koi lynx mole newt
   " ",
 );
 
+/** The first value that the client stores in the lessons that show a value. */
+const FIRST_VALUE = 5;
+
 /** A delay that only reorders messages, and one that outlasts an election. */
 const DELAYS = [
   { key: "e", text: "50 ms", delayMs: 50 },
@@ -171,12 +174,14 @@ function linkAction(scene: Scene, node: NodeId, peer: NodeId): UserAction {
   return { type: isCut(scene, node, peer) ? "heal" : "cut", node, peer };
 }
 
-/** Returns a text that no client has sent up to `step`. */
-function suggestText({ recording }: Outcome, step: Step): string {
+/** Returns the text that follows those that the clients have sent up to `step`. */
+function suggestText({ recording, showsValue }: Outcome, step: Step): string {
   const past = recording.events.slice(0, step.moment.events);
   const used = new Set(recording.labels.map(({ text }) => text));
   for (const event of past) {
     if (event.type === "request") used.add(event.text);
   }
+  if (showsValue)
+    return `x = ${FIRST_VALUE + [...used].filter((text) => text.startsWith("x = ")).length}`;
   return SUGGESTIONS.find((text) => !used.has(text)) ?? `no. ${used.size + 1}`;
 }

@@ -46,6 +46,16 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   }, [finished]);
   const next = finished === null ? undefined : SCENARIO_NAMES[SCENARIO_NAMES.indexOf(finished) + 1];
 
+  // Only an action keeps the replay playing. After Undo or Start over, the user needs time to act.
+  useLayoutEffect(() => {
+    if (step.landmark !== "action") playback.pause();
+  }, [shown]);
+  // A final verdict describes the picture of its own step, so the replay stops there.
+  const isDecided = verdict !== undefined && verdict.status !== "open";
+  useLayoutEffect(() => {
+    if (isDecided) playback.pause();
+  }, [isDecided]);
+
   const drawn = step.scene.arrows.map((arrow) => sentMessageOf(outcome, step, arrow));
   const simulation = {
     inFlight: messagesInFlight(outcome, step).filter((message) => !drawn.includes(message)),

@@ -24,6 +24,7 @@ export interface Playback {
   readonly speed: number;
   /** Pauses and goes to a position, or to the nearest one that exists. */
   readonly seek: (position: number) => void;
+  readonly pause: () => void;
   /** Pauses, or plays. At the last step, it plays from the beginning. */
   readonly togglePlaying: () => void;
   readonly setSpeed: (speed: number) => void;
@@ -68,8 +69,9 @@ export function usePlayback(
   useTimeout(isPlaying && !isHeld ? id : null, readingMs / speed, () => show(position + 1));
   useTimeout(arrivingId, TRAVEL_MS, () => setArrivingId(null));
 
+  const pause = () => setPlaying(false);
   const seek = (target: number) => {
-    setPlaying(false);
+    pause();
     show(target);
   };
   const togglePlaying = () => {
@@ -77,7 +79,7 @@ export function usePlayback(
     setPlaying(!isPlaying && position + 1 !== last);
   };
   const isArriving = arrivingId === id;
-  return { position, isArriving, isPlaying, speed, seek, togglePlaying, setSpeed };
+  return { position, isArriving, isPlaying, speed, seek, pause, togglePlaying, setSpeed };
 }
 
 /** Calls the latest `callback` once, `delayMs` after `key` has changed to a string. */

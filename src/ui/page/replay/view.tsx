@@ -69,7 +69,7 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   const scene = isArriving ? { ...step.scene, nodes: previous.nodes } : step.scene;
   const focus = focusOf(previous, step.scene);
   const inFlight = simulation?.inFlight ?? [];
-  const selection = useSelection(scene, inFlight, () => playback.seek(position));
+  const selection = useSelection(scene, inFlight, playback.pause);
   const { subject } = selection;
   const { actor, compared } = step;
   const values = simulation?.showsValue ? storedValuesOf(scene, labelOf) : undefined;
