@@ -48,7 +48,7 @@ describe("readTarget", () => {
   });
 
   it("suggests a client key for other commands, but not for starting a node", () => {
-    const path = join(temporaryDirectory(), "client.key");
+    const path = join(temporaryDirectory("key"), "client.key");
     const key = toClientKey(generateKey("lab", (count) => new Uint8Array(count).fill(1)));
     writeFileSync(path, formatKeyFile(key), { mode: 0o600 });
     const reader = new ArgumentReader({ "key-file": path }, {});

@@ -51,7 +51,13 @@ describe("placeArrows", () => {
   it.each([2, 3, 4, 5, 6, 7, 8, 9])("covers no node and no label with %i nodes", (count) => {
     const layout = placeNodes(nodeIds(count));
     for (const from of nodeIds(count)) {
-      const reply: Arrow = { from: (from % count) + 1, to: from, label: "yes", message: MESSAGE, phase: "received" };
+      const reply: Arrow = {
+        from: (from % count) + 1,
+        to: from,
+        label: "yes",
+        message: MESSAGE,
+        phase: "received",
+      };
       // Different labels, so that every arrow needs its own.
       const arrows = broadcast(from, count).map((arrow) => ({
         ...arrow,
@@ -87,12 +93,13 @@ describe("placeArrows", () => {
   });
 
   it("shows only the replies if many nodes of a large cluster answer at once", () => {
-    const requests = broadcast(1, 7).map((arrow): Arrow => ({ ...arrow, message: MESSAGE, phase: "received" }));
+    const requests = broadcast(1, 7).map((arrow): Arrow => ({ ...arrow, phase: "received" }));
     const replies = requests.map(({ to }): Arrow => ({
       from: to,
       to: 1,
       label: "no",
-      message: MESSAGE, phase: "sent",
+      message: MESSAGE,
+      phase: "sent",
     }));
     const placed = placeArrows(placeNodes(nodeIds(7)), [...requests, ...replies], []);
     expect(new Set(placed.map(({ arrow }) => arrow))).toEqual(new Set(replies));
