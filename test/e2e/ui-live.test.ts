@@ -188,7 +188,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(sentences.join("\n")).toMatch(/election timer.*pre-vote.*votes for node/s);
     await waitForRole(page, next.id, "leader");
     await page.keyboard.press(String(next.id));
-    await waitForRegion(page, "Inspector", /leader.*currentTerm.*nextIndex\d+matchIndex\d+$/);
+    await waitForRegion(page, "Inspector", /leader.*currentTerm.*follower\d+matchIndex\d+$/);
     await expectPresentable(page);
     for (const sentence of sentences.toReversed().slice(1))
       expect(await stepReplay(page, "ArrowLeft")).toBe(sentence);

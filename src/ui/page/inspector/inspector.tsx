@@ -58,8 +58,11 @@ export function Inspector({ subject, scene, labelOf, onClose, children }: Inspec
   );
 }
 
-/** Shows a leader's view of its followers. A node of release 1.1.0 reports no nextIndex. */
+/** Shows a leader's view of its followers. Only a simulation records nextIndex. */
 function Followers({ followers }: { followers: NodeState["matchIndexes"] }): VNode {
+  const recorded = (["nextIndex", "matchIndex"] as const).filter((name) =>
+    followers.every((follower) => follower[name] !== undefined),
+  );
   return (
     <table aria-label="Followers">
       <tbody>
@@ -71,11 +74,11 @@ function Followers({ followers }: { followers: NodeState["matchIndexes"] }): VNo
             </th>
           ))}
         </tr>
-        {(["nextIndex", "matchIndex"] as const).map((name) => (
+        {recorded.map((name) => (
           <tr key={name} title={FIELD_MEANINGS[name]}>
             <th scope="row">{name}</th>
             {followers.map(({ id, [name]: index }) => (
-              <td key={id}>{index === undefined ? "?" : formatColumnIndex(index)}</td>
+              <td key={id}>{formatColumnIndex(index!)}</td>
             ))}
           </tr>
         ))}
