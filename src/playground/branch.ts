@@ -1,7 +1,7 @@
 /** Decides what the user can do at a step of a replay, and turns an action into a new run. */
 
 import { printable } from "../base/text.ts";
-import type { NodeId } from "../base/types.ts";
+import { isCut } from "../trace/cuts.ts";
 import { isSameMessage } from "../trace/order/causes.ts";
 import type { Arrow, NodeView, Scene, Step } from "../trace/steps.ts";
 import { type Outcome, type Run, RUN_LIMITS, type SentMessage, type UserAction } from "./run.ts";
@@ -65,7 +65,6 @@ export function obstacleTo(action: UserAction, { nodes, cuts }: Scene): string |
   if (!view?.state) return `Node ${action.node} has not joined the cluster yet.`;
   const { id } = view;
   const ownCuts = cuts.filter((cut) => cut.includes(id));
-  const isCutFrom = (peer: NodeId): boolean => ownCuts.some((cut) => cut.includes(peer));
   switch (action.type) {
     case "crash":
       return view.down === "crashed" ? describeOutage(view) : null;
@@ -84,9 +83,9 @@ export function obstacleTo(action: UserAction, { nodes, cuts }: Scene): string |
     case "reconnect":
       return ownCuts.length > 0 ? null : `No link of node ${id} is cut.`;
     case "cut":
-      return isCutFrom(action.peer) ? "This link is already cut." : null;
+      return isCut(cuts, id, action.peer) ? "This link is already cut." : null;
     case "heal":
-      return isCutFrom(action.peer) ? null : "This link is not cut.";
+      return isCut(cuts, id, action.peer) ? null : "This link is not cut.";
     // A client may well try a node that is down.
     case "send":
       return findTextProblem(action.text);

@@ -9,6 +9,7 @@ import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { CheckCounts } from "../playground/safety.ts";
 import { payloadsOf } from "../protocol/record.ts";
+import { isCut } from "../trace/cuts.ts";
 import type { ObserverEvent, PartitionChange, TracedMessage, TraceEvent } from "../trace/events.ts";
 import { SimCluster, type ClusterPlan } from "./cluster.ts";
 import { type Contents, DatagramContents } from "./datagram-contents.ts";
@@ -183,8 +184,8 @@ export class Simulation {
   }
 
   /** Cuts or heals the links between `node` and each of `peers`, in both directions. */
-  setLinksCut(node: NodeId, peers: readonly NodeId[], isCut: boolean): void {
-    const change = { node, isIsolated: isCut };
+  setLinksCut(node: NodeId, peers: readonly NodeId[], isIsolated: boolean): void {
+    const change = { node, isIsolated };
     this.#changeLinks(peers, peers.length === 1 ? { ...change, peer: peers[0]! } : change);
   }
 
@@ -332,19 +333,15 @@ export class Simulation {
       for (const { id: b, host: to } of machines.values()) {
         if (a === b) continue;
         const isChanged = (a === node && peers.includes(b)) || (b === node && peers.includes(a));
-        const isCut = isChanged ? isIsolated : this.#isCut(a, b);
-        if (isCut) network.cut(from, to);
+        const isBroken = isChanged ? isIsolated : isCut(this.#cuts, a, b);
+        if (isBroken) network.cut(from, to);
         else network.heal(from, to);
-        if (isCut && a < b) cuts.push([a, b]);
+        if (isBroken && a < b) cuts.push([a, b]);
       }
     }
     this.#cuts = cuts;
     this.#blockedHeartbeatTerms.clear();
     this.#onEvent({ type: "partition", timeMs: nowMs, cuts, change });
-  }
-
-  #isCut(a: NodeId, b: NodeId): boolean {
-    return this.#cuts.some((cut) => cut.includes(a) && cut.includes(b));
   }
 
   /** Follows a datagram between two nodes, so that `hold` or a new partition can still stop it. */
@@ -359,7 +356,7 @@ export class Simulation {
       this.#holds.delete(datagram);
       if (holdMs !== undefined) return holdMs;
       this.#details.onArrival?.(datagram);
-      if (!this.#isCut(from, to)) return 0;
+      if (!isCut(this.#cuts, from, to)) return 0;
       this.cluster.recordFault("partitioned");
       this.#reportFault("partitioned", from, to, contents);
       return Infinity;

@@ -1,6 +1,7 @@
 /** Answers the questions about a scene that several judges have. */
 
 import type { NodeId } from "../../base/types.ts";
+import { isCut } from "../../trace/cuts.ts";
 import type { EntryLabel, NodeState } from "../../trace/events.ts";
 import { termAt } from "../../trace/node-state.ts";
 import type { NodeView, Scene } from "../../trace/steps.ts";
@@ -19,9 +20,9 @@ export function nodesOf({ nodes }: Scene): readonly JudgedNode[] {
 /** Returns the running nodes that `from` has a working link to, including `from` itself. */
 export function reachableFrom(scene: Scene, from: JudgedNode): readonly NodeId[] {
   if (from.down !== null) return [];
-  const isCut = (id: NodeId): boolean =>
-    id !== from.id && scene.cuts.some((cut) => cut.includes(id) && cut.includes(from.id));
-  return scene.nodes.filter(({ id, down }) => down === null && !isCut(id)).map(({ id }) => id);
+  return scene.nodes
+    .filter(({ id, down }) => down === null && !isCut(scene.cuts, from.id, id))
+    .map(({ id }) => id);
 }
 
 /** Returns the nodes that have an entry on disk, including those that are down. */

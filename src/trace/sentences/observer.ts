@@ -3,6 +3,7 @@
 import { formatList } from "../../base/lists.ts";
 import { formatNumber } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
+import { isCut } from "../cuts.ts";
 import type { ObserverEvent, TracedMessage } from "../events.ts";
 import type { Scene } from "../steps.ts";
 import {
@@ -134,13 +135,11 @@ function describeLinkChange({
 function describePartition(cuts: Scene["cuts"], { cluster }: SentenceContext): string {
   if (cuts.length === 0)
     return "The partition ends, and messages can travel between all nodes again.";
-  const isCut = (a: NodeId, b: NodeId) =>
-    cuts.some((cut) => a !== b && cut.includes(a) && cut.includes(b));
   const ids = [...new Set([...cluster.nodes.map(({ id }) => id), ...cuts.flat()])].sort(
     (a, b) => a - b,
   );
   // The network has split cleanly if the sets of reachable nodes do not overlap.
-  const reachable = ids.map((id) => ids.filter((other) => !isCut(id, other)));
+  const reachable = ids.map((id) => ids.filter((other) => !isCut(cuts, id, other)));
   const sides = [...new Map(reachable.map((side) => [side.join(), side])).values()];
   if (sides.flat().length === ids.length) {
     const [smallest, ...others] = sides.sort((a, b) => a.length - b.length);

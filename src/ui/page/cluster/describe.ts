@@ -2,6 +2,7 @@
 
 import { printable } from "../../../base/text.ts";
 import type { NodeId, Term } from "../../../base/types.ts";
+import { isCutOff } from "../../../trace/cuts.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { EntryLabel } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
@@ -58,17 +59,6 @@ export function describeNode(node: NodeView, scene: Scene, host: string | null =
     host !== null && `host ${printable(host)}`,
   ];
   return `Node ${node.id}: ${facts.filter(Boolean).join(", ")}`;
-}
-
-/** Checks whether the link between two nodes is cut. */
-export function isCut(scene: Scene, a: NodeId, b: NodeId): boolean {
-  return scene.cuts.some((pair) => pair.includes(a) && pair.includes(b));
-}
-
-/** Checks whether a node has links, and all of them are cut. */
-export function isCutOff(scene: Scene, id: NodeId): boolean {
-  const cutCount = scene.cuts.filter((pair) => pair.includes(id)).length;
-  return cutCount > 0 && cutCount >= scene.nodes.length - 1;
 }
 
 /** Returns the text or the kind of an entry, or "" if the recording does not have its label. */

@@ -4,10 +4,11 @@ import type { VNode } from "preact";
 import { formatNumber } from "../../../base/text.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { SentMessage } from "../../../playground/run.ts";
+import { isCut } from "../../../trace/cuts.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import { MESSAGE_NAMES } from "../../../trace/format.ts";
 import type { Arrow, NodeView, Scene } from "../../../trace/steps.ts";
-import { describeNode, formatBadge, formatRole, isCut } from "./describe.ts";
+import { describeNode, formatBadge, formatRole } from "./describe.ts";
 import {
   type Box,
   CLIENT,
@@ -129,7 +130,7 @@ function Links({ scene, layout, selection }: PartProps & { scene: Scene }): VNod
   const link = (a: NodeView, b: NodeView) => {
     const [node, peer] = [a.id, b.id];
     const path = pathOf(connect(layout, node, peer)!);
-    const state = isCut(scene, node, peer) ? "cut" : "connected";
+    const state = isCut(scene.cuts, node, peer) ? "cut" : "connected";
     const label = `Link between nodes ${node} and ${peer}: ${state}`;
     const hasArrow = arrows.some(
       ({ from, to }) => Math.min(from, to) === node && Math.max(from, to) === peer,

@@ -3,10 +3,11 @@
 import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex } from "../../../base/types.ts";
 import type { SentMessage } from "../../../playground/run.ts";
+import { isCut } from "../../../trace/cuts.ts";
 import { formatMessage, MESSAGE_NAMES } from "../../../trace/format.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { Arrow, NodeView, Replay, Scene } from "../../../trace/steps.ts";
-import { formatLabel, formatRole, isCut } from "../cluster/describe.ts";
+import { formatLabel, formatRole } from "../cluster/describe.ts";
 import { overwrittenTermAt, statusAt } from "../cluster/log-window.ts";
 import type { Subject } from "../cluster/selection.ts";
 
@@ -54,7 +55,7 @@ export function describeSubject(
         fields: nodeFields(node),
       };
     case "link": {
-      const isBroken = isCut(scene, node.id, subject.peer);
+      const isBroken = isCut(scene.cuts, node.id, subject.peer);
       return {
         title: `Link between nodes ${node.id} and ${subject.peer}`,
         status: isBroken ? "cut" : "connected",

@@ -5,8 +5,8 @@ import { useState } from "preact/hooks";
 import type { NodeId } from "../../../base/types.ts";
 import { obstacleTo, sentMessageOf } from "../../../playground/branch.ts";
 import { type Outcome, RUN_LIMITS, type UserAction } from "../../../playground/run.ts";
+import { isCut, isCutOff } from "../../../trace/cuts.ts";
 import type { Scene, Step } from "../../../trace/steps.ts";
-import { isCut, isCutOff } from "../cluster/describe.ts";
 import type { Subject } from "../cluster/selection.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 
@@ -171,7 +171,7 @@ function ActionButton({
 }
 
 function linkAction(scene: Scene, node: NodeId, peer: NodeId): UserAction {
-  return { type: isCut(scene, node, peer) ? "heal" : "cut", node, peer };
+  return { type: isCut(scene.cuts, node, peer) ? "heal" : "cut", node, peer };
 }
 
 /** Returns the text that follows those that the clients have sent up to `step`. */
