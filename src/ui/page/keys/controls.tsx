@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import { type KeyVersion, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
-import { KeyButton } from "../live/actions.tsx";
+import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { formatValue } from "./text.ts";
 

@@ -5,7 +5,8 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
-import { formatKey, type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
+import { KeyButton } from "../shell/controls.tsx";
+import { useShortcuts } from "../shell/shortcuts.ts";
 import { findDisabledReasons } from "./availability.ts";
 import { findLeader, type Leader } from "./cluster.ts";
 import { RestartDialog, StopDialog, TransferDialog } from "./dialogs.tsx";
@@ -218,28 +219,6 @@ function AppendForm(props: {
         Append <kbd aria-hidden="true">A</kbd>
       </button>
     </form>
-  );
-}
-
-/** Shows a button with the label and the key of a shortcut. */
-export function KeyButton(props: {
-  readonly shortcut: Shortcut;
-  readonly class?: string;
-  /** Why the action cannot work now. The shortcut still runs, so that it can say that. */
-  readonly disabledReason?: string | null;
-}): VNode {
-  const { keys, label, run } = props.shortcut;
-  return (
-    <button
-      type="button"
-      class={props.class}
-      aria-keyshortcuts={keys.join(" ")}
-      aria-disabled={typeof props.disabledReason === "string"}
-      title={props.disabledReason ?? undefined}
-      onClick={() => run()}
-    >
-      {label} <kbd aria-hidden="true">{formatKey(keys[0]!)}</kbd>
-    </button>
   );
 }
 

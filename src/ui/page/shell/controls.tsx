@@ -59,6 +59,28 @@ export function ShortcutButton(props: ShortcutButtonProps): VNode {
   );
 }
 
+/** Shows a button with the label and the key of a shortcut. */
+export function KeyButton(props: {
+  readonly shortcut: Shortcut;
+  readonly class?: string;
+  /** Why the action cannot work now. The shortcut still runs, so that it can say that. */
+  readonly disabledReason?: string | null;
+}): VNode {
+  const { keys, label, run } = props.shortcut;
+  return (
+    <button
+      type="button"
+      class={props.class}
+      aria-keyshortcuts={keys.join(" ")}
+      aria-disabled={typeof props.disabledReason === "string"}
+      title={props.disabledReason ?? undefined}
+      onClick={() => run()}
+    >
+      {label} <kbd aria-hidden="true">{formatKey(keys[0]!)}</kbd>
+    </button>
+  );
+}
+
 interface DialogProps {
   readonly title: string;
   readonly class?: string;
