@@ -6,7 +6,7 @@
 import type { NodeId } from "../base/types.ts";
 import type { Recording, TracedMessage } from "../trace/events.ts";
 import type { Moment } from "../trace/steps.ts";
-import type { ScenarioName } from "./lessons.ts";
+import { DEFAULT_SEED, type ScenarioName } from "./lessons.ts";
 import type { SafetyCounts } from "./safety.ts";
 
 /** The largest values that a run may have. They bound the work that a link can cause. */
@@ -36,6 +36,11 @@ export interface Run {
   readonly seed: number;
   /** The user's actions, oldest first. */
   readonly actions: readonly TimedAction[];
+}
+
+/** Returns the run with which the menu and `--scenario` start a scenario. It has no actions. */
+export function initialRunOf(scenario: ScenarioName): Run {
+  return { scenario, seed: DEFAULT_SEED, actions: [] };
 }
 
 /** The size and the faults of a run without a script. The keys appear in `--json` output. */

@@ -7,14 +7,9 @@ import { formatList } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import {
-  DEFAULT_SEED,
-  LESSONS,
-  SCENARIO_NAMES,
-  type ScenarioName,
-} from "../../playground/lessons.ts";
+import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../playground/lessons.ts";
 import { findMismatch, type Link, parseLink } from "../../playground/link.ts";
-import { InvalidRun, type Run, RUN_LIMITS } from "../../playground/run.ts";
+import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../../playground/run.ts";
 import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
 import { type DetailedOutcome, simulate } from "../../sim/simulate.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
@@ -181,22 +176,17 @@ async function printRun(
   output: OutputOptions,
   context: CommandContext,
 ): Promise<CompletedRun> {
-  const runOf = (scenario: ScenarioName): Run => ({ scenario, seed: DEFAULT_SEED, actions: [] });
   if (typeof choice === "string") {
-    const run = runOf(choice);
+    const run = initialRunOf(choice);
     return printOutcome(run, await simulate(run), formatScenario, output, context);
   }
-  if ("run" in choice)
-    return printOutcome(
-      choice.run,
-      await simulateLink(choice, context),
-      formatSteps,
-      output,
-      context,
-    );
+  if ("run" in choice) {
+    const outcome = await simulateLink(choice, context);
+    return printOutcome(choice.run, outcome, formatSteps, output, context);
+  }
   const wantsRun =
     output.json || output.trace || RANDOM_RUN_FLAGS.some((name) => args.isSpecified(name));
-  if (output.hasPage && !wantsRun) return { run: runOf(SCENARIO_NAMES[0]!), exitCode: 0 };
+  if (output.hasPage && !wantsRun) return { run: initialRunOf(SCENARIO_NAMES[0]!), exitCode: 0 };
   return runWithRandomFaults(choice, args.isSpecified("seed"), output, context);
 }
 

@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { DEFAULT_SEED, type ScenarioName } from "../../../playground/lessons.ts";
-import type { Run } from "../../../playground/run.ts";
+import type { ScenarioName } from "../../../playground/lessons.ts";
+import { initialRunOf, type Run } from "../../../playground/run.ts";
 import { EmptyReplay } from "../replay/view.tsx";
 import { App } from "../shell/app.tsx";
 import { Dialog, ShortcutButton } from "../shell/controls.tsx";
@@ -26,61 +26,30 @@ const INSTRUCTIONS = (
   </p>
 );
 
+type DialogName = "lessons" | "share";
+
 /** Shows the run in the address, or else `firstRun`. */
 export function PlaygroundPage({ firstRun }: { readonly firstRun: Run }): VNode {
-  const [{ shown, isBusy, problem }, runs] = useRunHistory(firstRun);
-  const [dialog, setDialog] = useState<"lessons" | "share" | null>(null);
+  const [state, runs] = useRunHistory(firstRun);
+  const { shown, isBusy, problem } = state;
+  const [dialog, setDialog] = useState<DialogName | null>(null);
   const [finished, markFinished] = useFinishedLessons();
   const close = () => setDialog(null);
   const open: RunHistory["open"] = (destination) => {
     close();
     runs.open(destination);
   };
-  const openLesson = (scenario: ScenarioName) =>
-    open({ run: { scenario, seed: DEFAULT_SEED, actions: [] } });
+  const openLesson = (scenario: ScenarioName) => open({ run: initialRunOf(scenario) });
 
-  const undo = { keys: ["u"], label: "Undo", run: () => runs.undo() };
-  const startOver = { keys: ["o"], label: "Start over", run: () => runs.startOver() };
-  const share = { keys: ["k"], label: "Share", run: () => setDialog(shown && "share") };
-  const lessons = { keys: ["l"], label: "Lessons", run: () => setDialog("lessons") };
-  useShortcuts([undo, startOver, share, lessons]);
-  // A click leaves the focus where it is, so that Space plays and does not undo a second action.
-  const toolbar = (
-    <div
-      class="playground-tools"
-      data-is-busy={isBusy}
-      onMouseDown={(event) => event.preventDefault()}
-    >
-      <ShortcutButton shortcut={undo} class="quiet" isDisabled={!runs.canUndo} />
-      <ShortcutButton shortcut={startOver} class="quiet" isDisabled={!shown?.run.actions.length} />
-      <ShortcutButton shortcut={share} class="quiet" isDisabled={shown === null} />
-      <ShortcutButton shortcut={lessons} />
-    </div>
-  );
+  const controls = { ...state, runs, onOpenDialog: setDialog };
   return (
     <App
       title={shown?.outcome.recording.title ?? "Playground"}
-      status={toolbar}
+      status={<Toolbar {...controls} />}
       instructions={INSTRUCTIONS}
     >
       {shown === null ? (
-        <section class="panel playground-start">
-          <h2 aria-live="polite">
-            {problem === null
-              ? isBusy
-                ? "Simulating the cluster…"
-                : "The simulation was canceled"
-              : PROBLEM_TITLE}
-          </h2>
-          {problem !== null && <p role="alert">{problem}</p>}
-          <button
-            type="button"
-            class={isBusy ? undefined : "primary"}
-            onClick={isBusy ? () => runs.cancel() : lessons.run}
-          >
-            {isBusy ? "Cancel" : "Choose a lesson"}
-          </button>
-        </section>
+        <StartPanel {...controls} />
       ) : shown.replay.steps.length === 0 ? (
         <EmptyReplay />
       ) : (
@@ -113,6 +82,51 @@ export function PlaygroundPage({ firstRun }: { readonly firstRun: Run }): VNode 
         <ProblemDialog problem={problem} onClose={() => runs.cancel()} />
       )}
     </App>
+  );
+}
+
+interface RunControlProps extends PlaygroundState {
+  readonly runs: RunHistory;
+  readonly onOpenDialog: (name: DialogName) => void;
+}
+
+/** Shows the playground's buttons in the header, and enables their keys. */
+function Toolbar({ shown, isBusy, runs, onOpenDialog }: RunControlProps): VNode {
+  const undo = { keys: ["u"], label: "Undo", run: () => runs.undo() };
+  const startOver = { keys: ["o"], label: "Start over", run: () => runs.startOver() };
+  const share = { keys: ["k"], label: "Share", run: () => shown && onOpenDialog("share") };
+  const lessons = { keys: ["l"], label: "Lessons", run: () => onOpenDialog("lessons") };
+  useShortcuts([undo, startOver, share, lessons]);
+  // A click leaves the focus where it is, so that Space plays and does not undo a second action.
+  return (
+    <div
+      class="playground-tools"
+      data-is-busy={isBusy}
+      onMouseDown={(event) => event.preventDefault()}
+    >
+      <ShortcutButton shortcut={undo} class="quiet" isDisabled={!runs.canUndo} />
+      <ShortcutButton shortcut={startOver} class="quiet" isDisabled={!shown?.run.actions.length} />
+      <ShortcutButton shortcut={share} class="quiet" isDisabled={shown === null} />
+      <ShortcutButton shortcut={lessons} />
+    </div>
+  );
+}
+
+/** Says why no run is shown yet: its simulation is in progress, was canceled or has failed. */
+function StartPanel({ isBusy, problem, runs, onOpenDialog }: RunControlProps): VNode {
+  const progress = isBusy ? "Simulating the cluster…" : "The simulation was canceled";
+  return (
+    <section class="panel playground-start">
+      <h2 aria-live="polite">{problem === null ? progress : PROBLEM_TITLE}</h2>
+      {problem !== null && <p role="alert">{problem}</p>}
+      <button
+        type="button"
+        class={isBusy ? undefined : "primary"}
+        onClick={() => (isBusy ? runs.cancel() : onOpenDialog("lessons"))}
+      >
+        {isBusy ? "Cancel" : "Choose a lesson"}
+      </button>
+    </section>
   );
 }
 

@@ -15,6 +15,13 @@ import type { RunHistory } from "./run-history.ts";
 import { SafetyChecks } from "./safety.tsx";
 import type { ShownRun } from "./shown-run.ts";
 
+/** The label of the button that opens the next scenario, by that scenario's section. */
+const NEXT_LABELS = {
+  Lessons: "Next lesson",
+  Challenges: "Next challenge",
+  "Free play": "Free play",
+};
+
 interface PlaygroundViewProps {
   readonly shown: ShownRun;
   readonly runs: RunHistory;
@@ -108,13 +115,7 @@ function Prompt(
         title={LESSONS[next].title}
         onClick={() => props.onOpenLesson(next)}
       >
-        <span>
-          {
-            { Lessons: "Next lesson", Challenges: "Next challenge", "Free play": "Free play" }[
-              LESSONS[next].section
-            ]
-          }
-        </span>
+        <span>{NEXT_LABELS[LESSONS[next].section]}</span>
         <Icon name="forward" />
       </button>
     );
