@@ -165,7 +165,7 @@ describe("simulate", () => {
     ["does not have", [{ ...crash, node: 4 }]],
     ["not in flight", [{ type: "drop", message: 2, at }]],
     ["before the moment of action 2", [crash, { ...crash, at: { ...at, events: 9_999 } }]],
-    ["at most 200 actions", Array<TimedAction>(RUN_LIMITS.actions + 1).fill(crash)],
+    ["at most 200 actions", Array.from({ length: RUN_LIMITS.actions + 1 }, () => crash)],
   ])('rejects a run with the reason "%s"', async (reason, actions) => {
     const outcome = simulate({ scenario: "sandbox-3", seed: 1, actions });
     await expect(outcome).rejects.toThrow(InvalidRun);

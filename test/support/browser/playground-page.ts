@@ -97,7 +97,7 @@ export class PlaygroundDriver {
   }
 
   async #tabTo(target: Locator): Promise<void> {
-    const element = (await target.elementHandle())!;
+    const element = await target.elementHandle();
     for (let stops = 0; stops < MAX_TAB_STOPS; stops++) {
       const key = await element.evaluate((node) => {
         const order = node.ownerDocument.activeElement.compareDocumentPosition(node);

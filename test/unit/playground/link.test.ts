@@ -1,6 +1,6 @@
 /** Tests the links of the playground, which come from untrusted sources. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { version } from "../../../package.json";
 import { findTextProblem } from "../../../src/playground/branch.ts";
