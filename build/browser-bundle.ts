@@ -15,8 +15,10 @@ import { REPLACEMENTS } from "../src/ui/worker/adapter/replacements.ts";
 const root = resolve(import.meta.dir, "..");
 const ADAPTER = "src/ui/worker/adapter";
 
-/** Applies the replacements, and rejects the runtime modules that Bun would silently leave
- *  empty. */
+/**
+ * Applies the adapter's replacements. It rejects every other runtime module, because Bun would
+ * silently replace that with an empty one.
+ */
 const adapter: Bun.BunPlugin = {
   name: "browser adapter",
   setup(build) {

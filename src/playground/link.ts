@@ -25,7 +25,7 @@ const MAX_LINK_LENGTH = 50_000;
 const FINGERPRINT_DIGITS = 8;
 const COPY_ADVICE = "Check that you have copied the whole link.";
 
-/** The contents of a link. */
+/** The contents of a URL that the playground shares. It is unrelated to a link between nodes. */
 export interface Link {
   readonly run: Run;
   /** The fingerprint that the run had when the link was made, or its first eight digits. */

@@ -27,8 +27,7 @@ export const RUN_LIMITS = {
   timeMs: 600_000,
 } as const;
 
-/** Everything that decides what happens in a simulation. The same run always has the same
- *  outcome. */
+/** The complete input of a simulation. The same run always has the same outcome. */
 export interface Run {
   /** The scenario or the random faults that steer the cluster until the user's first action. */
   readonly scenario: ScenarioName | RandomFaults;
@@ -84,7 +83,7 @@ export type UserAction =
 /** An action, and the moment of the run at which it happens. */
 export type TimedAction = UserAction & { readonly at: Moment };
 
-/** What has happened in a run. */
+/** The result of simulating a run, with everything that the page shows of it. */
 export interface Outcome {
   readonly recording: Recording;
   /** The recorded messages that have entered the network, in the order of sending. */
@@ -97,8 +96,7 @@ export interface Outcome {
   readonly fingerprint: string;
   /** True if the run has ended early, because it has reached one of the `RUN_LIMITS`. */
   readonly isTruncated: boolean;
-  /** True if the lesson treats the newest committed client entry as the value that a node
-   *  stores. */
+  /** True if the page shows the newest committed client entry as the value that a node stores. */
   readonly showsValue: boolean;
   /** The task and its state, or null if the scenario is no challenge. */
   readonly challenge: ChallengeState | null;
@@ -127,7 +125,7 @@ export interface ChallengeState {
 
 /** The state of a challenge from one step on. */
 export interface Verdict {
-  /** The ID of that step in the replay of the run. */
+  /** The ID of the first step of the run's replay to which the verdict applies. */
   readonly stepId: string;
   readonly status: "open" | "solved" | "failed";
   /** The progress so far, the lesson of the solution, or the reason for the failure. */

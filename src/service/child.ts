@@ -97,17 +97,17 @@ export class ParentLink implements ParentInfo {
     return this.#pipe.request("clusterKey");
   }
 
-  /** See {@link ParentMethods.listNodes}. The list is empty if the parent is stopping. */
+  /** Returns the nodes that the parent can start. The list is empty if the parent is stopping. */
   async listNodes(): Promise<ReturnType<ParentMethods["listNodes"]>> {
     return (await this.#pipe.request("listNodes")) ?? [];
   }
 
-  /** See {@link ParentMethods.announceStop}. */
+  /** Tells the parent that the page is stopping a node, so that the page outlives that node. */
   announceStop(id: NodeId): void {
     void this.#pipe.request("announceStop", id);
   }
 
-  /** See {@link ParentMethods.restartNode}. */
+  /** Asks the parent to start a node. Resolves with "" if it has, and otherwise with the reason. */
   async restartNode(id: NodeId): Promise<string> {
     return (await this.#pipe.request("restartNode", id)) ?? "the local cluster is stopping";
   }

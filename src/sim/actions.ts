@@ -13,7 +13,10 @@ import type { Simulation } from "./simulation.ts";
  * timeout, so that the client does not repeat its request to the next leader.
  */
 export const CLIENT_TIMEOUT_MS = 200;
-/** The same time for the client of another node, which first tries in vain to reach the leader. */
+/**
+ * The time after which the client of any node but the leader stops waiting. It is longer than
+ * `CLIENT_TIMEOUT_MS`, because such a client first tries in vain to reach the leader.
+ */
 const FORWARDED_CLIENT_TIMEOUT_MS = 700;
 /** The link between a client and its node. It is fast, so that a request arrives at once. */
 const CLIENT_LINK = { ...HEALTHY_LINK, minDelayMs: 0.01, maxDelayMs: 0.01 };

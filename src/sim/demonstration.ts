@@ -21,7 +21,7 @@ export interface DemonstrationOptions extends RandomFaults {
   readonly seed: number;
 }
 
-/** The means by which `injectRandomFaults` runs a cluster, and learns that it must stop. */
+/** The callbacks with which `injectRandomFaults` runs a cluster, and checks whether to stop. */
 interface RunControl {
   /** Runs the cluster as `SimCluster.run` does. */
   readonly advance: (untilMs: number, isDone: () => boolean) => Promise<void>;

@@ -1,5 +1,4 @@
-/** Records a simulation for the playground, and stops it at the moment of the user's next
- *  action. */
+/** Records a simulation for the playground, and stops it when the user's next action is due. */
 
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { RUN_LIMITS, type SentMessage } from "../playground/run.ts";
@@ -132,8 +131,10 @@ export class RecordedRun {
     return { ...state, matchIndexes };
   }
 
-  /** Finds the "send" events of a datagram. A node sends it in the iteration that has those
-   *  events. */
+  /**
+   * Starts to track the recorded messages in a datagram. Their "send" events have the current time,
+   * because a node records and sends a message in the same iteration of its event loop.
+   */
   #handleDeparture(datagram: DatagramInFlight): void {
     const { from, to } = datagram;
     const { nowMs } = this.simulation.cluster;

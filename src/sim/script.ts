@@ -148,7 +148,7 @@ export class Script {
     this.#favored = ids;
   }
 
-  /** Performs any action that the user of the playground can. It does not wait for the effects. */
+  /** Performs one of the playground's actions, and does not wait for its effects. */
   perform(action: UserAction): void {
     this.#maybeStop();
     performAction(this.#recorded, action);
@@ -221,8 +221,10 @@ export class Script {
     return this.#outcomes.get(text) ?? null;
   }
 
-  /** Reads the newest client entry through node `id`. Returns its text, or null if the read
-   *  fails. */
+  /**
+   * Reads the newest client entry through node `id`. Returns its text, or null if the read fails or
+   * the log has no such entry.
+   */
   async read(id: NodeId): Promise<string | null> {
     const { events } = this.#recorded;
     const start = events.length;

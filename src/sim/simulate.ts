@@ -1,6 +1,5 @@
 /**
- * Simulates a run of the playground. The worker of the page and `raft simulate` both call this
- * file.
+ * Simulates a run of the playground. The page's worker and `raft simulate` share this code.
  *
  * A script or random faults steer the cluster until the user's first action. From then on, only the
  * user's actions do. To rewind, the page simulates a different run from the start.

@@ -96,7 +96,7 @@ export class Simulation {
   readonly #contents = new DatagramContents();
   readonly #isolated = new Set<NodeId>();
   #cuts: readonly (readonly [NodeId, NodeId])[] = [];
-  /** The delay in milliseconds that each held datagram has not yet begun. */
+  /** The milliseconds for which a datagram will wait at the end of its link. Infinity drops it. */
   readonly #holds = new WeakMap<DatagramInFlight, number>();
   /** The term of the last heartbeat that the current partitions have blocked, by link. */
   readonly #blockedHeartbeatTerms = new Map<string, number>();
@@ -148,8 +148,7 @@ export class Simulation {
     machine.kill();
   }
 
-  /** Pauses or resumes the process on `machine`. Does nothing if it has none, or is in that
-   *  state. */
+  /** Pauses or resumes the node on `machine`, unless it has crashed or is already in that state. */
   setPaused({ id: node, process }: SimMachine, isPaused: boolean): void {
     if (process === null || process.paused === isPaused) return;
     const type = isPaused ? "down" : "up";
@@ -158,8 +157,10 @@ export class Simulation {
     else process.resume();
   }
 
-  /** Makes the election timer of the node on `machine` expire, or reports that it is not
-   *  running. */
+  /**
+   * Makes the election timer of the node on `machine` expire. If the timer is not running, it emits
+   * the event "ignored timeout" instead.
+   */
   expireElectionTimer({ id, node, process }: SimMachine): void {
     process?.deliver(() => {
       if (node?.expireElectionTimer(process.clock.monotonicMs()) !== true)

@@ -97,8 +97,7 @@ export class StepList {
       // Positions change when old events are dropped, and corrected times when events are added.
       id: `${lane ?? "observer"}/${first.event.timeMs}/${first.ordinal}${prelude ? `/${prelude}` : ""}`,
       timeMs,
-      // A silence lasts until just before the timer expires, so that an action can still prevent
-      // that.
+      // A silence lasts until just before the timer expires, so an action can prevent the timeout.
       moment: isSilence ? { ...this.#moment, timeMs: Math.ceil(timeMs) - 1 } : this.#moment,
       actionCount: this.#actionCount,
       actor,

@@ -39,8 +39,9 @@ export interface Step {
 }
 
 /**
- * The first point of a simulation at which both numbers have been reached. Time alone cannot tell
- * simultaneous events apart, and events alone cannot name a point within a silence.
+ * A point in a simulation: the first at which both the event count and the time have been reached.
+ * Time alone cannot tell simultaneous events apart, and a count alone cannot name a point between
+ * two events.
  */
 export interface Moment {
   /** The number of recorded events. */

@@ -220,7 +220,7 @@ function decode(text: Base64): Buffer {
   return Buffer.from(text, "base64");
 }
 
-/** Checks by encoding again, because the decoder skips invalid characters. */
+/** Checks whether a value is valid base64. Decoding alone would skip invalid characters. */
 function isBase64(value: unknown): value is Base64 {
   return typeof value === "string" && encode(decode(value)) === value;
 }

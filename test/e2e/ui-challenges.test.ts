@@ -1,5 +1,4 @@
-/** Solves every challenge of the playground in Chromium by following its last hint, and fails
- *  one. */
+/** Solves every challenge in Chromium by following its last hint, and fails one. */
 
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -65,8 +65,7 @@ describe("the playground's file", () => {
 describe.skipIf(lacksBrowser("the playground's worker"))("Simulator", () => {
   const browser = new BrowserFixture();
 
-  /** Opens the file with its policy and its worker, but with a bare `simulator` as the only
-   *  script. */
+  /** Opens the file with its policy and its worker. A global `simulator` replaces its script. */
   async function open(edit = (html: string) => html, expectedErrors?: RegExp): Promise<Page> {
     const directory = temporaryDirectory("worker");
     const [file, script] = [join(directory, "page.html"), join(directory, "script.ts")];

@@ -168,8 +168,10 @@ export const simulateCommand: RaftCommand = {
   },
 };
 
-/** Simulates and prints the run that the user has chosen. Prints nothing for the bare
- *  playground. */
+/**
+ * Simulates and prints the run that the user has chosen. If the user has asked only for the
+ * playground, it returns the first lesson and prints nothing.
+ */
 async function printRun(
   args: ArgumentReader,
   choice: Link | ScenarioName | DemonstrationOptions,

@@ -70,7 +70,7 @@ export interface KeyList {
   readonly revision: number;
   /** The number of keys with the prefix. */
   readonly total: number;
-  /** The number of those keys that come before this page. */
+  /** The number of keys with the prefix that come before this page. */
   readonly offset: number;
   readonly rows: readonly (KeyRow | FolderRow)[];
   /** The `from` of the next page, or null if this is the last. */

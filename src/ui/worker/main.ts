@@ -1,5 +1,4 @@
-/** The entry point of the playground's Web Worker. It responds to each `Run` with a
- *  `WorkerReply`. */
+/** Starts the playground's Web Worker, which responds to each `Run` with a `WorkerReply`. */
 
 import "./adapter/globals.ts";
 import { messageOf } from "../../base/text.ts";

@@ -19,8 +19,7 @@ const AIM = { atMost: 2_000 };
 const LESSON_STEPS = 100;
 const LONG_RUN_MS = 300_000;
 
-/** The links to the last step of each run, by name. They take long to prepare, so rounds share
- *  them. */
+/** The links to the last step of each run, by name. Rounds share them, to save time. */
 let links: Readonly<Record<string, string>> | undefined;
 
 /** The scenario that measures the playground. */

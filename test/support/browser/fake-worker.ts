@@ -4,8 +4,7 @@ import type { Outcome } from "../../../src/playground/run.ts";
 import { renderPage } from "../../../src/ui/html.ts";
 import { WORKER_ELEMENT_ID, type WorkerReply } from "../../../src/ui/portable/api.ts";
 
-/** Returns the HTML of a playground whose worker always sends `reply`, or nothing if that is
- *  null. */
+/** Returns a playground whose worker always sends `reply`. With null, it never responds. */
 export function renderWithReply(reply: WorkerReply | null): string {
   const code = reply === null ? "" : `onmessage = () => postMessage(${JSON.stringify(reply)});`;
   return renderPage({ scenario: "election", seed: 1, actions: [] }).replace(

@@ -191,8 +191,7 @@ function Client({ client, layout }: { client: Scene["client"]; layout: NodeLayou
   );
 }
 
-/** Draws a triangle for each message on the receiver's half of its link, the oldest one in
- *  front. */
+/** Draws a triangle for each message in flight. The oldest one is nearest to its receiver. */
 function InFlight({
   messages,
   layout,

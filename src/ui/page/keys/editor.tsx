@@ -25,8 +25,8 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   const isPending = keys.status?.outcome === "pending";
   // While the write is pending, the change that the page sees may be that write itself.
   const conflict = reading === null || isPending ? null : describeConflict(precondition, reading);
-  const defect = findDefect(name, keys.viewport.selected, value);
-  const reason = defect ?? whyUnwritable(keys) ?? conflict;
+  const problem = findDraftProblem(name, keys.viewport.selected, value);
+  const reason = problem ?? whyUnwritable(keys) ?? conflict;
   const save = () => {
     if (reason === null && value !== null) void keys.write(value, precondition);
   };
@@ -63,8 +63,8 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
         onInput={(event) => keys.setDraft({ ...draft, text: event.currentTarget.value })}
       />
       <div class="keys-bar">
-        <p role="status" class={defect === null ? "muted" : "keys-warning"}>
-          {defect ?? "Esc leaves the field."}
+        <p role="status" class={problem === null ? "muted" : "keys-warning"}>
+          {problem ?? "Esc leaves the field."}
         </p>
         <label
           title={toggled === null ? "This value cannot be written without escapes." : undefined}
@@ -85,8 +85,7 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   );
 }
 
-/** Shows the Save button. Its shortcut is not a letter, so that a stray key press writes
- *  nothing. */
+/** Shows the Save button. Its shortcut needs Ctrl, so that a stray key press writes nothing. */
 function SaveButton({ reason, save }: { reason: string | null; save: () => void }): VNode {
   return (
     <button
@@ -102,7 +101,7 @@ function SaveButton({ reason, save }: { reason: string | null; save: () => void 
   );
 }
 
-function findDefect(name: string | null, key: Base64, value: Base64 | null): string | null {
+function findDraftProblem(name: string | null, key: Base64, value: Base64 | null): string | null {
   if (name === "") return "Enter the name of the key.";
   if (key === "" || value === null) return ESCAPE_ADVICE;
   const isTooLarge = atob(value).length > MAX_VALUE_BYTES;

@@ -29,13 +29,13 @@ export interface Viewport extends ClusterIdentity {
   readonly selected: Base64;
 }
 
-/** The contents of a viewport. */
+/** The result of one poll: the keys, values and versions that a viewport shows. */
 export interface Reading {
   readonly viewport: Viewport;
   readonly list: KeyList;
   /** The values of the rows. A large value can be missing or outdated for a few readings. */
   readonly previews: ReadonlyMap<Base64, KeyVersion>;
-  /** The rows with a later revision have changed since the previous reading. */
+  /** The store's revision at the previous reading. A row with a later one has just changed. */
   readonly previousRevision: number;
   /** The current version of the selected key, or null if the key does not exist. */
   readonly current: KeyVersion | null;

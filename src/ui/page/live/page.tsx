@@ -24,8 +24,7 @@ const REBUILD_INTERVAL_FACTOR = 20;
 /** The time for which the page says that it has moved on to a new cluster. */
 const RESTART_NOTICE_MS = 60_000;
 
-/** Shows the live view of the cluster that `raft ui` watches, its keys, or the replay of its
- *  events. */
+/** Shows the cluster that `raft ui` watches: its live view, its keys or its replay. */
 export function LivePage(): VNode {
   const token = useToken();
   const state = useLiveUpdates(token);

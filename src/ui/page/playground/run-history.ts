@@ -20,8 +20,7 @@ const TOO_MANY_ACTIONS = `A run can have at most ${RUN_LIMITS.actions} actions. 
 
 /** The state of the playground. */
 export interface PlaygroundState {
-  /** The current run, which stays visible while the next one is simulated. Null before the
-   *  first. */
+  /** The current run, or null before the first. It stays visible while the next is simulated. */
   readonly shown: ShownRun | null;
   readonly isBusy: boolean;
   /** The reason why the requested run cannot be shown, in sentences for the user. */

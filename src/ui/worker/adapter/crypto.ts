@@ -117,8 +117,7 @@ class Hash {
   }
 }
 
-/** The inputs of one message. Unlike in Node.js, one call of `update` must pass the whole
- *  message. */
+/** The inputs of one AES-GCM message. Unlike in Node.js, `update` must get it in one piece. */
 class GcmMessage {
   readonly #key: Uint8Array;
   readonly #nonce: Uint8Array;
