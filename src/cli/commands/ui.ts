@@ -20,10 +20,10 @@ import { isChildService, prepareService } from "../up/service-command.ts";
 export const uiCommand: RaftCommand = {
   name: "ui",
   notes: [
-    "Serves a web page that shows the nodes, their logs and the health of the cluster, and that steps through recent events, such as an election. The command prints the address of the page, opens it in your browser, and runs until you press Ctrl-C. The nodes need no option and no restart, and they may start later.",
+    "Serves a web page that shows the nodes, their logs and the health of the cluster, and that steps through recent events, such as an election. The page also browses and edits the key-value store. The command prints the address of the page, opens it in your browser, and runs until you press Ctrl-C. The nodes need no option and no restart, and they may start later.",
     "Only this machine can reach the page, unless --proxy-origin names a reverse proxy. Over SSH, the command opens no browser, and prints the `ssh` command that forwards the page to your own machine.",
-    "The address contains a secret token, which changes with every start. A user of this machine who has the address can read the log, append entries, transfer leadership and stop the leader, as far as your key file permits.",
-    "For the parts of the page, its keys and its limits, see `raft help ui`.",
+    "The address contains a secret token, which changes with every start. Anyone who can reach the page and has the address can read the log, append entries, read and change the key-value store, transfer leadership and stop the leader, as far as your key file permits.",
+    "For the parts of the page, its keyboard shortcuts and its limits, see `raft help ui`.",
   ],
   positionals: {
     usage: "",
