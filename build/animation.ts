@@ -2,7 +2,7 @@
  * Records the README's animation of the playground: `npm run animation`.
  *
  * The script operates the page that the executable writes, and adds only a picture of the mouse
- * pointer. It sets the duration of each frame, so the result does not depend on the machine's speed.
+ * pointer. It sets the duration of each frame, so the machine's speed does not matter.
  */
 
 import { execFileSync } from "node:child_process";
@@ -31,10 +31,12 @@ const GIF_FILTER = "split[a][b];[a]palettegen=max_colors=128[p];[b][p]paletteuse
 /** A screenshot has no pointer, so this script draws one. */
 const SHOW_POINTER = `{
   document.body.insertAdjacentHTML("beforeend",
-    '<svg width="30" height="30"><path d="M2 2v22l6-5 4 9 4-2-4-8h8z" stroke="white" stroke-width="2"/></svg>');
+    '<svg width="30" height="30"><path d="M2 2v22l6-5 4 9 4-2-4-8h8z"' +
+    ' stroke="white" stroke-width="2"/></svg>');
   const { style } = document.body.lastChild;
   Object.assign(style, { position: "fixed", zIndex: 9, pointerEvents: "none" });
-  addEventListener("mousemove", ({ x, y }) => Object.assign(style, { left: x + "px", top: y + "px" }));
+  addEventListener("mousemove", ({ x, y }) =>
+    Object.assign(style, { left: x + "px", top: y + "px" }));
 }`;
 
 async function tellStory(recorder: Recorder): Promise<void> {
