@@ -35,8 +35,7 @@ export interface Playback {
  * player stays at the same step, or goes to the next one in time if that step is gone.
  *
  * @param options.key - A value that changes if the steps belong to another run. The player then
- * goes
- *   to `initialPosition` again, and keeps playing if it was playing.
+ *   goes to `initialPosition` again, and keeps playing if it was playing.
  * @param options.isHeld - True while the player must not advance by itself.
  */
 export function usePlayback(
