@@ -65,7 +65,7 @@ export async function simulate(
   const { scenario, seed, actions } = run;
   if (actions.length > RUN_LIMITS.actions)
     throw new InvalidRun(
-      `A run can have at most ${RUN_LIMITS.actions} actions. Go back to an earlier step, or start again.`,
+      `A run can have at most ${RUN_LIMITS.actions} actions. Go back to an earlier step, or start over.`,
     );
   const firstActionAt = actions[0]?.at ?? null;
   const opening =
@@ -138,7 +138,7 @@ async function performActions(
     if (violations.length > 0) return;
     if (recorded.isFull)
       throw new InvalidRun(
-        "The run is too long for another action. Go back to an earlier step, or start again.",
+        "The run is too long for another action. Go back to an earlier step, or start over.",
       );
     if (!recorded.isActionDue)
       throw new InvalidRun(`The run ends before the moment of action ${position + 1}.`);
