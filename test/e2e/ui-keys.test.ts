@@ -5,7 +5,7 @@ import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import {
   BrowserFixture,
-  findAccessibilityViolations,
+  expectPresentable,
   lacksBrowser,
   measureOverflow,
   VIEWPORTS,
@@ -27,16 +27,6 @@ const button = (page: Page, name: string, disabled = false) =>
 const row = (page: Page, text: string) => page.locator(".keys-row", { hasText: text }).first();
 const draftOf = (page: Page) => page.getByLabel("Your draft");
 const waitForKey = (page: Page, text: string | RegExp) => waitForRegion(page, "Selected key", text);
-
-/** Checks that the page fits into its window, and that axe finds no violation in either theme. */
-async function expectPresentable(page: Page): Promise<void> {
-  expect(await measureOverflow(page)).toEqual({ right: 0, down: 0 });
-  for (const colorScheme of ["dark", "light"] as const) {
-    await page.emulateMedia({ colorScheme });
-    await page.locator(`html[data-theme="${colorScheme}"]`).waitFor();
-    expect(await findAccessibilityViolations(page)).toEqual([]);
-  }
-}
 
 describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
   const browser = new BrowserFixture();

@@ -9,7 +9,7 @@ import { version } from "../../package.json";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
 import {
   BrowserFixture,
-  findAccessibilityViolations,
+  expectPresentable,
   lacksBrowser,
   measureOverflow,
   VIEWPORTS,
@@ -29,15 +29,6 @@ async function actionsOf(page: Page): Promise<string[]> {
     .split("/")
     .slice(4)
     .map((action) => action.replace(/^\d+\.\d+\./, ""));
-}
-
-/** Checks that the page fits the window, and that axe finds no violation in either theme. */
-async function expectPresentable(page: Page): Promise<void> {
-  for (const theme of ["dark", "light"]) {
-    await page.evaluate(`document.documentElement.dataset.theme = "${theme}"`);
-    expect(await findAccessibilityViolations(page)).toEqual([]);
-  }
-  expect(await measureOverflow(page)).toEqual({ right: 0, down: 0 });
 }
 
 describe.skipIf(lacksBrowser("the playground"))("the playground", () => {

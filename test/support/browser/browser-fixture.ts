@@ -86,6 +86,16 @@ export class BrowserFixture {
   }
 }
 
+/** Checks that the page fits into its window, and that axe finds no violation in either theme. */
+export async function expectPresentable(page: Page): Promise<void> {
+  expect(await measureOverflow(page)).toEqual({ right: 0, down: 0 });
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.locator(`html[data-theme="${colorScheme}"]`).waitFor();
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+  }
+}
+
 /** Returns the violations of WCAG 2.2 AA that axe finds in the page, one line per element. */
 export async function findAccessibilityViolations(page: Page): Promise<string[]> {
   // Unlike a script element, an evaluation is exempt from the Content-Security-Policy.
