@@ -63,6 +63,38 @@ describe("Raft leader election (§5.2)", () => {
   });
 });
 
+describe("Core.expireElectionTimer", () => {
+  it("starts a pre-vote before the timeout, and leaves the term unchanged", () => {
+    const node = new CoreFixture({ term: 4 });
+    node.step(2, heartbeat(4, 0));
+    expect(node.core.expireElectionTimer(node.nowMs)).toBe(true);
+    expect(node.drain()).toMatchObject([{ type: "preVote" }, { type: "preVote" }]);
+    expect([node.core.role, node.core.term, node.core.leader]).toEqual(["pre-candidate", 4, null]);
+  });
+
+  it("does nothing on a leader, a learner or a node that abstains", () => {
+    const abstainer = new CoreFixture();
+    abstainer.core.setAbstaining(true);
+    const learner = new CoreFixture({ voters: [2, 3], learners: [1] });
+    for (const node of [new CoreFixture().becomeLeader(), learner, abstainer]) {
+      const { role } = node.core;
+      expect(node.core.expireElectionTimer(node.nowMs)).toBe(false);
+      expect([node.core.role, node.drain()]).toEqual([role, []]);
+    }
+  });
+
+  it("does nothing until the node's vote is on disk", () => {
+    const node = new CoreFixture();
+    node.autoSync = false;
+    node.advance(TIMINGS.electionMaxMs);
+    node.grantLast(2, "preVote");
+    expect(node.core.expireElectionTimer(node.nowMs)).toBe(false);
+    expect(node.core.role).toBe("candidate");
+    node.finishHardStateWrite();
+    expect(node.core.expireElectionTimer(node.nowMs)).toBe(true);
+  });
+});
+
 describe("Raft election restriction (§5.4.1)", () => {
   it.each([
     [
