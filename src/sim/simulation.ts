@@ -103,6 +103,10 @@ export class Simulation {
   /** The text of each acknowledged entry, by log index. */
   readonly #acknowledged = new Map<LogIndex, string>();
   #unknownCount = 0;
+  /** The highest commit index that any node has had. */
+  #commitIndex: LogIndex = 0;
+  /** The highest index that a client has seen in an acknowledgment or a read. */
+  #seenIndex: LogIndex = 0;
 
   /** Creates the machines of a cluster, but does not start them. */
   constructor(
@@ -123,6 +127,7 @@ export class Simulation {
         },
         onStep: ({ id, node }) => {
           if (node?.replica) this.#checker.check(id, node.replica);
+          this.#commitIndex = Math.max(this.#commitIndex, node?.replica?.core.commitIndex ?? 0);
           details.onChecked?.(this.#checker.checks);
         },
         onDatagramFault: (fault, link, datagram) => this.#handleFault(fault, link, datagram),
@@ -233,6 +238,7 @@ export class Simulation {
     try {
       const { index, term, persistedOn, tookMs } = await client.send(payload);
       this.#acknowledged.set(index, payload);
+      this.#checkSeenIndex(index);
       const result = { term, persistedOn, tookMs };
       this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index, result, ...route });
       return index;
@@ -256,7 +262,7 @@ export class Simulation {
 
   /**
    * Reads the newest client entry from node `via`, with a linearizable read (§8). Reports the
-   * request and its outcome.
+   * request and its outcome. A stale result is a violation.
    */
   async read(client: RaftClient, via: NodeId): Promise<void> {
     const { cluster } = this;
@@ -264,8 +270,17 @@ export class Simulation {
     let text: string | null = null;
     let hasFailed = false;
     try {
-      for await (const { bytes } of client.log({ last: 1, node: via }))
-        text = new TextDecoder().decode(bytes).trimEnd();
+      const minIndex = this.#seenIndex;
+      let index = 0;
+      for await (const entry of client.log({ last: 1, node: via })) {
+        index = entry.index;
+        text = new TextDecoder().decode(entry.bytes).trimEnd();
+      }
+      this.#checkSeenIndex(index);
+      if (index < minIndex)
+        this.violations.push(
+          `a read from node ${via} missed the entry at index ${minIndex}, which a client had already seen`,
+        );
     } catch (failure) {
       if (!(failure instanceof RaftError)) throw failure;
       hasFailed = true;
@@ -292,15 +307,14 @@ export class Simulation {
   }
 
   /**
-   * Ends the run. If the logs have converged, first checks that they contain every acknowledged
-   * entry.
+   * Ends the run. First checks the acknowledged entries against the committed log.
    *
    * @param finished - False if the run was interrupted.
    */
   finish(finished: boolean): SimulationResult {
     const { cluster } = this;
     const lastIndex = this.convergedIndex();
-    if (lastIndex !== null && finished) this.violations.push(...this.#findLostEntries());
+    if (finished) this.violations.push(...this.#findLostEntries());
     const datagrams = (fault: NetworkFault): number => cluster.minorFaults.get(fault) ?? 0;
     const result: SimulationResult = {
       violations: this.violations,
@@ -392,14 +406,26 @@ export class Simulation {
     }
   }
 
+  /** Notes that a client has seen the entry at `index`, and checks that the index is committed. */
+  #checkSeenIndex(index: LogIndex): void {
+    this.#seenIndex = Math.max(this.#seenIndex, index);
+    if (index > this.#commitIndex)
+      this.violations.push(`a client saw an entry at index ${index} before that index was committed`);
+  }
+
   /**
-   * Describes each acknowledged entry that is not at its index in the log. Reads only the first
-   * node's log, so all logs must have converged.
+   * Describes each acknowledged entry that is not at its index in the longest committed log of a
+   * running node. Unless the logs have converged, a crashed node may have further entries.
    */
   #findLostEntries(): readonly string[] {
-    const log = [...this.cluster.machines.values()][0]?.node?.replica?.log;
+    const [replica] = [...this.cluster.machines.values()]
+      .flatMap(({ node }) => node?.replica ?? [])
+      .sort((a, b) => b.core.commitIndex - a.core.commitIndex);
+    if (replica === undefined) return [];
+    const maxIndex = this.convergedIndex() === null ? replica.core.commitIndex : Infinity;
     return [...this.#acknowledged].flatMap(([index, text]) => {
-      const read = log?.read(index, 0) ?? null;
+      if (index > maxIndex) return [];
+      const read = replica.log.read(index, 0);
       const payload = read && payloadsOf(read.bytes, 0)?.[index - read.firstIndex];
       const stored = payload ? new TextDecoder().decode(payload) : null;
       if (stored === text) return [];
