@@ -410,7 +410,9 @@ export class Simulation {
   #checkSeenIndex(index: LogIndex): void {
     this.#seenIndex = Math.max(this.#seenIndex, index);
     if (index > this.#commitIndex)
-      this.violations.push(`a client saw an entry at index ${index} before that index was committed`);
+      this.violations.push(
+        `a client saw an entry at index ${index} before that index was committed`,
+      );
   }
 
   /**
@@ -427,7 +429,7 @@ export class Simulation {
       if (index > maxIndex) return [];
       const read = replica.log.read(index, 0);
       const payload = read && payloadsOf(read.bytes, 0)?.[index - read.firstIndex];
-      const stored = payload ? new TextDecoder().decode(payload) : null;
+      const stored = payload ? new TextDecoder("utf-8", { ignoreBOM: true }).decode(payload) : null;
       if (stored === text) return [];
       const found = stored === null ? "no client entry" : `"${stored}"`;
       return [

@@ -37,11 +37,18 @@ describe("a run whose logs never converge", () => {
     ]);
   });
 
+  it("accepts an entry that begins with a byte order mark", async () => {
+    const player = await (await withLaggingNode()).act({ type: "send", node: 1, text: "\ufeffa" });
+    expect(player.outcome.result).toMatchObject({ acknowledged: 2, violations: [] });
+  });
+
   it.each([
     [3, "a client saw an entry at index 3 before that index was committed"],
     [1, '"ant" was acknowledged at index 1, but the log has'],
   ])("reports an acknowledgment with the wrong index %i", async (index, violation) => {
     acknowledgeAt(index);
-    expect((await withLaggingNode()).outcome.violations).toEqual([expect.stringContaining(violation)]);
+    expect((await withLaggingNode()).outcome.violations).toEqual([
+      expect.stringContaining(violation),
+    ]);
   });
 });
