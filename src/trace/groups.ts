@@ -207,12 +207,14 @@ function completes(
 }
 
 /**
- * Checks whether a send repeats an acknowledgment or a request for a vote. A group must not take
- * the repeat, because an action of the user at its step would then come later than the step shows.
+ * Checks whether a send repeats entries, an acknowledgment or a request for a vote. A group must
+ * not take the repeat, because an action at its step would then come later than the step shows.
  */
 function isRepeatOf(first: NodeTraceEvent, { to, message }: Send): boolean {
   if (first.type !== "send" || first.to !== to) return false;
   const earlier = first.message;
+  if (earlier.type === "append" && message.type === "append")
+    return earlier.prevLogIndex === message.prevLogIndex && earlier.lastIndex === message.lastIndex;
   if (earlier.type === "appendReply" && message.type === "appendReply")
     return earlier.result === message.result && earlier.matchIndex === message.matchIndex;
   return earlier.type === message.type && (message.type === "preVote" || message.type === "vote");

@@ -11,6 +11,14 @@ describe("the moment of a step", () => {
     expect(player.step.scene.nodes[0]!.state!.commitIndex).toBe(1);
   });
 
+  it("comes before a leader sends an unacknowledged entry again", async () => {
+    const player = await Player.open("sandbox-3");
+    await player.act({ type: "isolate", node: 1 }, { type: "send", node: 1, text: "ant" });
+    const { moment, timeMs, scene } = player.goTo(/Leader 1 appends/).step;
+    expect(moment.timeMs - timeMs).toBeLessThan(1);
+    expect(scene.arrows).toHaveLength(2);
+  });
+
   it("comes before a node repeats its request for a pre-vote", async () => {
     const player = await Player.open("sandbox-3");
     await player.act({ type: "isolate", node: 2 });
