@@ -64,6 +64,8 @@ const ATTEMPTS: readonly Attempts[] = [
       ["crash 5; send 1", "open", "can spare more"],
       ["crash 5; crash 4; crash 3; send 1", "open", "Too many nodes are out"],
       ["send 1; wait; crash 5; crash 4", "open", "Can leader 1 still commit"],
+      // The acknowledgments of the crashed nodes are already on their way.
+      ["send 1; until Nodes 2 to 5 append; crash 5; crash 4; crash 3", "open", "Too many nodes"],
       // The no-op of a new leader is not an entry of the user.
       ["crash 1; crash 5", "open", "Can leader 2 still commit"],
     ],

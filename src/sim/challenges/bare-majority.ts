@@ -4,7 +4,7 @@ import { termAt } from "../../trace/node-state.ts";
 import type { Replay } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { type Judge, open, solved } from "./challenge.ts";
-import { nodesOf, reachableFrom } from "./scene.ts";
+import { holdersOf, nodesOf, reachableFrom } from "./scene.ts";
 import { electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 const NODES = 5;
@@ -44,7 +44,9 @@ function createJudge(labelOf: Replay["labelOf"]): Judge {
       while (commitIndex < node.commitIndex) {
         commitIndex += 1;
         const entry = labelOf(commitIndex, termAt(node, commitIndex) ?? 0);
-        if (entry?.kind === "entry" && reachableFrom(scene, node).length <= MAJORITY)
+        // A node that stores the entry and then crashes has still taken part.
+        if (entry?.kind !== "entry" || holdersOf(scene, entry).length > MAJORITY) continue;
+        if (reachableFrom(scene, node).length <= MAJORITY)
           return solved(
             "Three of five nodes are enough, because they are a majority. Any two majorities share a node, so every later election includes a node that has your entry. Two nodes could not guarantee that (§5.4).",
           );
