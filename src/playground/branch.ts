@@ -42,10 +42,11 @@ export function messagesInFlight(
 
 /**
  * Returns the message that an arrow of `step` shows. Returns null if the user can neither drop nor
- * delay it, because it is lost anyway, or because its sender has not recorded it.
+ * delay it, because it is lost anyway, because its sender has not recorded it, or because undoing
+ * its arrival would also undo an action. The last happens if it has waited at a paused node.
  */
 export function sentMessageOf(
-  { messages }: Outcome,
+  { messages, recording }: Outcome,
   { moment }: Pick<Step, "moment">,
   arrow: Arrow,
 ): SentMessage | null {
@@ -55,7 +56,10 @@ export function sentMessageOf(
     from === arrow.from &&
     to === arrow.to &&
     isSameMessage(message, arrow.message);
-  return messages.findLast(isShown) ?? null;
+  const sent = messages.findLast(isShown);
+  if (sent === undefined) return null;
+  const undone = recording.events.slice(sent.inFlightUntil?.events ?? Infinity, moment.events);
+  return undone.some(({ type }) => type === "action") ? null : sent;
 }
 
 /** Returns a sentence that says why `action` makes no sense in `scene`, or null if it does. */

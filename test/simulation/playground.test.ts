@@ -1,7 +1,7 @@
 /** Tests the actions of the playground and its branches, by the steps that the page would show. */
 
 import { describe, expect, it } from "vitest";
-import { messagesInFlight } from "../../src/playground/branch.ts";
+import { messagesInFlight, sentMessageOf } from "../../src/playground/branch.ts";
 import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
 import { parseLink } from "../../src/playground/link.ts";
 import {
@@ -81,6 +81,13 @@ describe("an action", () => {
     const player = (await withEntryInFlight()).goTo(/Nodes 2 and 3 append/);
     await player.act({ type: "drop", message: player.message(1, 2) }, { type: "crash", node: 1 });
     expect(receiptMs(player, 2)).toBeUndefined();
+  });
+
+  it("cannot drop a message that has waited at a paused node since before another action", async () => {
+    const player = await (await withEntryInFlight()).act({ type: "pause", node: 2 });
+    await player.goToEnd().act({ type: "resume", node: 2 });
+    const { outcome, step } = player.goTo(/Node 2 appends/);
+    expect(sentMessageOf(outcome, step, step.scene.arrows[0]!)).toBeNull();
   });
 
   it("delays a message by the chosen time, even into a later term", async () => {

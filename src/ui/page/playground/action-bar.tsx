@@ -129,7 +129,7 @@ function MessageActions(props: ActionBarProps & { subject: { kind: "message" } }
       <ActionButton {...props} action={linkAction(step.scene, envelope.from, envelope.to)} />
       {sent && phase === "received" && <p>Drop and Delay undo its arrival.</p>}
       {!sent && phase !== "dropped" && (
-        <p>This message is a repeat. To stop such messages, cut the link.</p>
+        <p>A repeated or queued message cannot be dropped or delayed.</p>
       )}
     </>
   );
