@@ -219,9 +219,28 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await teacher.user.press("Open");
     await teacher.page.reload();
     expect(await sentenceOf(teacher.page)).toBe(sentence);
-    await teacher.user.press("Undo");
+    // The second click must not cancel the first.
+    await teacher.page.getByRole("button", { name: "Undo" }).evaluate((button) => {
+      button.click();
+      button.click();
+    });
+    await teacher.user.waitUntilReady();
     await waitForRole(teacher.page, 1, "leader");
     expect(await actionsOf(teacher.page)).toHaveLength(1);
+  });
+
+  it("does not cancel an Undo with a second Undo while the earlier run is simulated", async () => {
+    const { page, user } = await open("sandbox-3");
+    await user.actOnNode(3, "Crash");
+    // The reload empties the cache of runs.
+    await page.reload();
+    await user.waitUntilReady();
+    const undo = await page.getByRole("button", { name: "Undo" }).elementHandle();
+    await undo.evaluate((button) =>
+      button.ownerDocument.defaultView.addEventListener("popstate", () => button.click()),
+    );
+    await user.press("Undo");
+    expect(await actionsOf(page)).toEqual([]);
   });
 
   it("explains a link that it cannot show, and offers a way out", async () => {

@@ -106,8 +106,9 @@ export class RunHistory {
   /** Returns to the run before the last change. In the run of a link, it removes the last
    *  action. */
   undo(): void {
-    if (this.#pending !== null) return this.cancel();
-    if (!this.canUndo || !this.#ownsAddress) return;
+    if (this.#pending?.origin === "change") return this.cancel();
+    // Any other pending run may come from an earlier Undo, which this one must not cancel.
+    if (this.#pending !== null || !this.canUndo || !this.#ownsAddress) return;
     if (history.state === REPLACES_RUN) {
       // The browser goes back a moment later. A second Undo until then could leave the page.
       this.#writeAddress();
