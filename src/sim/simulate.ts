@@ -27,10 +27,14 @@ import type { SimulationResult } from "./simulation.ts";
 
 /**
  * The time without a change, in addition to the longest election timeout, after which a cluster
- * counts as idle. A restarted node abstains for a second, and a lost connection takes as long to
- * come back.
+ * counts as idle. A node that was down or alone abstains for a second.
  */
 const IDLE_MARGIN_MS = 1_200;
+/**
+ * The time by which an action extends that margin. A lost connection takes up to a second to come
+ * back before the abstention begins, and a node needs two seconds to notice that it is alone.
+ */
+const ACTION_MARGIN_MS = 1_000;
 /** The longest time for which a cluster runs after an action if it never becomes idle. */
 const MAX_UNATTENDED_MS = 20_000;
 
@@ -158,7 +162,7 @@ async function runUntilIdle(recorded: RecordedRun): Promise<void> {
   const { cluster } = simulation;
   const startMs = cluster.nowMs;
   const idleAtMs = (): number =>
-    Math.max(startMs, recorded.lastChangeMs, simulation.heldUntilMs) +
+    Math.max(startMs + ACTION_MARGIN_MS, recorded.lastChangeMs, simulation.heldUntilMs) +
     longestElectionTimeoutMs(recorded) +
     IDLE_MARGIN_MS;
   const endMs = (): number => Math.min(idleAtMs(), startMs + MAX_UNATTENDED_MS);

@@ -49,3 +49,11 @@ describe("the sentence of an action", () => {
     expect(player.step.sentence).toMatch(/cannot time out now.*while it is alone/);
   });
 });
+
+describe("the step at which nothing more changes", () => {
+  it("comes after a node has noticed that it is alone", async () => {
+    const player = await Player.open("sandbox-3");
+    await player.act({ type: "isolate", node: 3 });
+    expect(player.future).toMatch(/Node 3 stops campaigning.*Nothing more changes/s);
+  });
+});
