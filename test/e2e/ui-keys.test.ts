@@ -102,7 +102,10 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     await waitForKey(page, new RegExp(`Expires in \\d+ min \\d+ s unless lease ${lease}`));
     const countdown = () => region(page, "Keys").locator(".keys-lease").innerText();
     const initial = await countdown();
-    await button(page, "Edit").click();
+    // The second click lands on Save, and must neither write nor take the focus.
+    await button(page, "Edit").dblclick();
+    await page.keyboard.type("!");
+    expect(await draftOf(page).inputValue()).toBe("blue!");
     await draftOf(page).fill("mine");
     const box = await draftOf(page).boundingBox();
 

@@ -104,6 +104,20 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await page.locator(".position").textContent()).toContain("0.000 s");
   });
 
+  it("ignores the second click of a double click only if the button has changed", async () => {
+    const { page, user } = await open("sandbox-3");
+    await user.actOnNode(1, "Crash");
+    await page.mouse.down({ clickCount: 2 });
+    await page.mouse.up({ clickCount: 2 });
+    await user.waitUntilReady();
+    expect(await actionsOf(page)).toEqual(["crash.1"]);
+    const position = await positionOf(page);
+    await page.getByRole("button", { name: "Next step" }).dblclick();
+    expect(await positionOf(page)).toBe(position + 2);
+    await page.locator(".speed").dblclick();
+    expect(await page.locator(".speed").textContent()).toBe("4×");
+  });
+
   it("plays with Space after a click on an action, until a verdict or a fresh start", async () => {
     const { page, user } = await open("two-leaders");
     await page.clock.install();

@@ -4,6 +4,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import { Icon, ShortcutButton } from "./controls.tsx";
+import { ignoreStrayClicks } from "./double-click.ts";
 import { Help } from "./help.tsx";
 import { useMediaQuery, useStoredSetting } from "./settings.ts";
 import { handleKeyDown, useShortcuts } from "./shortcuts.ts";
@@ -39,6 +40,7 @@ export function App({ title, views, status, instructions, children }: AppProps):
     document.addEventListener("keydown", listener);
     return () => document.removeEventListener("keydown", listener);
   }, [allowsCharacters]);
+  useLayoutEffect(ignoreStrayClicks, []);
 
   const theme = { keys: ["d"], label: "Dark or light theme", run: useThemeSwitch() };
   const fullScreen = { keys: ["f"], label: "Full screen", run: toggleFullScreen };
