@@ -108,6 +108,9 @@ function formatTxn({ compare, success, failure }: TxnRequest): string {
   if (compare.length === 0 && success.length === 1) return formatOperations(success);
   if (compare.length === 0) return `transaction: ${formatOperations(success)}`;
   const conditions = compare.map(formatCondition).join(" and ");
+  // A narrow cell of the page shows only the first words, so a single operation comes first.
+  if (success.length === 1 && failure.length === 0)
+    return `${formatOperations(success)} if ${conditions}`;
   const otherwise = failure.length === 0 ? "" : ` else ${formatOperations(failure)}`;
   return `if ${conditions} then ${formatOperations(success)}${otherwise}`;
 }

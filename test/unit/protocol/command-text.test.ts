@@ -57,6 +57,10 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
   ["delete keys from a", remove("a", "\0")],
   ["delete all keys", remove("\0", "\0")],
   [
+    "put a = 1 if revision(a) = 4",
+    txn({ compare: [where({ target: 2, modRevision: 4 })], success: [PUT] }),
+  ],
+  [
     "if revision(a) = 4 then put a = 1 else get a",
     txn({ compare: [where({ target: 2, modRevision: 4 })], success: [PUT], failure: [GET] }),
   ],
