@@ -211,7 +211,11 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRegion(page, "Actions", "Every node is running");
     for (const id of ["1", "2"]) await fixture.mustRun(["stop", id, "--kill"]);
     await waitForVerdict(page, "No leader");
-    await waitForRegion(page, "Problems and remedies", /^Nodes 1 and 2 are not running.*Restart/);
+    await waitForRegion(
+      page,
+      "Problems and remedies",
+      /^Nodes 1 and 2 are not running.*Restart a node” in the Live view/,
+    );
     expect(await page.locator("main").innerText()).not.toMatch(/--local|partitioned/);
     await fixture.mustRun(["stop", "3", "--kill"]);
     await waitForVerdict(page, "Stopped");

@@ -17,7 +17,7 @@ export function withRestartAdvice(
   if (stopped.length === 0) return { ...health, problems };
   const advice = [
     `${capitalize(formatNodes(stopped))} ${stopped.length === 1 ? "is" : "are"} not running.`,
-    "Press “Restart a node”. A node continues with the data on its disk.",
+    "Press “Restart a node” in the Live view. Each node keeps its data.",
   ].map((text) => ({ text, isCommand: false }));
   if (health.level === "unreachable") {
     const summary =
