@@ -12,6 +12,8 @@ const MAX_DETAILS = 2;
 const TEXT_SCALES = [1, 0.93, 0.86, 0.8, 0.74, 0.68];
 /** Splits a sentence before a reference at its end, such as "(§5.2)" or "(thesis §9.6)". */
 const BEFORE_REFERENCE = / (?=\([^()]*§[^()]*\)\.?$)/;
+/** Splits a sentence around the terms that must not be broken at their hyphen. */
+const AROUND_TERMS = /\b(no-op|pre-vote)/;
 
 /** Shows the sentence of a step and its messages. Screen readers announce it while paused. */
 export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean }): VNode {
@@ -22,7 +24,15 @@ export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean 
     <section class="narration" aria-label="Current step">
       <p class="sentence" ref={box} aria-live={isPlaying ? "off" : "polite"} aria-atomic="true">
         <span>
-          {sentence}
+          {sentence!.split(AROUND_TERMS).map((part, at) =>
+            at % 2 === 0 ? (
+              part
+            ) : (
+              <span key={at} class="unbroken">
+                {part}
+              </span>
+            ),
+          )}
           {reference && <span class="reference">&nbsp;{reference}</span>}
         </span>
       </p>
