@@ -429,7 +429,7 @@ function formatVerdict(
   return [
     ...(result.finished ? [] : ["The run was interrupted."]),
     lastIndex === null
-      ? "The nodes did not have the same committed log when the run ended."
+      ? "At least one node was down or had not caught up when the run ended."
       : `All nodes have the same log, committed up to index ${lastIndex}.`,
     ...violations.map((violation) => `VIOLATION: ${violation}`),
     ...failures.map((situation) => `FAILED: the scenario expected that ${situation}`),

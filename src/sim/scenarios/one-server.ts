@@ -15,14 +15,14 @@ export const oneServer: Scenario = {
     script.note(
       "A server and a client",
       "This server, node 1, stores a value for another program, the client.",
-      `The node that accepts changes is called the leader. It appends each change to a list, its log, as a numbered entry. Entry 1 is the node's own. Next, the client stores "x = 5".`,
+      `The node that accepts changes is called the leader. It appends each change to a list, its log, as a numbered entry. Entry 1, "format", is internal. Next, the client stores "x = 5".`,
     );
     await script.send(1, "x = 5");
 
     script.note(
       "Storing the value",
       "The node confirms an entry only when it is safe. Such an entry is called committed.",
-      "A single node can only sync the entry, which means to write it to disk. The newest committed entry is the stored value. Numbers such as §5.3 refer to the Raft paper, which you do not need here.",
+      "To keep the entry safe, the node syncs it, which means to write it to disk. The newest committed entry is the stored value. Numbers such as §5.3 refer to the Raft paper, which you do not need here.",
     );
     script.check('"x = 5" is acknowledged', (await script.outcome("x = 5")) === 2);
     script.check('the client reads "x = 5"', (await script.read(1)) === "x = 5");
