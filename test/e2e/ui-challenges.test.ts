@@ -25,6 +25,9 @@ async function expectVerdictAt(
   expect(await user.verdict()).toBe("open");
   await user.page.keyboard.press("ArrowRight");
   expect(await user.verdict()).toBe(status);
+  const counter = await user.page.getByText(/^Step \d+ of/).textContent();
+  const number = /\d+/.exec(counter!)![0];
+  expect(await region(user.page, "Challenge").textContent()).toContain(`at step ${number}:`);
 }
 
 describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {

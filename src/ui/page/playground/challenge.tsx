@@ -7,19 +7,29 @@ import { useFittedText } from "../replay/narration.tsx";
 import { ShortcutButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 
-const HEADINGS = { open: "So far", solved: "Solved", failed: "Not solved" };
-
 interface ChallengePanelProps {
   readonly challenge: ChallengeState;
   /** The verdict at the current step, if there is one yet. */
   readonly verdict: Verdict | undefined;
+  /** The number of the step whose picture the verdict describes. */
+  readonly verdictStep: number;
   readonly onRetry: () => void;
 }
 
 /** Shows the goal or one hint at a time, and below it how far the user has come. */
-export function ChallengePanel({ challenge, verdict, onRetry }: ChallengePanelProps): VNode {
+export function ChallengePanel({
+  challenge,
+  verdict,
+  verdictStep,
+  onRetry,
+}: ChallengePanelProps): VNode {
   const { goal, hints } = challenge;
   const status = verdict?.status ?? "open";
+  const heading = {
+    open: "So far",
+    solved: `Solved at step ${verdictStep}`,
+    failed: `Not solved at step ${verdictStep}`,
+  }[status];
   // Page 0 is the goal, and the hints follow.
   const [page, setPage] = useState(0);
   const nextPage = (page + 1) % (hints.length + 1);
@@ -41,7 +51,7 @@ export function ChallengePanel({ challenge, verdict, onRetry }: ChallengePanelPr
         )}
         {verdict && (
           <p class="challenge-verdict">
-            <b>{HEADINGS[status]}:</b> {verdict.text}
+            <b>{heading}:</b> {verdict.text}
           </p>
         )}
       </div>

@@ -80,6 +80,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
         <ChallengePanel
           challenge={outcome.challenge}
           verdict={verdict}
+          verdictStep={replay.steps.findIndex(({ id }) => id === verdict?.stepId)}
           onRetry={() => runs.startOver()}
         />
       )}
