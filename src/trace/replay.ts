@@ -31,7 +31,8 @@ export function buildReplay(recording: Recording): Replay {
   return { steps, periods: findPeriods(steps), labelOf };
 }
 
-function indexLabels({ labels, events }: Recording): Replay["labelOf"] {
+/** Returns a function that finds the label of an entry anywhere in a recording. */
+export function indexLabels({ labels, events }: Recording): Replay["labelOf"] {
   const byTerm = new Map<Term, Map<number, EntryLabel>>();
   const add = (label: EntryLabel): void => {
     byTerm.set(label.term, (byTerm.get(label.term) ?? new Map()).set(label.index, label));

@@ -60,6 +60,10 @@ describe("raft simulate --scenario", () => {
     expect(status).toBe(1);
   });
 
+  it("names the no-op of a leader that has only just been elected", async () => {
+    expect(await simulate("--scenario election")).toMatch(/^ +3 +2 no-op$/m);
+  });
+
   it("fits the seven logs of Figure 7 in 100 columns", async () => {
     const output = await simulate("--scenario figure-7");
     expect(output).toMatch(/^ +11 +6 ram +7 no-op +3 fox$/m);

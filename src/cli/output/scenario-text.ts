@@ -3,9 +3,10 @@
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { ChallengeState } from "../../playground/run.ts";
 import { formatEntryText } from "../../trace/entry-text.ts";
-import type { DownCause, EntryLabel, NodeState, Recording } from "../../trace/events.ts";
+import type { DownCause, NodeState, Recording } from "../../trace/events.ts";
 import { isOldLeader, latestLeaderTerm, termAt } from "../../trace/node-state.ts";
-import { buildReplay } from "../../trace/replay.ts";
+import { buildReplay, indexLabels } from "../../trace/replay.ts";
+import type { Replay } from "../../trace/steps.ts";
 import { SimulationLines } from "./simulation-lines.ts";
 import { MAX_TABLE_WIDTH } from "./table.ts";
 
@@ -33,12 +34,12 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
   ];
   const formatter = new SimulationLines(true);
   const nodes = new Map<NodeId, NodeColumn>();
-  const labels = [...recording.labels];
+  const labelOf = indexLabels(recording);
   const traceLines: string[] = [];
   let previousTable = "";
   const endPhase = (): void => {
     if (traceLines.length > 0) blocks.push(traceLines.splice(0).join("\n"));
-    const table = formatLogs(nodes, labels);
+    const table = formatLogs(nodes, labelOf);
     if (table !== previousTable) blocks.push(table);
     previousTable = table;
   };
@@ -52,7 +53,6 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
       if (node !== undefined) nodes.set(event.node, { ...node, down: event.cause });
     } else if ("state" in event) {
       nodes.set(event.node, { state: event.state, down: null });
-      labels.push(...event.entries);
     }
   }
   endPhase();
@@ -67,7 +67,7 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
  */
 export function formatSteps(recording: Recording, isTrace: boolean): string {
   const { title, events } = recording;
-  const { steps } = buildReplay(recording);
+  const { steps, labelOf } = buildReplay(recording);
   const actions = events.filter((event) => event.type === "action");
   const lines = steps.flatMap(({ landmark, actionCount, timeMs, sentence, details }, position) => {
     const seconds = ((timeMs - steps[0]!.timeMs) / 1_000).toFixed(3);
@@ -83,14 +83,10 @@ export function formatSteps(recording: Recording, isTrace: boolean): string {
   const nodes = new Map<NodeId, NodeColumn>();
   for (const { id, state, down } of steps.at(-1)?.scene.nodes ?? [])
     if (state !== null) nodes.set(id, { state, down });
-  const labels = [
-    ...recording.labels,
-    ...events.flatMap((event) => ("entries" in event ? event.entries : [])),
-  ];
   return [
     title,
     ["step  seconds", ...lines].join("\n"),
-    formatLogs(nodes, labels),
+    formatLogs(nodes, labelOf),
     wrap(LEGEND),
   ].join("\n\n");
 }
@@ -107,7 +103,7 @@ export function formatChallenge({ goal, verdicts }: ChallengeState): string {
 }
 
 /** Formats the logs as a table with one column per node and one row per index. */
-function formatLogs(nodes: ReadonlyMap<NodeId, NodeColumn>, labels: readonly EntryLabel[]): string {
+function formatLogs(nodes: ReadonlyMap<NodeId, NodeColumn>, labelOf: Replay["labelOf"]): string {
   const columns = [...nodes].toSorted(([a], [b]) => a - b);
   const states = columns.map(([, { state }]) => state);
   const leaderTerm = latestLeaderTerm(states);
@@ -122,7 +118,7 @@ function formatLogs(nodes: ReadonlyMap<NodeId, NodeColumn>, labels: readonly Ent
   ];
   const lastIndex = Math.max(...states.map((state) => state.lastIndex));
   for (let index = 1; index <= lastIndex; index++)
-    rows.push([String(index), ...states.map((state) => formatCell(state, index, labels))]);
+    rows.push([String(index), ...states.map((state) => formatCell(state, index, labelOf))]);
   return rows
     .map(([first = "", ...cells]) => {
       const padded = cells.map((cell) => cell.padEnd(COLUMN_WIDTH));
@@ -131,11 +127,10 @@ function formatLogs(nodes: ReadonlyMap<NodeId, NodeColumn>, labels: readonly Ent
     .join("\n");
 }
 
-function formatCell(state: NodeState, index: LogIndex, labels: readonly EntryLabel[]): string {
+function formatCell(state: NodeState, index: LogIndex, labelOf: Replay["labelOf"]): string {
   const term = termAt(state, index);
   if (term === undefined) return "";
-  const { kind = "", text = "" } =
-    labels.find((label) => label.index === index && label.term === term) ?? {};
+  const { kind = "", text = "" } = labelOf(index, term) ?? {};
   const name = kind === "entry" ? text : kind.replace("noop", "no-op");
   const cell = formatEntryText(`${term} ${name}`, COLUMN_WIDTH - "[] ".length);
   return index <= state.commitIndex ? `[${cell}]` : ` ${cell}`;
