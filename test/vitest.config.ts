@@ -54,7 +54,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
  */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-*,raft-bench,resource-usage,simulate}.test.ts",
-  "test/e2e/{etcd-patroni,ui-keys,ui-live,ui-replay}.test.ts",
+  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-worker}.test.ts",
 ];
 
 const measuresCoverage = process.argv.includes("--coverage");
