@@ -115,6 +115,7 @@ function MessageActions(props: ActionBarProps & { subject: { kind: "message" } }
   } = props;
   const sent = "id" in envelope ? envelope : sentMessageOf(outcome, step, envelope);
   const phase = "phase" in envelope ? envelope.phase : "sent";
+  const receiver = step.scene.nodes.find(({ id }) => id === envelope.to);
   return (
     <>
       {sent && <ActionButton {...props} action={{ type: "drop", message: sent.id }} />}
@@ -129,7 +130,11 @@ function MessageActions(props: ActionBarProps & { subject: { kind: "message" } }
       <ActionButton {...props} action={linkAction(step.scene, envelope.from, envelope.to)} />
       {sent && phase === "received" && <p>Drop and Delay undo its arrival.</p>}
       {!sent && phase !== "dropped" && (
-        <p>A repeated or queued message cannot be dropped or delayed.</p>
+        <p>
+          {receiver?.down === "crashed"
+            ? "Its receiver has crashed, so it is lost anyway."
+            : "A repeated, queued or large message cannot be dropped or delayed."}
+        </p>
       )}
     </>
   );
