@@ -22,7 +22,12 @@ import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts"
 import { formatSudoAdvice, type CommandContext, type ListedCommand } from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
-import { formatCommandHelp, formatMainHelp, formatShortHelp } from "./help/usage.ts";
+import {
+  formatCommandHelp,
+  formatMainHelp,
+  formatReference,
+  formatShortHelp,
+} from "./help/usage.ts";
 import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
 import { formatExecutable } from "./host/paths.ts";
@@ -276,12 +281,11 @@ async function formatHelpTopic(topic: string | undefined): Promise<string> {
  * Returns the text of `raft help --all`, which contains the help of every command and all guides.
  */
 async function formatManual(): Promise<string> {
-  const all = await loadAllCommands();
-  const commands = all.map((command) => formatCommandHelp(context.executable, command));
+  const reference = formatReference(context.executable, await loadAllCommands());
   const topics = await Promise.all(
     GUIDE_NAMES.map((name) => formatGuide(name, context.executable)),
   );
-  return [formatOverview(), ...commands, ...topics].map((text) => text?.trimEnd()).join("\n\n\n");
+  return [formatOverview(), reference, ...topics].map((text) => text?.trimEnd()).join("\n\n\n");
 }
 
 function formatOverview(): string {

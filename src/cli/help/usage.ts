@@ -2,7 +2,7 @@
  *  that the help cannot name a command or option that does not exist. Performs no I/O. */
 
 import { OFFLOAD_VARIABLE } from "../../os/udp-offload.ts";
-import { FLAG_VARIABLES, type FlagDefinition, variableOf } from "../args/options.ts";
+import { FLAG_VARIABLES, FLAGS, type FlagDefinition, variableOf } from "../args/options.ts";
 import type { JsonHelp, ListedCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
 import { COMMAND_GROUPS } from "../registry.ts";
@@ -12,9 +12,12 @@ const COMMON_EXIT_CODES: readonly ExitCode[] = [0, 1, 2];
 const COLUMNS = 80;
 /** The widest that the first column of a two-column list may be, in characters. */
 const MAX_FIRST_COLUMN_WIDTH = 36;
+const TIME_NOTE = "TIME is in seconds or milliseconds, such as 5s or 500ms.";
+const JSON_TITLE = "JSON fields (--json)";
 const NO_BREAK_SPACE = "\u00a0";
 
 type Pair = readonly [string, string];
+type Option = readonly [name: string, flag: FlagDefinition];
 
 /** Returns the text of `raft` without arguments, which fits a terminal of 25 lines. */
 export function formatShortHelp(executable: string, version: string): string {
@@ -67,34 +70,85 @@ export function formatMainHelp(
 
 /** Returns the text of `raft COMMAND --help`. */
 export function formatCommandHelp(executable: string, command: ListedCommand): string {
-  const { name, positionals, summary, notes = [], examples, args, json, list } = command;
-  const flags = Object.entries(args);
-  const options = flags.map(([flag, definition]): Pair => [
-    formatFlagSyntax(flag, definition),
-    formatFlagDescription(definition),
-  ]);
-  const hasTime = flags.some(([, { valueHint }]) => valueHint === "TIME");
+  const { args, json } = command;
+  const options = Object.entries(args).map(describeOption);
+  const hasTime = Object.values(args).some(({ valueHint }) => valueHint === "TIME");
   return [
-    `Usage: ${executable} ${name} ${flags.length > 0 ? "[options] " : ""}${positionals.usage}`.trimEnd(),
-    ...[`${summary}.`, ...notes].flatMap((text) => ["", ...wrap(text, 0)]),
-    ...(list === undefined ? [] : formatSection(list.title, formatTwoColumns(list.items))),
+    ...formatDescription(executable, command),
     ...formatSection("Options", formatTwoColumns([...options, ["-h, --help", "Show this help"]])),
-    ...(hasTime
-      ? ["", ...wrap("TIME is in seconds or milliseconds, such as 5s or 500ms.", 2)]
-      : []),
-    ...formatSection(
-      "Examples",
-      formatTwoColumns(
-        examples.map(([line, description]) => [`${executable} ${line}`, description]),
-      ),
-    ),
-    ...formatSection("JSON fields (--json)", json === undefined ? [] : formatJsonHelp(json)),
+    ...(hasTime ? ["", ...wrap(TIME_NOTE, 2)] : []),
+    ...formatExamples(executable, command),
+    ...formatSection(JSON_TITLE, json === undefined ? [] : formatJsonHelp(json)),
     ...formatSection(
       "Environment variables",
       formatTwoColumns(describeVariables(Object.keys(args), command.hasOptionVariables)),
     ),
     ...formatSection("Exit codes", formatExitCodes([...COMMON_EXIT_CODES, ...command.exitCodes])),
   ].join("\n");
+}
+
+/**
+ * Returns the command reference of `raft help --all`, which describes shared options and shared
+ * JSON fields only once. It omits the environment variables and the exit codes, because it follows
+ * the text of {@link formatMainHelp}, which lists them.
+ */
+export function formatReference(executable: string, commands: readonly ListedCommand[]): string {
+  const shared = findSharedOptions(commands);
+  const isShared = (option: Option) => shared.some((other) => Bun.deepEquals(option, other));
+  const introduction = [
+    "Shared options (each command below names those that it accepts):",
+    ...formatTwoColumns(shared.map(describeOption)),
+    "",
+    ...wrap(TIME_NOTE, 2),
+  ];
+  const formatJsonOnce = ({ name, json }: ListedCommand): readonly string[] => {
+    if (json === undefined) return [];
+    const first = commands.find((other) => other.json === json)?.name;
+    return first === name ? formatJsonHelp(json) : [`  The same as for \`raft ${first}\`.`];
+  };
+  const sections = commands.map((command) => {
+    const options = Object.entries(command.args);
+    const own = options.filter((option) => !isShared(option));
+    const sharedNames = options.filter(isShared).map(([name]) => `--${name}`);
+    return [
+      ...formatDescription(executable, command),
+      ...formatSection("Options", [
+        ...formatTwoColumns(own.map(describeOption)),
+        ...(sharedNames.length === 0 ? [] : formatBeside("Shared:", sharedNames.join(", "))),
+      ]),
+      ...formatExamples(executable, command),
+      ...formatSection(JSON_TITLE, formatJsonOnce(command)),
+    ];
+  });
+  return [introduction, ...sections].map((lines) => lines.join("\n")).join("\n\n\n");
+}
+
+/** Returns the options of {@link FLAGS} that at least two commands use without changing them. */
+function findSharedOptions(commands: readonly ListedCommand[]): readonly Option[] {
+  return Object.entries(FLAGS).filter(
+    ([name, flag]) => commands.filter(({ args }) => Bun.deepEquals(args[name], flag)).length > 1,
+  );
+}
+
+function formatDescription(executable: string, command: ListedCommand): readonly string[] {
+  const { name, positionals, summary, notes = [], args, list } = command;
+  const options = Object.keys(args).length > 0 ? "[options] " : "";
+  return [
+    `Usage: ${executable} ${name} ${options}${positionals.usage}`.trimEnd(),
+    ...[`${summary}.`, ...notes].flatMap((text) => ["", ...wrap(text, 0)]),
+    ...(list === undefined ? [] : formatSection(list.title, formatTwoColumns(list.items))),
+  ];
+}
+
+function formatExamples(executable: string, { examples }: ListedCommand): readonly string[] {
+  return formatSection(
+    "Examples",
+    formatTwoColumns(examples.map(([line, meaning]) => [`${executable} ${line}`, meaning])),
+  );
+}
+
+function describeOption([name, flag]: Option): Pair {
+  return [formatFlagSyntax(name, flag), formatFlagDescription(flag)];
 }
 
 function formatIntroduction(executable: string, version: string): readonly string[] {

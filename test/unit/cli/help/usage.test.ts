@@ -7,7 +7,11 @@ import { describe, expect, it } from "vitest";
 import { FLAG_VARIABLES, FLAGS } from "../../../../src/cli/args/options.ts";
 import type { ListedCommand } from "../../../../src/cli/command.ts";
 import { GUIDES } from "../../../../src/cli/help/guides.ts";
-import { formatCommandHelp, formatMainHelp } from "../../../../src/cli/help/usage.ts";
+import {
+  formatCommandHelp,
+  formatMainHelp,
+  formatReference,
+} from "../../../../src/cli/help/usage.ts";
 import { COMMAND_NAMES, loadCommand, NAMES_AND_ALIASES } from "../../../../src/cli/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
@@ -107,6 +111,26 @@ describe.each(commands.map((command) => [command.name, command] as const))(
     });
   },
 );
+
+describe("the command reference of raft help --all", () => {
+  const reference = formatReference("./raft", commands);
+  const [shared = "", ...sections] = reference
+    .split("\n\n\n")
+    .map((text) => text.replace(/\s+/g, " "));
+
+  it("describes every option of a command, in its section or among the shared options", () => {
+    for (const [index, { args }] of commands.entries()) {
+      const section = sections[index] ?? "";
+      const sharedNames = /Shared: (.*?) Examples:/.exec(section)?.[1]?.split(", ") ?? [];
+      for (const [name, { description }] of Object.entries(args))
+        expect(sharedNames.includes(`--${name}`) ? shared : section).toContain(description);
+    }
+  });
+
+  it.each([FLAGS.peers.description, "{leases: ["])("prints a shared text only once: %s", (text) => {
+    expect([shared, ...sections].filter((section) => section.includes(text))).toHaveLength(1);
+  });
+});
 
 describe("command registry", () => {
   it('finds a command by its alias, but does not mistake "toString" for a command', async () => {
