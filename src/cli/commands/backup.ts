@@ -41,15 +41,11 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
-    "The first backup to DIR copies the entire log from the running cluster. Each later backup copies only the new entries. If a backup is interrupted, the next one continues where it stopped.",
-    "Each backup adds files to DIR and never changes existing files, so you can safely copy DIR with tools such as rsync. If you no longer need the oldest entries, you can delete the oldest files in DIR.",
-    "A backup includes all state machines. Each needs the files from its latest snapshot on, so move old files elsewhere and run `raft verify DIR` before you delete them. If the backup lacks a part of a state machine, this command prints a warning, even with --quiet.",
-    "To check a backup, run `raft verify DIR`. To read it without a cluster, run `raft log --offline DIR`. To create a cluster from it, see `raft restore --help`.",
-    "DIR may be on a network share (SMB, NFS, sshfs) or an exFAT drive, because a backup needs no file locks, links or permissions. If the file system does not implement fsync, a power failure on the file server can lose or corrupt the newest backup file. `raft verify DIR` detects corruption.",
-    "If two backups write to the same directory at the same time, one of them stops with exit code 4.",
-    "A backup directory belongs to one cluster. A restored or recovered cluster is a new cluster, even under the same name, and needs a new directory.",
-    "To back up every night at 03:00, add this line to a crontab: `0 3 * * *  cd /mnt/nas/raft && /usr/local/bin/raft backup -q .`",
-    "In a scheduled backup, add --cluster NAME if this machine may also run a node of another cluster, for example to test a restore. Without --cluster, the backup fails while nodes of two clusters are running, because raft cannot tell which cluster to back up.",
+    "The first backup to DIR copies the entire log, including all state machines. Each later one adds files with the new entries and changes no existing file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
+    "You can delete the oldest files in DIR, but each state machine needs the files from its latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
+    "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the newest file.",
+    "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
+    "For scheduled backups, see `raft help operations`. Give them --cluster if this machine may also have a node of another cluster.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
   args: {

@@ -27,11 +27,9 @@ import { type Column, formatTable, right } from "../output/table.ts";
 export const benchCommand: RaftCommand = {
   name: "bench",
   notes: [
-    "The benchmark appends real entries, which remain in the log of every node until the log is trimmed. If the log already has entries and standard input is a terminal, the benchmark asks for confirmation first, unless --yes is given.",
-    "By default, the benchmark keeps a fixed number of entries in flight: each acknowledgment triggers the next append. Latency is the time from the append to its acknowledgment.",
-    "With --rate, entries are sent on a fixed schedule, even if the cluster responds slowly. The latency of an entry is measured from the time at which it was scheduled. If a stall delays the sending of entries, their latency therefore includes that delay.",
-    "The measurement starts after a warm-up of one second, or half of --seconds if that is shorter. At the end, the benchmark reads the log and verifies that each acknowledged entry is there exactly once, intact and at its acknowledged index. Other clients may append at the same time.",
-    "The benchmark stops early after 50 million entries or on Ctrl-C, and still verifies and prints its results. A second Ctrl-C exits immediately.",
+    "The benchmark appends real entries, which remain until the log is trimmed. On a terminal, it asks for confirmation if the log already has entries.",
+    "By default, each acknowledgment triggers the next append. With --rate, entries are sent on a fixed schedule, and latency is measured from the scheduled time.",
+    "After a warm-up of at most one second, the benchmark runs until --seconds have passed, 50 million entries are appended, or you press Ctrl-C. It then verifies that each acknowledged entry is in the log exactly once.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -66,7 +64,6 @@ export const benchCommand: RaftCommand = {
   examples: [
     ["bench", "Keep 64 entries of 100 bytes in flight for five seconds"],
     ["bench --outstanding 1000 --entry-size 1024", "Keep 1,000 entries of 1,024 bytes in flight"],
-    ["bench --clients 1000", "Use 1,000 clients with one entry in flight each"],
     ["bench --rate 5000 --seconds 30", "Append 5,000 entries per second for 30 seconds"],
   ],
   handlesShutdown: true,

@@ -23,8 +23,7 @@ import { type Column, left, formatTable } from "../output/table.ts";
 export const clustersCommand: RaftCommand = {
   name: "clusters",
   notes: [
-    "The list includes other people's clusters, and clusters for which you have no cluster key.",
-    "If several clusters have the same name and cluster key, clients cannot tell which one to use. This command then shows the voters and the last log index of each, so that you can choose one to keep, and prints the commands that remove the others.",
+    "The list includes other people's clusters. If several have your cluster's name and key, the command compares them, and prints the commands that remove all but one.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {

@@ -27,12 +27,9 @@ import { startTls } from "../up/service-tls.ts";
 export const etcdCommand: RaftCommand = {
   name: "etcd",
   notes: [
-    "Starts a server that speaks version 3 of etcd's API, over gRPC and JSON. The server is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a server together with a node, use `raft up --etcd` instead.",
-    "PORT 0 means any free port. All servers of a cluster serve the same keys.",
+    "Serves version 3 of etcd's API until you press Ctrl-C. This machine needs no node. To start a server together with a node, use `raft up --etcd`.",
     "Without HOST, only this machine can connect. The port is then plain, so every user of this machine can read and write all keys, even if there is a cluster key.",
-    "With a HOST such as 0.0.0.0, the port requires mutual TLS. The server issues its own certificate from the cluster key, and `raft key cert NAME` creates the files for a client.",
-    "The port opens immediately. Until the cluster has a leader, a request waits for up to 3 s and then fails. The keys are stored in the state machine `etcd`, which the server creates if necessary. If you delete that state machine, the server exits with code 8.",
-    "`raft help etcd` has examples, and lists the limits and the differences from etcd.",
+    "With a HOST such as 0.0.0.0, the port requires mutual TLS. PORT 0 means any free port. See `raft help etcd`.",
   ],
   positionals: { usage: "[[HOST:]PORT]", min: 0, max: 1 },
   args: {

@@ -25,7 +25,7 @@ import { startTls } from "../up/service-tls.ts";
 export const httpCommand: RaftCommand = {
   name: "http",
   notes: [
-    "Starts an HTTP gateway, through which programs in any language can append to the log and read it. The gateway is a client of the cluster, so this machine does not need to run a node. It runs until you press Ctrl-C. To start a gateway together with a node, use `raft up --http` instead.",
+    "Runs an HTTP gateway until you press Ctrl-C. This machine needs no node. To start a gateway together with a node, use `raft up --http`.",
     "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
     "With neither of those options, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
     "Run `raft help http` for the API reference.",

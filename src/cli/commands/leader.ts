@@ -29,8 +29,7 @@ const MAX_ATTEMPT_MS = 4 * DEFAULT_CALL_TIMEOUT_MS;
 export const leaderCommand: RaftCommand = {
   name: "leader",
   notes: [
-    "The output is the leader's node ID, followed by its term and address. Leadership can change at any time, so the result may already be out of date when you use it. Each new leader has a higher term than the previous one.",
-    "If the cluster has no leader, the command exits with code 4. Use --wait to wait until a leader is elected.",
+    "Prints the leader's node ID, term and address, which may be out of date by the time that you use them. Without a leader, the exit code is 4.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -56,7 +55,6 @@ export const leaderCommand: RaftCommand = {
       "leader --wait --timeout 30s",
       "Wait up to 30 seconds for a leader, for example at the start of a script",
     ],
-    ["leader --json", "Print the leader as JSON"],
   ],
   exitCodes: [3, 4, 130],
   async run(args, context) {

@@ -68,11 +68,8 @@ const REQUEST_TIMEOUT_FLAG = customFlag(
 export const lockCommand: RaftCommand = {
   name: "lock",
   notes: [
-    "If you run `raft lock` with the same NAME on several machines, one machine runs COMMAND and the others wait. When COMMAND exits or its machine fails, a waiting machine acquires the lock and runs its own COMMAND.",
-    "Without arguments, `raft lock` lists the locks that are currently held.",
-    "The lock is a lease that raft renews while COMMAND runs. If raft cannot renew the lease, for example because it cannot reach a quorum, it terminates COMMAND before another machine can acquire the lock.",
-    "If COMMAND starts background processes, the lock is held until they have exited too.",
-    "`raft lock` exits with the exit code of COMMAND, or with 125 if the lock was lost. With --restart, it does not exit after losing the lock, but waits to acquire the lock again and restarts COMMAND. Use this for a long-running service. For details, see `raft help locks`.",
+    "Of all machines that use the same NAME, one runs COMMAND and the others wait. If raft cannot renew the lock, it terminates COMMAND.",
+    "The exit code is that of COMMAND, 128 + N after signal N, or 125 if the lock was lost. See `raft help locks`.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
   args: {
@@ -111,12 +108,9 @@ export const lockCommand: RaftCommand = {
 export const onceCommand: RaftCommand = {
   name: "once",
   notes: [
-    "KEY is a name that you choose for the job. If several machines run `raft once` with the same KEY, for example from their crontabs, only the first machine runs COMMAND. The others exit with code 0 without running it.",
-    "Without arguments, `raft once` lists the jobs and their results.",
-    "A job runs at most once. It is not retried if COMMAND fails or its machine crashes; to run it again, use a different KEY. On the machine that runs the job, `raft once` exits with the exit code of COMMAND.",
-    "The cluster remembers the KEYs of the last 10,000 finished jobs, which covers about a week at one job per minute. If you reuse an older KEY, its job runs again.",
-    "If the cluster has no leader, `raft once` waits up to ten minutes for one to be elected.",
-    "`raft once` prints progress messages only if standard error is a terminal or you add -v. Under cron, it therefore prints only errors and the output of COMMAND. For details, see `raft help locks`.",
+    "Of all machines that use the same KEY, the first runs COMMAND and exits with its exit code. The others exit with code 0. A failed job is not retried.",
+    "The cluster remembers the KEYs of the last 10,000 finished jobs. If you reuse an older KEY, its job runs again.",
+    "If the cluster has no leader, the command waits for up to ten minutes. See `raft help locks`.",
   ],
   positionals: { usage: "[KEY -- COMMAND...]", min: 0, max: Infinity, programAfter: "KEY" },
   args: {
@@ -156,9 +150,7 @@ export const consumeCommand: RaftCommand = {
   name: "consume",
   notes: [
     "COMMAND runs once for each log entry, in order. It receives the entry on standard input, and the index of the entry in the environment variable RAFT_INDEX.",
-    "An entry counts as processed when COMMAND has exited with code 0 and any background processes that it started have exited too. If COMMAND fails, raft retries the same entry after 1 s. The delay doubles after each failure, up to one minute.",
-    "NAME identifies the consumer. The cluster stores each consumer's offset (the index of the last processed entry), so a consumer can resume on any machine. If several machines run a consumer with the same NAME, one processes entries and the others wait to take over.",
-    "Without arguments, `raft consume` lists the consumers.",
+    "If COMMAND fails, raft retries the same entry after 1 s. The delay doubles after each failure, up to one minute.",
     "Delivery is at least once: after a crash, COMMAND can receive the most recent entries a second time, with the same indexes. For details, see `raft help locks`.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },

@@ -23,14 +23,10 @@ const WRITE_BATCH_BYTES = 64 * 1_024;
 export const logCommand: RaftCommand = {
   name: "log",
   notes: [
-    "Each line shows the index of an entry and then its text. Control characters are escaped, unless you use --raw.",
-    "Reads are linearizable: the output includes every entry that was acknowledged before the command started. With --stale, a node answers from its own copy of the log, which works without a leader but may omit the newest entries.",
-    "Indexes can skip numbers, because the cluster also writes internal entries, such as a no-op for each new leader, membership changes, and the commands and snapshots of state machines. Use --all to show them.",
-    "With --all, a write to the key-value store appears as `put color = blue`, and any other command after the name of its state machine. The log records requests, so a command may have had no effect. Each key, value or string is cut after 200 bytes, and a command after 1,000 characters.",
-    "In a new cluster, the first leader begins its term with an entry that sets the log format, instead of a no-op. That entry has index 1.",
-    "Without --from, the output starts at the oldest entry that has not been trimmed (deleted). If your program needs every entry, pass --from 1. The command then fails with exit code 8 if any entries have been trimmed, instead of silently skipping them.",
-    "With --follow, the command exits with code 8 if entries are trimmed before it has read them. It also exits with code 8 if `raft restore` or `raft recover` replaces the cluster with a new one.",
-    "With --offline, the command reads a backup or the data directory of a stopped node instead of contacting the cluster. A stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read the entries after it, pass a later index to --from.",
+    "Each line shows the index of an entry and its text, with control characters escaped. Indexes can skip numbers, because internal entries appear only with --all.",
+    "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut.",
+    "If your program needs every entry, pass --from 1. The command then exits with code 8 if any have been trimmed. It also does so if --follow falls behind a trim, or if the cluster is restored or recovered.",
+    "With --offline, a stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read on, pass a later index to --from.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -65,7 +61,6 @@ export const logCommand: RaftCommand = {
   examples: [
     ["log", "Print all entries"],
     ["log -n 10 -f", "Print the last 10 entries, then follow new ones"],
-    ["log --all -n 10", "Include internal entries, such as writes to the key-value store"],
     ["log --from 45 --to 60 --json", "Print a range of entries as JSON"],
     ["log --node 3 --stale", "Read from node 3, even if there is no leader"],
     ["log --offline DIR -n 10", "Print the last 10 entries of a backup or a stopped node"],

@@ -29,12 +29,12 @@ type MemberAction = (typeof ACTIONS)[number];
 export const membersCommand: RaftCommand = {
   name: "members",
   notes: [
-    "`members list` shows the members in the same table as `raft status`. It is the default if you give no subcommand.",
-    "`members add ID` adds a node to the cluster. Start the node first. It copies the log as a joining member and becomes a voter automatically when it has caught up. With --learner, it receives the log but does not vote.",
-    "`members promote ID` turns a learner into a voter, once it has caught up.",
+    "`members list`, the default, shows the members.",
+    "`members add ID` adds a running node, which becomes a voter when it has copied the log.",
+    "`members promote ID` turns a learner into a voter.",
     "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
-    "`members replace ID` lets a node rejoin the cluster after its data directory was lost, wiped or moved. First start the node again with its old ID, then run this command. The node takes the place of the old member with that ID and copies the log from the leader.",
-    "When `members add`, `members promote` or `members replace` makes a node a voter, the command waits until the node has caught up with the leader. If you interrupt the command, the node still continues to join. To resume waiting, run the same command again.",
+    "`members replace ID` lets a node rejoin after its data directory was lost, wiped or moved. First start the node with its old ID.",
+    "If you interrupt the command while a node catches up, the node still joins. To resume waiting, run the command again.",
   ],
   positionals: {
     usage: "[list | add|promote|remove|replace ID]",

@@ -46,7 +46,6 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-cl
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { successorNotes } from "../help/successor-notes.ts";
 import {
   tryInspect,
   lockDataDirectory,
@@ -75,13 +74,10 @@ const SPLIT_BRAIN_WARNING =
 export const recoverCommand: RaftCommand = {
   name: "recover",
   notes: [
-    "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node. It shows the state of the remaining nodes and asks for confirmation.",
-    "The surviving node becomes the only member of a new cluster, and keeps its data directory and all of its entries. If this machine has several nodes, raft chooses the one with the most up-to-date log.",
-    "After the recovery, start the surviving node with `raft up`, then add other nodes with `raft members add`. For the full procedure, see `raft help operations`.",
-    "If this machine is not connected to the other members' network, they may seem lost although they are still running. `raft recover` therefore fails in that case, even with --yes. To skip this check, add --ignore-network.",
-    "The command first checks the surviving node's entire log. If it finds corrupt entries, it stops without changing anything. To recover anyway and lose the corrupt entries, add --discard-corrupt.",
+    "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node, which becomes the only member of a new cluster. The command asks for confirmation. For the full procedure, see `raft help operations`.",
+    "The command changes nothing if the log is corrupt, or if this machine is disconnected from the other members' network, where they may still be running.",
     SPLIT_BRAIN_WARNING,
-    ...successorNotes("recovered", "the surviving node's log"),
+    "Everything after the last entry in the surviving node's log is lost, and two programs could hold the same lock. These effects are the same as those of a restore, so read `raft restore --help` first.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -96,10 +92,7 @@ export const recoverCommand: RaftCommand = {
       "the directory of the node on this machine that has the most up-to-date log",
     ),
   },
-  examples: [
-    ["recover", "Show the remaining nodes, and recover after confirmation"],
-    ["recover --data-dir DIR", "Recover from the node whose data directory is DIR"],
-  ],
+  examples: [["recover", "Show the remaining nodes, and recover after confirmation"]],
   exitCodes: [4, 7, 8, 130],
   hasSideEffects: true,
   async run(args, context) {

@@ -36,7 +36,6 @@ import { parseClusterName, parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
-import { successorNotes } from "../help/successor-notes.ts";
 import {
   tryInspect,
   defaultDataDirectory,
@@ -56,12 +55,11 @@ import {
 export const restoreCommand: RaftCommand = {
   name: "restore",
   notes: [
-    "DIR is a backup, or the data directory of a stopped node. The command copies its entries into an empty data directory on this machine, and does not change DIR.",
-    "The restored cluster starts with one member, whose ID you choose with --id. Start that node with `raft up`. For each other node, delete its old data with `raft wipe`, start it, and add it with `raft members add`. For the full procedure, see `raft help operations`.",
-    "To undo a bad write, pass the index before it to --to. All later entries are left out, as if the backup ended there. `raft log --offline DIR --all` shows the indexes, which differ from the revisions of the key-value store. If DIR cannot reconstruct the state at that index, the error names the indexes that it can.",
-    ...successorNotes("restored", "the backup"),
-    "A backup also stores request IDs, including those of trimmed entries. If a client retries a request from before the backup, the restored cluster therefore does not append a duplicate.",
-    "After a restore, a retried request is appended a second time if its request ID is not in the backup. This happens if you deleted the backup file that contained the ID. It also happens if an older version of raft created the backup directory, and the entry had been trimmed before that first backup.",
+    "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations`.",
+    "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
+    "State machines return to their state at that entry, and running replicas stop. If the log lacks a part of a state machine, the command names it. It then accepts no replicas until you run `raft state-machine delete`.",
+    "To let old locks expire, the new cluster grants a lock or consumer only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
+    "Indexes, fencing tokens and revisions jump to a number that comes from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
   args: {

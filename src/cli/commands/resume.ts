@@ -39,9 +39,7 @@ const RISKS = [
 export const resumeCommand: RaftCommand = {
   name: "resume",
   notes: [
-    "`raft restore` and `raft recover` create a replacement cluster, which takes the place of the original cluster. If the original cluster has no leader and its nodes discover a replacement with the same name, they stop voting so that only one cluster accepts writes. Restarting them does not undo this.",
-    "If you created a replacement cluster by mistake and have deleted it, `raft resume` lets the nodes of the original cluster, which had stopped voting, elect a leader and accept writes again. It deletes nothing: the original cluster keeps its ID and every acknowledged entry.",
-    "Start the nodes of the original cluster before you run this command. The command fails if the replacement cluster (the one created by `raft restore` or `raft recover`) still responds or still has data on this machine.",
+    "Nodes without a leader stop voting if they discover a restored or recovered cluster that replaces theirs. If you created that cluster by mistake and have deleted it, start the original nodes and run this command. The original cluster keeps its ID and every acknowledged entry.",
     ...RISKS,
   ],
   positionals: { usage: "", min: 0, max: 0 },

@@ -29,13 +29,10 @@ const REPLACEMENT_CHARACTER = "\uFFFD";
 export const sendCommand: RaftCommand = {
   name: "send",
   notes: [
-    "Each argument is one entry. Several entries are appended atomically, at consecutive indexes. Once a quorum of voters has synced the entries to disk, the command prints one line per entry, starting with its index.",
-    "`raft send -` reads standard input and appends each line as one entry, including empty lines. Lines may end in LF or CRLF.",
-    "With --file, the whole file is one entry, byte for byte. To read it back, followed by a newline, use `raft log --raw --from INDEX --to INDEX`.",
-    "If you pass entries as arguments or with --file, exit codes 3 and 4 mean that nothing was appended, so it is safe to run the command again. Exit code 5 means that the entries may or may not be in the log. In that case, the error message shows a command with --request-id that retries without creating duplicates.",
-    "To make `raft send -` (append from standard input) safe to retry, add --request-id with an ID of your choice. If you run the command again with the same input and the same ID, it appends only the lines that are still missing.",
+    "Each argument is one entry. Several entries are appended atomically. Once they are committed, the command prints one line per entry, starting with its index.",
+    "After exit code 3 or 4, nothing was appended, so it is safe to run the command again. After exit code 5, the entries may be in the log, so retry with the --request-id from the error message.",
+    "`raft send -` appends each line of standard input, including empty ones. After any failure, some lines may have been appended, and the error says which. Sending the whole input again creates duplicates, unless both runs have the same --request-id.",
     "Do not use --request-id when standard input is a slow stream. With that option, `raft send -` holds lines back until it has a full batch (2,048 lines or 256 KiB) or the input ends.",
-    "If `raft send -` fails and you did not use --request-id, do not send the whole input again, because that can create duplicates. The error message says which lines were appended and which have an unknown outcome.",
   ],
   positionals: {
     usage: "ENTRY... | - | --file FILE",

@@ -19,10 +19,10 @@ import { terminalColumns } from "../output/terminal.ts";
 export const stateMachineCommand: RaftCommand = {
   name: "state-machine",
   notes: [
-    "A state machine is created by the first program that replicates it with the client library. This command only manages existing ones. To learn how to write one, read the guide `raft help state-machines`.",
-    "`state-machine list` shows the state machines, oldest first. It is the default if you give no subcommand. ID is the log index at which the state machine was created. VERSION is the highest version with which a replica has started; older replicas cannot run. SNAPSHOT and AGE are the size and the age of its latest snapshot. RETAINED LOG is the part of the log that cannot be trimmed until a replica writes a newer snapshot. All state machines share one log, so these sizes overlap.",
-    "ENTRIES says incomplete if the log lacks entries that a replica needs in order to start. This can happen only after `raft restore` or `raft recover`. The command does not check that a replica is running or can apply the entries, because nodes never run your code.",
-    "`state-machine delete NAME` permanently deletes the state and stops all replicas. The command asks for confirmation. It needs the cluster key, not a client key, and it works even if the disks are full. A program that replicates the name afterward creates a new state machine, which starts from the initial state.",
+    "Programs create state machines with the library. See `raft help state-machines`.",
+    "In the list, ID is the index at which a state machine was created. VERSION is the highest version with which a replica has started. SNAPSHOT and AGE describe the latest snapshot. RETAINED LOG cannot be trimmed until a replica writes a newer one.",
+    "ENTRIES says incomplete if a restored or recovered log lacks entries that a replica needs. It does not say whether a replica works.",
+    "`state-machine delete NAME` permanently deletes the state and stops all replicas, after confirmation. It needs the cluster key, and works even if the disks are full.",
   ],
   positionals: { usage: "[list | delete NAME]", min: 0, max: 2, choices: ["list", "delete"] },
   args: { yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
@@ -44,7 +44,6 @@ export const stateMachineCommand: RaftCommand = {
   examples: [
     ["state-machine list", "List the state machines"],
     ["state-machine delete bank", 'Delete "bank", after confirmation'],
-    ["state-machine delete bank --yes", 'Delete "bank" without a prompt'],
   ],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,

@@ -23,12 +23,9 @@ const ERASE_LINE_END = "\u001b[K";
 export const statusCommand: RaftCommand = {
   name: "status",
   notes: [
-    `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it. With --check, the exit code is 0 if the cluster is healthy, 6 if it is degraded, and 4 in the other three states.`,
-    "The cluster is degraded if it has a leader but a voter is unreachable, is cut off from another voter, is not allowed to vote, or has a full disk or a corrupt log. A voter that lags behind makes the cluster degraded only if it has stored no new entry for 3 seconds.",
-    "The cluster is also degraded while a new member is still copying the log. After `raft restore` or `raft recover`, it is degraded until you have added enough voters to tolerate a failure.",
-    "A second table lists the services that the nodes run: the key-value store, the HTTP API and the web page. The cluster is degraded if a service is down, if an etcd port or a restarted service is still loading the store, if no node can serve the store, or if the store is full. A store that is 80% full causes only a warning.",
-    "In the first table, LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since the last message from the node, RTT is the network round-trip time, and FSYNC is the time that its recent disk syncs took. VERSION is the version of its raft executable. A dash means that the value is unknown or does not apply.",
-    "If the terminal is too narrow, columns are omitted in this order: FSYNC, RTT, CONTACT, VERSION, TERM, COMMIT, ADDRESS.",
+    `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it.`,
+    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, or the store is full or unavailable.",
+    "LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since its last message, RTT is the network round-trip time, and FSYNC is the duration of its recent disk syncs. A narrow terminal omits some columns.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {

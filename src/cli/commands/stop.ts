@@ -34,10 +34,9 @@ const LOCAL_STATUS_TIMEOUT_MS = 2_000;
 export const stopCommand: RaftCommand = {
   name: "stop",
   notes: [
-    "Without an argument, the command stops the node that runs on this machine. `stop ID` stops the node with that ID and `stop leader` stops the current leader, even on another machine. `stop all` stops all of your nodes of this cluster on this machine; nodes on other machines keep running.",
-    "A leader transfers leadership before it shuts down, so the cluster does not have to wait for an election timeout. With --kill, the node exits immediately, as in a crash. Acknowledged entries are not lost in either case.",
-    "If the node runs on this machine, the command waits until its process has exited. If the node does not respond to the stop request, the command sends its process a signal instead.",
-    "If stopping a node leaves too few voters for a quorum, the command prints a warning but still stops the node. The cluster then accepts no appends until enough voters are running again.",
+    "A leader transfers leadership before it shuts down. Acknowledged entries are not lost, even with --kill.",
+    "For a node on this machine, the command waits until the process has exited, and sends it a signal if it does not respond.",
+    "If too few voters remain for a quorum, the command warns but still stops the node.",
   ],
   positionals: { usage: "[ID | leader | all]", min: 0, max: 1 },
   args: {

@@ -16,10 +16,9 @@ import {
 export const trimCommand: RaftCommand = {
   name: "trim",
   notes: [
-    "The entry at the --before index is kept, and must already be committed. The command shows which entries it will delete and asks for confirmation. It warns you if a consumer (see `raft consume`) has not processed them yet.",
-    "Entries that a state machine needs cannot be trimmed. Those are the entries after its latest snapshot.",
+    "The command asks for confirmation, and warns if a consumer has not processed the entries. The index must be committed. Entries after the latest snapshot of a state machine cannot be trimmed.",
     TRIMMED_ENTRIES_NOTE,
-    "`raft trim` deletes entries only once. To keep trimming old entries automatically, set a policy with `raft retention`.",
+    "To trim automatically, use `raft retention`.",
   ],
   positionals: {
     usage: "",
@@ -29,10 +28,7 @@ export const trimCommand: RaftCommand = {
   },
   args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
   json: RETAINED_JSON_HELP,
-  examples: [
-    ["trim --before 5000", "Delete entries 1 to 4999, after confirmation"],
-    ["trim --before 5000 --yes", "Delete entries 1 to 4999 without a prompt"],
-  ],
+  examples: [["trim --before 5000", "Delete entries 1 to 4999, after confirmation"]],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {

@@ -20,10 +20,8 @@ import { isChildService, prepareService } from "../up/service-command.ts";
 export const uiCommand: RaftCommand = {
   name: "ui",
   notes: [
-    "Serves a web page that shows the nodes, their logs and the health of the cluster, and that steps through recent events, such as an election. The page also browses and edits the key-value store. The command prints the address of the page, opens it in your browser, and runs until you press Ctrl-C. The nodes need no option and no restart, and they may start later.",
-    "Only this machine can reach the page, unless --proxy-origin names a reverse proxy. Over SSH, the command opens no browser, and prints the `ssh` command that forwards the page to your own machine.",
-    "The address contains a secret token, which changes with every start. Anyone who can reach the page and has the address can read the log, append entries, read and change the key-value store, transfer leadership and stop the leader, as far as your key file permits.",
-    "For the parts of the page, its keyboard shortcuts and its limits, see `raft help ui`.",
+    "Serves a web page to this machine until you press Ctrl-C. The nodes need no option. See `raft help ui`.",
+    "The page's address contains a secret token. Anyone who has it and can reach the page can read and write data and stop the leader, as far as your key file permits.",
   ],
   positionals: {
     usage: "",
@@ -50,7 +48,6 @@ export const uiCommand: RaftCommand = {
   examples: [
     ["ui", "Open the page in your browser"],
     ["ui --no-open --port 8080", "Serve the page on port 8080, and only print its address"],
-    ["ui --port 8100 --proxy-origin https://lab.example", "Serve the page behind a reverse proxy"],
     ["ui --key-file client.key", "Use a client key, with which the page cannot stop a node"],
   ],
   exitCodes: [8, 130],

@@ -71,7 +71,6 @@ export const upCommand: RaftCommand = {
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
     "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, and --ui, --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it. A node with a cluster key does not remember --etcd-insecure.",
-    "--size and --voters are used only to bootstrap a new cluster. --heartbeat-interval and --election-timeout must be the same on every node.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
   positionals: {
@@ -85,15 +84,9 @@ export const upCommand: RaftCommand = {
   examples: [
     ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
-    ["up --local 3 --ui", "Start that cluster, and print an address at which to watch it"],
     ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
     ["up --id 1 --etcd 0.0.0.0:2379", "Serve etcd clients on the network, with mutual TLS"],
     ["up --id 1 --etcd off", "Restart the node with its remembered options, except --etcd"],
-    ["up --id 1 -d", "Start the node in the background"],
-    [
-      "up --id 1 --print-systemd-unit",
-      "Print a systemd unit for the node; see `raft help operations`",
-    ],
     [
       "up --id 2 --peers 10.0.0.7",
       "Contact the node at 10.0.0.7 directly if multicast is blocked; start that node with --peers and this machine's address",
@@ -103,7 +96,6 @@ export const upCommand: RaftCommand = {
       "Start a node of a cluster with these four voters",
     ],
     ["up --id 1 --size 5", "Start a node of a five-node cluster, which tolerates two failures"],
-    ["up --id 1 --log-format json", "Log one JSON object per line"],
   ],
   exitCodes: [7, 8, 130],
   hasSideEffects: true,

@@ -35,11 +35,8 @@ import { type Column, left, formatTable } from "../output/table.ts";
 export const verifyCommand: RaftCommand = {
   name: "verify",
   notes: [
-    "This command reads the files on this machine and verifies their checksums. It changes nothing. It exits with code 7 if it finds corruption.",
-    "If a node is running, the command skips the log file that the node is still writing to. It checks the older log files and the file that stores the identity of the node.",
-    "A running node also checks its own log and repairs any corruption that it finds. It reads all entries once a day, and checks the headers of its log files continuously. `raft status` reports the repairs.",
-    "For an intact backup or stopped node, the command also lists the state machines. It warns of each one that is incomplete, which means that no replica could start from this log. That is not corruption, so it does not change the exit code.",
-    "`raft restore` accepts only a backup or data directory in which `raft verify` finds no corruption.",
+    "Verifies the checksums of files on this machine, and exits with code 7 if it finds corruption. It changes nothing, and skips the file to which a running node is writing.",
+    "For a backup or a stopped node, it also warns of each state machine that no replica could start from this log. That does not change the exit code.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
   args: {

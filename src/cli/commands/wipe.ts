@@ -37,9 +37,9 @@ import { optionsPath, readOptionsFile } from "../up/options-file.ts";
 export const wipeCommand: RaftCommand = {
   name: "wipe",
   notes: [
-    "This permanently deletes the node's copy of the log, its term and vote, and its identity. It affects only data on this machine; the other nodes keep their copies. If there is no other copy, the entries are lost. The command shows what it will delete and asks for confirmation.",
+    "This permanently deletes the node's log, term, vote and identity on this machine, after confirmation. If no other node has the entries, they are lost.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID`. That command works only while the other voters form a quorum.",
-    "The node keeps its remembered options, such as --peers and --http, so that it can rejoin with the same addresses and services.",
+    "The node keeps remembered options such as --peers and --http.",
   ],
   positionals: { usage: "[ID | all]", min: 0, max: 1 },
   args: {
@@ -58,7 +58,6 @@ export const wipeCommand: RaftCommand = {
   },
   examples: [
     ["wipe 1", "Delete the data of node 1, after confirmation"],
-    ["wipe 1 --yes", "Delete the data of node 1 without a prompt"],
     ["wipe all", "Delete the data of every node of the cluster on this machine"],
   ],
   exitCodes: [4, 7, 8, 130],

@@ -7,7 +7,7 @@ import type { JsonHelp } from "../command.ts";
 
 /** The help paragraph about what happens to trimmed entries. */
 export const TRIMMED_ENTRIES_NOTE =
-  "Trimmed entries are permanently deleted from every node. To keep a copy, run `raft backup` first. Reading a trimmed entry is an error; `raft log` without --from starts at the oldest remaining entry. The log is stored in files of up to 32 MB, and disk space is freed only when all entries in a file have been trimmed.";
+  "Trimmed entries are permanently deleted from every node. To keep a copy, run `raft backup` first. Disk space is freed in whole files of up to 32 MB.";
 
 /** The help text for the output of {@link formatRetainedJson}. */
 export const RETAINED_JSON_HELP: JsonHelp = {
