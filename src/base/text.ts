@@ -3,6 +3,8 @@
  * print on a terminal or to paste into a shell. Also has the smallest helpers for messages.
  */
 
+import { isError } from "./realm.ts";
+
 /** Matches control characters, Unicode line separators and text-direction overrides. */
 const UNSAFE_CHARACTERS = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\t": "\\t", "\r": "\\r" };
@@ -81,7 +83,7 @@ function hex(code: number, digits: number): string {
 /** Returns the message of a thrown value, which need not be an `Error`. Never throws. */
 export function messageOf(cause: unknown): string {
   try {
-    return String(cause instanceof Error ? cause.message : cause);
+    return String(isError(cause) ? cause.message : cause);
   } catch {
     return "the thrown value cannot be converted to a string";
   }

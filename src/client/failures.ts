@@ -4,6 +4,7 @@
  */
 
 import { formatNodes } from "../base/lists.ts";
+import { isError } from "../base/realm.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { diagnoseDiscovery } from "../diagnostics/discovery-problems.ts";
@@ -286,7 +287,7 @@ function rejectionCode({ code }: Rejection): "PERMISSION_DENIED" | "REJECTED" {
 /** Returns the node's response if `error` is the rejection of a request other than an append.
  *  Returns null for any other error. */
 export function rejectionOf(error: unknown): Rejection | null {
-  if (!(error instanceof RaftError) || error.cause instanceof Error) return null;
+  if (!(error instanceof RaftError) || isError(error.cause)) return null;
   return (error.cause as Rejection | undefined) ?? null;
 }
 

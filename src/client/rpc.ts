@@ -20,6 +20,7 @@
 
 import { assert } from "../base/assert.ts";
 import { seededRandom } from "../base/random.ts";
+import { isError } from "../base/realm.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
@@ -147,7 +148,7 @@ export class RpcClient {
       call.retryIntervalMs = retryIntervalMs ?? null;
       const abort = (): void => {
         this.cancel(call);
-        reject(signal?.reason instanceof Error ? signal.reason : new Error("aborted"));
+        reject(isError(signal?.reason) ? signal.reason : new Error("aborted"));
       };
       signal?.addEventListener("abort", abort, { once: true });
       this.start(call);

@@ -10,6 +10,7 @@
 import { isClusterName, MAX_NODE_ID } from "../base/limits.ts";
 import { nearestWord } from "../base/nearest-word.ts";
 import { parsePeer } from "../base/peer-spec.ts";
+import { isPromise } from "../base/realm.ts";
 import { printableJson } from "../base/text.ts";
 import { isLeaseName } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
@@ -167,7 +168,7 @@ export function stringWhere(expected: string, isValid: (text: string) => boolean
 /** Rejects a promise, because a forgotten `await` would otherwise look like empty options. */
 const OBJECT: Rule = {
   expected: "an object",
-  accepts: (value) => isObject(value) && !(value instanceof Promise),
+  accepts: (value) => isObject(value) && !isPromise(value),
 };
 
 const BYTES: Rule = { expected: "a Uint8Array", accepts: (value) => value instanceof Uint8Array };

@@ -11,6 +11,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { isPromise } from "../../base/realm.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
 import {
@@ -227,7 +228,7 @@ export class Applier<State extends object, Command, Result> {
       const command = decodeValue(bytes, start, end) as Command;
       isDecoded = true;
       result = this.#definition.apply(this.state, command, { index, timeMs });
-      if (result instanceof Promise) {
+      if (isPromise(result)) {
         result.catch(() => {});
         throw new TypeError("apply() returned a promise, but it must be synchronous");
       }
@@ -274,7 +275,7 @@ function withOwnBytes({
  * @throws {TypeError} If `state` is a primitive value or a promise.
  */
 export function checkState<State>(source: string, state: State): State {
-  if (state instanceof Promise)
+  if (isPromise(state))
     throw new TypeError(`${source} returned a promise, but it must be synchronous`);
   if (typeof state === "object" && state !== null) return state;
   throw new TypeError(

@@ -28,13 +28,32 @@ const MAX_LISTED_ARRAY_LENGTH = 8;
 const MAX_RETAINED_BUFFER_BYTES = 1 << 20;
 const BYTE_ORDER_MARK = 0xfeff;
 
-/** The prototypes of the classes, other than containers, whose instances survive the encoding. */
-const LEAF_PROTOTYPES: ReadonlySet<unknown> = new Set(
-  [
-    ...[Date, Uint8Array, Uint8ClampedArray, Buffer, Uint16Array, Uint32Array, BigUint64Array],
-    ...[Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array],
-  ].map(({ prototype }) => prototype),
+/** The classes whose instances survive the encoding. */
+const PLAIN_CLASSES = [
+  ...[Object, Array, Map, Set, Date],
+  ...[Uint8Array, Uint8ClampedArray, Buffer, Uint16Array, Uint32Array, BigUint64Array],
+  ...[Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array],
+];
+const PLAIN_PROTOTYPES = new Set<unknown>(PLAIN_CLASSES.map(({ prototype }) => prototype));
+/** The prototypes of plain classes by source text, such as "function Map() { [native code] }". */
+const PROTOTYPES_BY_SOURCE = new Map<string, unknown>(
+  PLAIN_CLASSES.map((plainClass) => [String(plainClass), plainClass.prototype]),
 );
+/**
+ * The base class by which msgpackr recognizes a typed array. Under Jest, `Uint8Array` and this
+ * class belong to the main realm, but the other typed arrays do not.
+ */
+const TypedArray = Object.getPrototypeOf(Uint8Array) as new () => Uint8Array;
+
+/** The progress of checking that one command or state is plain data. */
+interface Traversal {
+  /** The containers that enclose the current value, outermost first. */
+  readonly ancestors: object[];
+  /** The objects that have no defect. Many paths may lead to the same object. */
+  readonly checked: Set<object>;
+  /** Whether an object is from another realm (see realm.ts), so that msgpackr would misread it. */
+  hasForeignObject: boolean;
+}
 
 /** A value that cannot be encoded. The message says where the value is and what is wrong. */
 export class NotPlainDataError extends Error {
@@ -51,9 +70,10 @@ export class NotPlainDataError extends Error {
 export function encodeValue(name: string, value: unknown): Uint8Array {
   if (value instanceof Uint8Array && value.constructor === Uint8Array)
     return encodeByteArray(value);
-  const defect = findDefect(value, [], new Set());
+  const traversal: Traversal = { ancestors: [], checked: new Set(), hasForeignObject: false };
+  const defect = findDefect(value, traversal);
   if (defect !== null) throw new NotPlainDataError(`${name}${defect}`);
-  const bytes = packr.pack(value);
+  const bytes = packr.pack(traversal.hasForeignObject ? copyForEncoder(value, new Map()) : value);
   if (bytes.length > MAX_RETAINED_BUFFER_BYTES) releaseEncoderMemory();
   return bytes;
 }
@@ -86,18 +106,16 @@ export function decodeValue(bytes: Uint8Array, start = 0, end = bytes.length): u
 /**
  * Returns the path and description of the first part of `value` that is not plain data, such as
  * ".owner is a function", or null if there is no such part.
- *
- * @param ancestors - The containers that enclose `value`, outermost first.
- * @param checked - The objects that have no defect. Many paths may lead to the same object.
  */
-function findDefect(value: unknown, ancestors: object[], checked: Set<object>): string | null {
+function findDefect(value: unknown, traversal: Traversal): string | null {
   if (typeof value === "string") return findStringDefect(value);
   if (typeof value === "function" || typeof value === "symbol") return ` is a ${typeof value}`;
+  const { ancestors, checked } = traversal;
   if (typeof value !== "object" || value === null || checked.has(value)) return null;
   if (ancestors.includes(value)) return " contains itself";
   if (ancestors.length === MAX_DEPTH) return ` is nested more than ${MAX_DEPTH} levels deep`;
   ancestors.push(value);
-  const defect = findObjectDefect(value, ancestors, checked);
+  const defect = findObjectDefect(value, traversal);
   ancestors.pop();
   checked.add(value);
   return defect;
@@ -110,8 +128,11 @@ function findStringDefect(text: string): string | null {
     : null;
 }
 
-function findObjectDefect(value: object, ancestors: object[], checked: Set<object>): string | null {
-  const prototype: unknown = Object.getPrototypeOf(value);
+function findObjectDefect(value: object, traversal: Traversal): string | null {
+  const prototype = localPrototypeOf(value);
+  traversal.hasForeignObject ||= ArrayBuffer.isView(value)
+    ? !(value instanceof TypedArray)
+    : !(value instanceof Object);
   if (prototype === Object.prototype) {
     for (const key of Object.keys(value)) {
       // The decoder renames "__proto__". The encoder stores "__keys__" in its cache of object
@@ -119,14 +140,14 @@ function findObjectDefect(value: object, ancestors: object[], checked: Set<objec
       if (key === "__proto__" || key === "__keys__") return ` has a property named "${key}"`;
       const property = Object.getOwnPropertyDescriptor(value, key)!;
       if (!("value" in property)) return `${formatKey(key)} is a getter or setter`;
-      const defect = findStringDefect(key) ?? findDefect(property.value, ancestors, checked);
+      const defect = findStringDefect(key) ?? findDefect(property.value, traversal);
       if (defect !== null) return formatKey(key) + defect;
     }
     return null;
   }
   if (prototype === Map.prototype) {
     for (const [key, item] of value as ReadonlyMap<unknown, unknown>) {
-      const defect = findDefect(key, ancestors, checked) ?? findDefect(item, ancestors, checked);
+      const defect = findDefect(key, traversal) ?? findDefect(item, traversal);
       if (defect !== null) return formatKey(key) + defect;
     }
     return findExtraProperty(value, "a Map");
@@ -137,7 +158,7 @@ function findObjectDefect(value: object, ancestors: object[], checked: Set<objec
     for (const item of value as Iterable<unknown>) {
       if (item === undefined && isArray && !(position in value))
         return `[${position}] is a hole in an array`;
-      const defect = findDefect(item, ancestors, checked);
+      const defect = findDefect(item, traversal);
       if (defect !== null) return `[${position}]${defect}`;
       position++;
     }
@@ -146,9 +167,52 @@ function findObjectDefect(value: object, ancestors: object[], checked: Set<objec
       ? null
       : findExtraProperty(value, "an array", position);
   }
-  if (LEAF_PROTOTYPES.has(prototype)) return null;
+  if (PLAIN_PROTOTYPES.has(prototype)) return null;
   if (prototype === null) return " is an object without a prototype";
   return ` is an instance of ${value.constructor.name}`;
+}
+
+/** Returns the prototype of `value`. For a plain class of another realm, returns this realm's. */
+function localPrototypeOf(value: object): unknown {
+  const prototype = Object.getPrototypeOf(value) as object | null;
+  if (prototype === null || PLAIN_PROTOTYPES.has(prototype)) return prototype;
+  const { constructor } = prototype;
+  if (constructor?.prototype !== prototype) return prototype;
+  return PROTOTYPES_BY_SOURCE.get(String(constructor)) ?? prototype;
+}
+
+/**
+ * Copies plain data from any realm into objects of the classes that msgpackr recognizes.
+ *
+ * @param copies - The copy of each object so far, so that a shared object stays shared.
+ */
+function copyForEncoder(value: unknown, copies: Map<object, unknown>): unknown {
+  if (typeof value !== "object" || value === null || value instanceof TypedArray) return value;
+  if (!copies.has(value))
+    copies.set(
+      value,
+      copyObject(value, (item) => copyForEncoder(item, copies)),
+    );
+  return copies.get(value);
+}
+
+function copyObject(value: object, copy: (item: unknown) => unknown): unknown {
+  const copyEntry = ([key, item]: [unknown, unknown]) => [copy(key), copy(item)] as const;
+  switch (localPrototypeOf(value)) {
+    case Object.prototype:
+      return Object.fromEntries(Object.entries(value).map(copyEntry));
+    case Array.prototype:
+      return Array.from(value as unknown[], copy);
+    case Map.prototype:
+      return new Map(Array.from(value as Map<unknown, unknown>, copyEntry));
+    case Set.prototype:
+      return new Set(Array.from(value as Set<unknown>, copy));
+    case Date.prototype:
+      return new Date(value as Date);
+    default:
+      // This is a typed array. Its clone belongs to the main realm, as `TypedArray` does.
+      return structuredClone(value);
+  }
 }
 
 /**

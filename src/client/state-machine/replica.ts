@@ -6,6 +6,7 @@
  *         +------------------------------- result -------------------------------+
  */
 
+import { isPromise } from "../../base/realm.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { emitWarning } from "../../os/warning.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
@@ -366,7 +367,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       const result: unknown = this.#definition.validate?.(command);
       if (result === undefined || result === true) return;
       if (result === false) throw new Error("it returned false");
-      if (result instanceof Promise) result.catch(() => {});
+      if (isPromise(result)) result.catch(() => {});
       throw new Error(
         typeof result === "string" ? result : "it must return a boolean, a string or nothing",
       );

@@ -1,5 +1,6 @@
 /** Tests that commands and states either survive their encoding unchanged or are rejected. */
 
+import { runInNewContext, runInThisContext } from "node:vm";
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import {
@@ -40,6 +41,21 @@ const { plainData } = fc.letrec((tie) => ({
 }));
 
 describe("encodeValue", () => {
+  it("encodes the objects of another realm like its own, including shared ones", () => {
+    const source = `((shared) => [shared, new Map([[shared, new Set([new Date(5)])]])])(
+      { bytes: Uint8Array.of(1), floats: Float64Array.of(0.5) })`;
+    expect(encodeValue("value", runInNewContext(source))).toEqual(
+      encodeValue("value", runInThisContext(source)),
+    );
+  });
+
+  it.each(["new (class Map {})()", "new (class extends Set {})()", "Object.create({})", "/a/"])(
+    "rejects %s from another realm",
+    (source) => {
+      expect(() => encodeValue("value", runInNewContext(source))).toThrow(NotPlainDataError);
+    },
+  );
+
   it("encodes any plain data so that it decodes to an equal value", () => {
     fc.assert(
       fc.property(plainData, (value) => {
