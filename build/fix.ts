@@ -20,7 +20,7 @@ run("oxfmt", "-c", "build/oxfmt.json", "!**/*.md", "!**/*_pb.ts");
 
 for (const folder of folders) {
   for (const name of readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })) {
-    if (!/\.tsx?$/.test(name) || name.endsWith("_pb.ts")) continue;
+    if (!/\.tsx?$/.test(name) || /_pb\.ts$|node_modules/.test(name)) continue;
     const file = join(root, folder, name);
     const text = readFileSync(file, "utf8");
     const wrapped = wrapComments(text);

@@ -2,24 +2,34 @@
  * Compiles the npm package into build/out/package. `npm pack` runs this script first.
  *
  * The JavaScript is bundled, so that the package has no dependencies. The library needs only
- * msgpackr, but installing that would also install its native addon, which we never load. The two
- * entry points share their common code, so `RaftError` is the same class in both.
+ * msgpackr, but installing that would also install its native addon, which we never load.
+ *
+ * The bundle is CommonJS, because Jest and Node.js before 20.19 cannot require an ES module. The ES
+ * modules only re-export it, and the entry points share their common code. `RaftError` is therefore
+ * one class, however a program loads it.
  *
  * The declarations are bundled too. This leaves only the types that the public API mentions, and
  * none of the internal ones that need the types of Bun or Node.js.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { build } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
+import manifest from "../package.json";
 
 const root = resolve(import.meta.dir, "..");
 const OUT_DIRECTORY = join(root, "build", "out", "package");
 
+/** The names of the entry points that package.json exports. Each has the source `src/NAME.ts`. */
+const ENTRY_NAMES = Object.values(manifest.exports).flatMap((target) =>
+  typeof target === "string" ? [] : basename(target.import, ".js"),
+);
+
 const OUTPUT = {
   dir: OUT_DIRECTORY,
-  chunkFileNames: "chunk-[hash].js",
+  entryFileNames: "[name].cjs",
+  chunkFileNames: "chunk-[hash].cjs",
   minifyInternalExports: false,
 };
 
@@ -31,16 +41,30 @@ const RUNTIME_MODULES = /^(node|bun):/;
 async function bundleJavaScript(): Promise<readonly string[]> {
   const { output } = await build({
     cwd: root,
-    input: { index: "src/index.ts", server: "src/server.ts" },
+    input: entryFiles(".ts"),
     external: RUNTIME_MODULES,
     platform: "node",
     transform: { target: TARGET },
-    output: OUTPUT,
+    output: { ...OUTPUT, format: "cjs", strict: true },
   });
+  for (const file of output)
+    if (file.type === "chunk" && file.isEntry) writeEsModule(file.name, file.exports);
   const modules = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
   const packageOf = (path: string) =>
     /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path.replaceAll("\\", "/"))?.[1] ?? [];
   return [...new Set(modules.flatMap(packageOf))].toSorted();
+}
+
+/** Returns the path of each entry point's file with the given extension, by the entry's name. */
+function entryFiles(extension: string): Record<string, string> {
+  return Object.fromEntries(ENTRY_NAMES.map((name) => [name, `src/${name}${extension}`]));
+}
+
+/** Writes the ES module that re-exports a CommonJS entry point, and that module's declarations. */
+function writeEsModule(name: string, exports: readonly string[]): void {
+  const source = `from "./${name}.cjs";\n`;
+  writeFileSync(join(OUT_DIRECTORY, `${name}.js`), `export { ${exports.join(", ")} } ${source}`);
+  writeFileSync(join(OUT_DIRECTORY, `${name}.d.ts`), `export * ${source}`);
 }
 
 /** Generates the declarations without the members that are marked as internal, and bundles them. */
@@ -52,15 +76,22 @@ async function bundleDeclarations(): Promise<void> {
     if (run.exitCode !== 0) throw new Error(`tsc failed:\n${run.stdout}${run.stderr}`);
     await build({
       cwd: directory,
-      input: { index: "src/index.d.ts", server: "src/server.d.ts" },
+      input: entryFiles(".d.ts"),
       external: RUNTIME_MODULES,
       treeshake: { moduleSideEffects: false },
       // The inputs are declarations already, so the generator has nothing to do.
-      plugins: [dts({ cwd: directory, tsconfig: false, generator: "oxc", dtsOnly: true })],
+      plugins: [
+        dts({ cwd: directory, tsconfig: false, generator: "oxc", dtsOnly: true }),
+        {
+          name: "typescript-before-5.7",
+          // Typed arrays had no type parameter then. This argument is the default anyway.
+          renderChunk: (code) => code.replaceAll("Array<ArrayBufferLike>", "Array"),
+        },
+      ],
       output: {
         ...OUTPUT,
-        // `Symbol.asyncDispose` is missing from the libraries that most projects compile against.
-        postBanner: '/// <reference lib="esnext.disposable" />',
+        // Many projects compile against libraries without `Error.cause` or `Symbol.asyncDispose`.
+        postBanner: '/// <reference lib="es2022" />\n/// <reference lib="esnext.disposable" />',
       },
     });
   } finally {

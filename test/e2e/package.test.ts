@@ -2,16 +2,21 @@
 
 import { mkdirSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import manifest from "../../package.json";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
-import { readDocument, root } from "../support/guides.ts";
+import { readDocument } from "../support/guides.ts";
 import {
   sampleModules,
   samplesInDeclarations,
   samplesInDocument,
 } from "../support/package/code-samples.ts";
+import {
+  noConsumerToolsReason,
+  runInCommonJsProject,
+} from "../support/package/commonjs-project.ts";
 import { exerciseTitles, runExercise } from "../support/package/lab-fixture.ts";
 import { outputOf, ProjectFixture, RUNTIMES } from "../support/package/project-fixture.ts";
 import { TutorialFixture } from "../support/package/tutorial-fixture.ts";
@@ -27,6 +32,11 @@ const DOCUMENTS = [
   "src/docs/locks.md",
   "src/client/README.md",
 ];
+/** The names by which a program imports the entry points, such as "raft-lan/server". */
+const ENTRY_POINTS = Object.keys(manifest.exports)
+  .filter((path) => !path.endsWith(".json"))
+  .map((path) => path.replace(".", manifest.name));
+const EXPORT_EVERYTHING = ENTRY_POINTS.map((name) => `export * from "${name}";`).join("\n");
 const SETUP_TIMEOUT_MS = 180_000;
 
 const project = new ProjectFixture(temporaryDirectory("package", afterAll));
@@ -45,7 +55,7 @@ describe("the npm package", () => {
     expect(packages.filter((name) => !name.startsWith("."))).toEqual(["raft-lan"]);
     const otherFiles = readdirSync(installed, { recursive: true, withFileTypes: true })
       .filter((file) => file.isFile())
-      .filter(({ name, parentPath }) => parentPath !== compiled || !/\.(js|d\.ts)$/.test(name))
+      .filter(({ name, parentPath }) => parentPath !== compiled || !/\.(c?js|d\.c?ts)$/.test(name))
       .map(({ name }) => name);
     expect(otherFiles.toSorted()).toEqual([
       "LICENSE",
@@ -60,7 +70,7 @@ describe("the npm package", () => {
   });
 
   it("passes @arethetypeswrong/cli", () => {
-    project.runDevelopmentTool("attw", project.tarball, "--config-path", join(root, ".attw.json"));
+    project.runDevelopmentTool("attw", project.tarball);
   });
 
   it.each([
@@ -69,9 +79,7 @@ describe("the npm package", () => {
   ])(
     "has declarations that need no other types (module resolution: %s)",
     (moduleResolution, module) => {
-      project.write(moduleResolution, {
-        "main.ts": 'export * from "raft-lan";\nexport * from "raft-lan/server";',
-      });
+      project.write(moduleResolution, { "main.ts": EXPORT_EVERYTHING });
       // The standard library declares `AbortSignal` only for browsers.
       const overrides = { moduleResolution, module, types: [], lib: ["es2022", "dom"] };
       project.compile(moduleResolution, overrides);
@@ -87,7 +95,67 @@ describe("the npm package", () => {
   });
 });
 
+describe("a CommonJS project", () => {
+  beforeEach(({ skip }) => skip(noConsumerToolsReason !== null, noConsumerToolsReason ?? ""));
+
+  const runJest = (files: Record<string, string>, env?: Record<string, string>) =>
+    runInCommonJsProject(project, ["jest", "--testTimeout=60000"], files, env);
+  /** The settings that `tsc --init` wrote up to TypeScript 5.8, but without `skipLibCheck`. */
+  const compilerOptions = {
+    target: "es2016",
+    module: "commonjs",
+    strict: true,
+    esModuleInterop: true,
+  };
+
+  it("uses a real cluster under Jest, which then exits", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    runJest(
+      { "client.spec.js": readDocument("test/support/consumer/client.spec.js") },
+      fixture.env,
+    );
+  });
+
+  it("loads every entry point with its types under ts-jest", () => {
+    runJest({
+      "package.json": JSON.stringify({ jest: { preset: "ts-jest" } }),
+      "tsconfig.json": JSON.stringify({ compilerOptions }),
+      "main.ts": EXPORT_EVERYTHING,
+      "main.test.ts": `
+        import { RaftError, unauthenticatedKey } from "./main";
+        // @ts-expect-error
+        test("rejects a number", () => expect(() => unauthenticatedKey(1)).toThrow(RaftError));`,
+    });
+  });
+
+  it.each([
+    ["node10", "commonjs"],
+    ["node16", "node16"],
+    ["bundler", "esnext"],
+  ])("compiles with TypeScript 5 (module resolution: %s)", (moduleResolution, module) => {
+    const overrides = { moduleResolution, module, types: [], skipDefaultLibCheck: true };
+    runInCommonJsProject(project, ["tsc", "--noEmit"], {
+      "tsconfig.json": JSON.stringify({ compilerOptions: { ...compilerOptions, ...overrides } }),
+      "main.ts": EXPORT_EVERYTHING,
+    });
+  });
+});
+
 describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) => {
+  it("gets the same classes and functions from import and require", async () => {
+    project.write("both", {
+      "main.cjs": `
+        for (const name of process.argv.slice(2))
+          import(name).then((imported) => {
+            require("node:assert").deepStrictEqual({ ...imported }, { ...require(name) });
+            console.log(name);
+          });`,
+    });
+    const output = await outputOf(project.start(runtime, ["both/main.cjs", ...ENTRY_POINTS], {}));
+    expect(output.split("\n").toSorted()).toEqual(ENTRY_POINTS.toSorted());
+  });
+
   it("finds the cluster and its key, loses no entry when the leader is killed, and exits", async () => {
     const fixture = createFixture();
     const keyFile = join(fixture.env["XDG_CONFIG_HOME"] ?? "", "raft", "raft.key");

@@ -59,6 +59,7 @@ describe("the project directory", () => {
 
 /** Returns the path and text of a file, or of every handwritten file below a directory. */
 function readFiles(path: string): (readonly [path: string, text: string])[] {
+  if (path.endsWith("/node_modules")) return [];
   if (path === "build/out" || path.endsWith("_pb.ts")) return [];
   const absolute = join(root, path);
   return statSync(absolute).isDirectory()

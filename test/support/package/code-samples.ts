@@ -28,12 +28,12 @@ declare const readFile: typeof import("node:fs/promises").readFile;
 declare const writeFile: typeof import("node:fs/promises").writeFile;
 `;
 
-const ENTRY_POINTS = { "raft-lan": "index.d.ts", "raft-lan/server": "server.d.ts" };
+const ENTRY_POINTS = { "raft-lan": "index.d.cts", "raft-lan/server": "server.d.cts" };
 
 /** Returns the code of every `@example` in the declaration files of `directory`. */
 export function samplesInDeclarations(directory: string): string[] {
   return readdirSync(directory)
-    .filter((name) => name.endsWith(".d.ts"))
+    .filter((name) => name.endsWith(".d.cts"))
     .map((name) => readFileSync(join(directory, name), "utf8"))
     .flatMap((text) => [...text.matchAll(/@example\n(.*?)(?=^ *\* @|\*\/)/gms)])
     .map(([, code = ""]) => code.replaceAll(/^ *\* ?/gm, ""));

@@ -127,10 +127,20 @@ export async function outputOf(program: RunningProcess): Promise<string> {
   return program.stdoutLines.join("\n");
 }
 
-function runTool(command: string, args: readonly string[], cwd: string): void {
+/**
+ * Runs a tool in `cwd` until it exits, with `variables` added to its environment.
+ *
+ * @throws If the tool fails or times out.
+ */
+export function runTool(
+  command: string,
+  args: readonly string[],
+  cwd: string,
+  variables: Readonly<Record<string, string>> = {},
+): void {
   // Remove the settings that `npm run` passes to its scripts, such as the project's directory.
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
-  const env = { ...Object.fromEntries(inherited), PATH };
+  const env = { ...Object.fromEntries(inherited), ...variables, PATH };
   const run = spawnSync(command, args, { cwd, env, encoding: "utf8", timeout: TOOL_TIMEOUT_MS });
   if (run.status !== 0)
     throw new Error(

@@ -1,0 +1,66 @@
+/** A user's tests against a real cluster. package.test.ts runs them with Jest's default settings. */
+
+const { readFileSync, promises } = require("node:fs");
+const { RaftClient, RaftError, unauthenticatedKey } = require("raft-lan");
+const { startNode } = require("raft-lan/server");
+
+const list = { initial: () => [], apply: (state, item) => state.push(item) };
+let client;
+
+beforeAll(async () => {
+  client = await RaftClient.connect({ timeoutMs: 30_000 });
+});
+afterAll(() => client.close());
+
+test("appends and reads strings and bytes", async () => {
+  const { index } = await client.send(["a", Buffer.from("b"), new TextEncoder().encode("c")]);
+  let text = "";
+  for await (const { bytes } of client.log({ from: index })) text += Buffer.from(bytes).toString();
+  expect(text).toBe("abc");
+});
+
+test("writes, reads and watches the store under a lock", async () => {
+  const { revision } = await client.withLock("paint", () => client.kv.put("color", "red"));
+  expect(await client.kv.get("color")).toMatchObject({ value: "red" });
+  const watch = client.kv.watch("color", { from: revision });
+  expect((await watch.next()).value).toMatchObject({ type: "put", value: "red" });
+  await watch.return();
+});
+
+test.each([
+  ["literals", (value) => value],
+  ["clones", (value) => structuredClone(value)],
+])("preserves %s in commands and snapshots", async (name, convert) => {
+  const data = {
+    map: new Map([["set", new Set([1n, new Date(5)])]]),
+    arrays: [Uint8Array.of(1), Float64Array.of(0.5)],
+  };
+  const definition = { ...list, initial: () => convert([data]) };
+  const first = await client.replicate(name, definition);
+  await first.propose(convert(data));
+  await first.snapshot();
+  await first.propose(convert(data));
+  const second = await client.replicate(name, definition);
+  expect(await second.read((state) => state)).toStrictEqual([data, data, data]);
+});
+
+test.each([
+  ["error", () => readFileSync("missing"), /(?<!Error): ENOENT/],
+  ["promise", () => promises.stat("."), /returned a promise/],
+])("recognizes the %s of a Node.js function in apply", async (name, apply, message) => {
+  const replica = await client.replicate(name, { ...list, apply });
+  await expect(replica.propose(1)).rejects.toThrow(message);
+  await expect(replica.closed).rejects.toBeInstanceOf(RaftError);
+});
+
+test("throws the reason of an aborted signal", async () => {
+  const controller = new AbortController();
+  const reading = client.log({ signal: controller.signal }).next();
+  controller.abort();
+  await expect(reading).rejects.toBe(controller.signal.reason);
+});
+
+test("explains that a node needs Bun", async () => {
+  const starting = startNode({ id: 1, key: unauthenticatedKey("demo"), dataDir: "data" });
+  await expect(starting).rejects.toMatchObject({ code: "UNSUPPORTED_RUNTIME" });
+});
