@@ -26,7 +26,7 @@ export interface CampaignResult {
   readonly failed: number;
   /** The number of those failures in which a new cluster did not start in time. */
   readonly failedSetups?: number;
-  /** The result in full sentences. The scoreboard adds the coverage and the upper bound 3/N. */
+  /** The result in full sentences, as the scoreboard shows it. */
   readonly summary: string;
   /**
    * True if no check failed, but the campaign missed a speed target. This is reported but does not
@@ -49,7 +49,7 @@ export interface Campaign {
   readonly description: string;
   /** The unit in which work is counted, such as "kills" or "cluster-hours". */
   readonly unit: string;
-  /** The amount of work to complete in CI and in a one-hour run. */
+  /** The amount of work at which the campaign stops, in CI and in a one-hour run. */
   readonly targets: { readonly ci: number; readonly hour: number };
   /** Full sentences that say what must hold for the campaign to pass. */
   readonly requirement: string;

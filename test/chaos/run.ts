@@ -226,15 +226,7 @@ class CampaignRunner {
     const startedMs = performance.now();
     const add = (result: CampaignResult | string, flakyFailure?: string): void => {
       const elapsedSeconds = (performance.now() - startedMs) / 1_000;
-      this.#add({
-        campaign,
-        target,
-        seconds,
-        elapsedSeconds,
-        seed,
-        result,
-        flakyFailure,
-      });
+      this.#add({ campaign, seconds, elapsedSeconds, seed, result, flakyFailure });
     };
     if (reason !== null) return add(`This campaign cannot run on this machine: ${reason}.`);
     const first = await this.#runProcess(campaign, target, seconds);
@@ -277,9 +269,8 @@ class CampaignRunner {
 
   #add(run: CampaignRun): void {
     this.#runs.push(run);
-    const { campaign, result, elapsedSeconds } = run;
-    const text = `${campaign.title}: ${formatResult(run)} (${Math.round(elapsedSeconds)} s)`;
-    console.log(`${verdictOf(run).padEnd(13)} ${text}`);
+    const { campaign, result } = run;
+    console.log(`${verdictOf(run).padEnd(13)} ${campaign.title}: ${formatResult(run)}`);
     if (typeof result !== "string") for (const failure of result.failures) console.log(failure);
   }
 

@@ -6,8 +6,6 @@ import type { CampaignResult, Campaign } from "./campaign.ts";
 /** A campaign together with the budget and the result of one run. */
 export interface CampaignRun {
   readonly campaign: Campaign;
-  /** The planned amount of work, in the campaign's unit. */
-  readonly target: number;
   /** The time limit of the run in seconds, or Infinity. */
   readonly seconds: number;
   /** The actual duration of the run, which may exceed the time limit. */
@@ -41,14 +39,14 @@ export function renderScoreboard({ commit, minutes, runs }: Scoreboard): string 
     `- Machine: ${formatMachine()}`,
     `- Duration: ${minutes} minutes`,
     "",
-    "| Campaign | Completed | Verdict |",
+    "| Campaign | What ran | Verdict |",
     "|---|---|---|",
     ...runs.map(renderRow),
     "",
     ...Object.entries(VERDICTS).map(([verdict, meaning]) => `- **${verdict}:** ${meaning}`),
     "",
-    "Testing cannot prove that a failure is impossible. If none of N independent trials fails, the",
-    "failure rate is below 3/N with 95% confidence. The sections below state this bound.",
+    "The counts say what ran. They give no failure rate, because the trials are not independent:",
+    "they share one machine, and many of them share a cluster.",
     "",
     "An operation has an *unknown outcome* if the client received neither an acknowledgment nor a",
     "rejection. Its entries must then be in the log either once or not at all.",
@@ -85,10 +83,7 @@ function formatCommand({ campaign, seconds, seed }: CampaignRun): string {
 
 /** The verdicts and their meanings. */
 export const VERDICTS = {
-  passed: "All planned trials were completed, and none failed.",
-  "passed so far":
-    "No trial failed, but the time ran out before all planned trials were completed. " +
-    "A run with a different `--seed` covers more trials.",
+  passed: "No trial violated the requirement.",
   "no trials": "The time ran out before the first trial was completed, so nothing was tested.",
   FAILED: "At least one trial violated the requirement.",
   "too slow": "No guarantee was violated, but a time or a rate missed its target on this machine.",
@@ -96,44 +91,23 @@ export const VERDICTS = {
 } as const;
 
 /** Returns the verdict for a run of a campaign. `VERDICTS` explains each verdict. */
-export function verdictOf({ result, target }: CampaignRun): keyof typeof VERDICTS {
+export function verdictOf({ result }: CampaignRun): keyof typeof VERDICTS {
   if (typeof result === "string") return "skipped";
   if (result.failed > 0) return "FAILED";
   if (result.completed === 0) return "no trials";
-  if (result.isTooSlow === true) return "too slow";
-  return result.completed >= target ? "passed" : "passed so far";
+  return result.isTooSlow === true ? "too slow" : "passed";
 }
 
-/** Returns the result and the coverage of a campaign as one line for the console. */
+/** Returns the result of a campaign and the amount of work as one line for the console. */
 export function formatResult(run: CampaignRun): string {
   const { result } = run;
-  return typeof result === "string" ? result : `${result.summary} ${formatCoverage(run, result)}`;
+  return typeof result === "string" ? result : `${result.summary} Ran ${formatCompleted(run)}.`;
 }
 
-/**
- * Describes how much work was completed, how long all planned work would take, and the upper bound
- * on the failure rate.
- */
-function formatCoverage(
-  run: CampaignRun,
-  { completed, failed, isTooSlow }: CampaignResult,
-): string {
-  const { target, elapsedSeconds } = run;
-  const sentences = [`Completed ${formatCompleted(run)}.`];
-  if (completed > 0 && completed < target) {
-    const total = formatDuration((elapsedSeconds * target) / completed);
-    sentences.push(`All of them would take about ${total} on this machine.`);
-  }
-  if (failed === 0 && isTooSlow !== true && completed > 3)
-    sentences.push(
-      `With 95% confidence, the failure rate is below ${formatPercent(3 / completed)}.`,
-    );
-  return sentences.join(" ");
-}
-
-function formatCompleted({ result, campaign, target }: CampaignRun): string {
-  const completed = typeof result === "string" ? 0 : result.completed;
-  return `${formatAmount(completed)} of ${formatAmount(target)} planned ${campaign.unit}`;
+/** Formats the amount of work and its duration, such as "200 kills in 3 min". */
+function formatCompleted({ result, campaign, elapsedSeconds }: CampaignRun): string {
+  if (typeof result === "string") return "nothing";
+  return `${formatAmount(result.completed)} ${campaign.unit} in ${formatDuration(elapsedSeconds)}`;
 }
 
 function renderRow(run: CampaignRun): string {
@@ -152,7 +126,6 @@ function renderSection(run: CampaignRun, commit: string | null): string {
       ? [`- **Result:** ${result}`]
       : [
           `- **Result:** ${result.summary}`,
-          `- **Coverage:** ${formatCoverage(run, result)}`,
           ...result.failures.map((failure) => `- **Problem:** ${failure.split("\n")[0]}`),
         ];
   return [
@@ -169,13 +142,7 @@ function renderSection(run: CampaignRun, commit: string | null): string {
 }
 
 function formatDuration(seconds: number): string {
-  const hours = seconds / 3_600;
-  if (hours < 1) return `${Math.ceil(seconds / 60)} min`;
-  return `${hours < 10 ? hours.toFixed(1) : Math.round(hours)} h`;
-}
-
-function formatPercent(share: number): string {
-  return `${(share * 100).toPrecision(2)}%`;
+  return seconds < 120 ? `${Math.round(seconds)} s` : `${Math.round(seconds / 60)} min`;
 }
 
 function formatAmount(count: number): string {

@@ -110,17 +110,13 @@ describe("the chaos test runner", () => {
   it.each([
     ["no trials", { completed: 0 }],
     ["passed", { completed: 1 }],
-    ["passed so far", { completed: 1 }, 2],
     ["too slow", { completed: 1, isTooSlow: true, failures: ["slow"] }],
     ["FAILED", { completed: 1, isTooSlow: true, failures: ["slow"], failed: 1 }],
-  ])(
-    'derives a campaign\'s verdict from its result (verdict "%s" for %j)',
-    (verdict, changes, target = 1) => {
-      const result = { failed: 0, summary: "", failures: [], ...changes };
-      const run = { campaign: CAMPAIGNS[0]!, seconds: 1, elapsedSeconds: 1, seed: 1 };
-      expect(verdictOf({ ...run, target, result })).toBe(verdict);
-    },
-  );
+  ])('derives a campaign\'s verdict from its result (verdict "%s" for %j)', (verdict, changes) => {
+    const result = { failed: 0, summary: "", failures: [], ...changes };
+    const run = { campaign: CAMPAIGNS[0]!, seconds: 1, elapsedSeconds: 1, seed: 1 };
+    expect(verdictOf({ ...run, result })).toBe(verdict);
+  });
 });
 
 describe("the scoreboard (the Markdown report of the chaos tests)", () => {
@@ -133,7 +129,6 @@ describe("the scoreboard (the Markdown report of the chaos tests)", () => {
     };
     return {
       campaign: CAMPAIGNS[index]!,
-      target: 100,
       seconds: 5,
       elapsedSeconds: 5,
       seed: 1,
@@ -154,6 +149,12 @@ describe("the scoreboard (the Markdown report of the chaos tests)", () => {
       expect(updated.replace(note, "")).toBe(page([runOf(0, []), runOf(1, [])]));
     },
   );
+
+  it("states what ran, and derives no failure rate from it", () => {
+    const page = renderScoreboard({ commit: "a", minutes: 1, runs: [runOf(0, [])] });
+    expect(page).toContain(`| 100 ${CAMPAIGNS[0]!.unit} in 5 s | passed |`);
+    expect(page).not.toMatch(/planned|confidence/);
+  });
 
   it("has a section with the current description of every campaign", () => {
     const page = readFileSync(join(root, "test/SCOREBOARD.md"), "utf8");
