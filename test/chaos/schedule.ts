@@ -1,8 +1,8 @@
 /**
  * Lists all campaigns in the order in which they run.
  *
- * Each list starts with the campaigns that reach their target within their share of an hour,
- * because the time that they do not use goes to the later campaigns.
+ * The campaigns that usually reach their target within their share of an hour come first, because
+ * the time that they do not use goes to the later campaigns.
  */
 
 import { determinismCampaign } from "./campaigns/determinism.ts";
@@ -29,10 +29,10 @@ import { stateMachineCampaign } from "./campaigns/state-machine.ts";
  * busy.
  */
 export const SERIAL_CAMPAIGNS: readonly Campaign[] = [
+  kvCampaign,
   mutationCampaign,
   partialCampaign,
   lossCampaign,
-  kvCampaign,
   linearizableCampaign,
   failoverCampaign,
   killCampaign,
@@ -54,10 +54,5 @@ export const PARALLEL_GROUPS: readonly (readonly Campaign[])[] = [
   [bootstrapCampaign, fuzzCampaign, determinismCampaign, livenessCampaign, simulatedCampaign],
 ];
 
-/**
- * All campaigns in the order of the scoreboard. Each list of the schedule is reversed, so that the
- * campaigns that get the most time come first.
- */
-export const CAMPAIGNS: readonly Campaign[] = [SERIAL_CAMPAIGNS, ...PARALLEL_GROUPS].flatMap(
-  (list) => list.toReversed(),
-);
+/** All campaigns, in the order of the scoreboard. */
+export const CAMPAIGNS: readonly Campaign[] = [SERIAL_CAMPAIGNS, ...PARALLEL_GROUPS].flat();

@@ -45,7 +45,7 @@ export const bootstrapCampaign: Campaign = {
   targets: { ci: 1_900_000, hour: 10_000_000 },
   requirement:
     "The nodes never split into two clusters, and no acknowledged entry becomes unreachable.",
-  minutes: 3,
+  minutes: 1.5,
   run: (budget) => Promise.resolve(run(budget)),
 };
 

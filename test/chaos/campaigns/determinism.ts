@@ -28,7 +28,7 @@ export const determinismCampaign: Campaign = {
   unit: "seeds",
   targets: { ci: 2, hour: 10_000 },
   requirement: "All three runs of a seed have the same hash.",
-  minutes: 2.5,
+  minutes: 1,
   run,
 };
 

@@ -60,7 +60,7 @@ export const diskFaultsCampaign = defineClusterCampaign({
   targets: { ci: 30, hour: 300 },
   requirement:
     "No acknowledged entry is lost or duplicated. A node whose write or sync fails exits with code 7.",
-  minutes: 4,
+  minutes: 1.5,
   skipReason: () => (canTrace ? null : "needs root and strace (apt-get install strace)"),
   maxConcurrentRounds: 2,
   unitsPerWorker: 10,

@@ -38,7 +38,7 @@ export const failoverCampaign = defineClusterCampaign({
   unit: "kills",
   targets: { ci: 30, hour: HOUR_KILLS },
   requirement: REQUIREMENT,
-  minutes: 3.5,
+  minutes: 1,
   maxConcurrentRounds: 1,
   unitsPerWorker: 1,
   unitsPerRound: 100,

@@ -53,7 +53,7 @@ export const fuzzCampaign: Campaign = {
   unit: "datagrams",
   targets: { ci: 500_000, hour: 100_000_000 },
   requirement: "No input causes a crash.",
-  minutes: 2.5,
+  minutes: 1.5,
   async run(budget): Promise<CampaignResult> {
     const wire = fuzzDatagrams(budget, budget.seconds * (1 - OTHER_FUZZERS_SHARE));
     const others = await fuzzOtherInputs(budget, budget.seconds * OTHER_FUZZERS_SHARE);

@@ -58,7 +58,7 @@ export const identityCampaign: Campaign = {
   targets: { ci: 2 * SCENARIO_NAMES.length, hour: 200 * SCENARIO_NAMES.length },
   requirement:
     "The cluster never splits, no acknowledged entry is lost, and every rejected node explains what to do.",
-  minutes: 3,
+  minutes: 1,
   isEndToEnd: true,
   async run(budget) {
     const counts = new Map(SCENARIO_NAMES.map((scenario) => [scenario, 0]));

@@ -22,7 +22,7 @@ export const killCampaign = defineClusterCampaign({
   unit: "kills",
   targets: { ci: 200, hour: 5_000 },
   requirement: "No acknowledged entry is lost or duplicated.",
-  minutes: 10,
+  minutes: 3.5,
   maxConcurrentRounds: 3,
   unitsPerWorker: 20,
   unitsPerRound: 120,

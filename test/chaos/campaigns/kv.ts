@@ -18,7 +18,14 @@ import { ProcessFixture } from "../../support/e2e/process-fixture.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { EtcdEndpoint } from "../../support/etcd/etcd-fixture.ts";
 import { GrpcClient } from "../../support/etcd/grpc-client.ts";
-import { type Campaign, formatNumber, runTrials, SafetyViolation } from "../campaign.ts";
+import {
+  type Budget,
+  type Campaign,
+  type CampaignResult,
+  formatNumber,
+  runTrials,
+  SafetyViolation,
+} from "../campaign.ts";
 import { createEtcdClient } from "../kv-etcd-client.ts";
 import { checkKvHistory, type KvHistory } from "../kv-history.ts";
 import { NativeCampaignClient } from "../kv-native-client.ts";
@@ -41,7 +48,7 @@ interface KvFaultContext extends FaultContext {
 
 type KvFault = (context: KvFaultContext) => Promise<void>;
 
-/** The faults of one history, which occur in random order. */
+/** The faults to inject. A history goes through this list several times, in random order. */
 const FAULTS: readonly KvFault[] = [
   ...Array<KvFault>(4).fill((context) => pick(context.random, NODE_FAULTS)(context)),
   (context) => pickServer(context).kill(),
@@ -51,35 +58,57 @@ const FAULTS: readonly KvFault[] = [
   (context) => partition(context, pick(context.random, ["incoming", "outgoing", "one link"])),
 ];
 
+const MAX_FAULTS_PER_HISTORY = 4 * FAULTS.length;
+/** The number of clusters that run at the same time. Each keeps about one CPU core busy. */
+const CONCURRENT_HISTORIES = 2;
+
 /** The campaign that checks the key-value store under faults. */
 export const kvCampaign: Campaign = {
   name: "kv",
   title: "The key-value store under faults",
-  description: `Records the gets, puts, deletes, transactions, watches and leases of native clients and etcd clients that use the same keys on three servers. Each history has ${FAULTS.length} faults, in which nodes and servers are killed, paused or cut off by a partition.`,
-  unit: "histories",
-  targets: { ci: 1, hour: 4 },
+  description: `Records the gets, puts, deletes, transactions, watches and leases of native clients and etcd clients that use the same keys on three servers. Each history has up to ${MAX_FAULTS_PER_HISTORY} faults, in which nodes and servers are killed, paused or cut off by a partition. After each fault, every client must complete a put.`,
+  unit: "faults",
+  targets: { ci: FAULTS.length, hour: 1_000 },
   requirement:
     "Every history is linearizable. Watches lose, repeat, reorder and split nothing. A lease lasts for its TTL after each acknowledged renewal, and an abandoned lease expires.",
-  minutes: 2,
+  minutes: 34,
   isEndToEnd: true,
   skipReason: () => noLanReason,
-  async run(budget) {
-    const totals = { operations: 0, unknown: 0, events: 0, leases: 0 };
-    const trials = await runTrials(budget, kvCampaign, 1, async (seed) => {
-      const { operations, watches, leases } = await checkUnderFaults(seed);
+  run: checkHistories,
+};
+
+/** Records and checks histories until they have `budget.target` faults or the time is up. */
+async function checkHistories(budget: Budget): Promise<CampaignResult> {
+  const endMs = performance.now() + budget.seconds * 1_000;
+  const totals = { faults: 0, operations: 0, unknown: 0, events: 0, leases: 0 };
+  function* drawFaults(seed: number): Iterable<KvFault> {
+    const random = seededRandom(seed);
+    for (let count = 0; count < MAX_FAULTS_PER_HISTORY; count += FAULTS.length)
+      for (const fault of shuffled(random, FAULTS)) {
+        if (totals.faults >= budget.target || performance.now() >= endMs) return;
+        totals.faults++;
+        yield fault;
+      }
+  }
+  const trials = await runTrials(
+    { ...budget, target: Math.ceil(budget.target / MAX_FAULTS_PER_HISTORY) },
+    { name: kvCampaign.name, unit: "histories" },
+    CONCURRENT_HISTORIES,
+    async (seed) => {
+      const { operations, watches, leases } = await checkUnderFaults(seed, drawFaults(seed));
       totals.operations += operations.length;
       totals.unknown += operations.filter(({ response }) => response === null).length;
       for (const { events } of watches.flatMap(({ messages }) => messages))
         totals.events += events.length;
       totals.leases += leases.length;
       return null;
-    });
-    const summary =
-      `${trials.failed} of ${trials.completed} histories failed. The others had ${formatNumber(totals.operations)} operations, ` +
-      `of which ${formatNumber(totals.unknown)} had an unknown outcome, ${formatNumber(totals.events)} watch events and ${formatNumber(totals.leases)} leases.`;
-    return { ...trials, summary };
-  },
-};
+    },
+  );
+  const summary =
+    `${trials.failed} of ${trials.completed} histories failed. Those that passed had ${formatNumber(totals.events)} watch events, ` +
+    `${formatNumber(totals.leases)} leases and ${formatNumber(totals.operations)} operations, of which ${formatNumber(totals.unknown)} had an unknown outcome.`;
+  return { ...trials, completed: totals.faults, summary };
+}
 
 /**
  * Starts a cluster, records one history under faults, and checks it.
@@ -89,7 +118,7 @@ export const kvCampaign: Campaign = {
  */
 export async function checkUnderFaults(
   seed: number,
-  faults = FAULTS,
+  faults: Iterable<KvFault>,
   isSerializable = false,
 ): Promise<KvHistory> {
   const lan = buildLan(4);
@@ -112,7 +141,7 @@ export async function checkUnderFaults(
     workload = new KvWorkload(etcdClients, nativeClients, seededRandom(seed));
     const random = seededRandom(seed);
     await workload.waitForProgress();
-    for (const fault of shuffled(random, faults)) {
+    for (const fault of faults) {
       await sleep(random() * MAX_MS_BETWEEN_FAULTS);
       await fault({ nodes, random, hosts, clients });
       await workload.waitForProgress();

@@ -26,7 +26,7 @@ export const linearizableCampaign = defineClusterCampaign({
   unit: "operations",
   targets: { ci: 20_000, hour: 1_000_000 },
   requirement: "Every history is linearizable, and no append takes effect more than once.",
-  minutes: 5.5,
+  minutes: 1.5,
   maxConcurrentRounds: 3,
   unitsPerWorker: 10_000,
   unitsPerRound: 40_000,

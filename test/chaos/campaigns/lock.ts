@@ -40,7 +40,7 @@ export const lockCampaign = defineClusterCampaign({
   targets: { ci: 20, hour: 200 },
   requirement:
     "Two commands never run at the same time, and no entry is appended with the token of a lost lock.",
-  minutes: 3,
+  minutes: 1.5,
   skipReason: () => (process.platform === "linux" ? null : "needs /proc"),
   maxConcurrentRounds: 4,
   unitsPerWorker: 10,

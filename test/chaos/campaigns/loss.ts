@@ -46,7 +46,7 @@ export const lossCampaign: Campaign = {
   targets: { ci: 1, hour: HOUR_ROUNDS },
   requirement:
     "At 10% loss, at least 60% of the throughput remains and the leader does not change. At 30% loss, at least 30% remains (20% in CI).",
-  minutes: 4,
+  minutes: 2,
   isEndToEnd: true,
   skipReason: () => noLanReason ?? checkInstalled("ethtool", "ethtool"),
   async run(budget) {

@@ -17,12 +17,15 @@ export const mutationCampaign: Campaign = {
   unit: "bugs",
   targets: { ci: BUGS.length, hour: BUGS.length },
   requirement: "Each bug is detected by every suite that is listed for it.",
-  minutes: 5,
+  minutes: 7,
   run: async ({ seconds, progress }) => {
     const results = await testBugs(BUGS, seconds, (result) =>
       progress(() => formatBugResult(result).slice(0, 100)),
     );
-    return summarizeBugResults(results);
+    const result = summarizeBugResults(results);
+    const untested = BUGS.length - results.length;
+    if (untested === 0) return result;
+    return { ...result, summary: `${result.summary} The time ran out for ${untested} more.` };
   },
 };
 

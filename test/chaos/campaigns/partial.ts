@@ -60,7 +60,7 @@ export const partialCampaign: Campaign = {
   unit: "topologies",
   targets: { ci: 6, hour: 200 },
   requirement: "The leader stays the same, and appends through the majority succeed.",
-  minutes: 7,
+  minutes: 1,
   isEndToEnd: true,
   skipReason: () => noLanReason,
   async run(budget) {

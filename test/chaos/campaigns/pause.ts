@@ -58,7 +58,7 @@ export const pauseCampaign = defineClusterCampaign({
   unit: "pauses",
   targets: { ci: 20, hour: 500 },
   requirement: "No read returns stale data, and no entry or index is acknowledged twice.",
-  minutes: 5,
+  minutes: 1.5,
   skipReason: () => (process.platform === "win32" ? "needs SIGSTOP" : null),
   // With more concurrent rounds, elections time out and fewer pauses are completed.
   maxConcurrentRounds: 3,

@@ -54,7 +54,7 @@ export const powerCutsCampaign = defineClusterCampaign({
   targets: { ci: 50, hour: 1_000 },
   requirement:
     "No acknowledged entry is lost, moved to another index or duplicated, and every node restarts.",
-  minutes: 6,
+  minutes: 3,
   skipReason: () =>
     Bun.which("strace") === null
       ? "needs strace (apt-get install strace)"

@@ -52,7 +52,7 @@ export const simulatedCampaign: Campaign = {
   unit: "cluster-hours",
   targets: { ci: 0.3, hour: 4_000 },
   requirement: "No invariant is violated.",
-  minutes: 8,
+  minutes: 3.5,
   async run(budget) {
     const startedMs = performance.now();
     const totals = await runSeeds(budget, SAFETY_OPTIONS, ({ simulatedHours }) => simulatedHours);
@@ -87,7 +87,7 @@ export const livenessCampaign: Campaign = {
   targets: { ci: 16, hour: 10_000 },
   requirement:
     "The majority elects a leader within ten election timeouts, appends succeed, and its logs become identical.",
-  minutes: 7,
+  minutes: 2.5,
   async run(budget) {
     const totals = await runSeeds(budget, LIVENESS_OPTIONS, ({ healed }) => healed);
     const { completed, seeds, livenessOk, slowestElection, failures, faultsText } = totals;

@@ -69,7 +69,7 @@ export const stateMachineCampaign = defineClusterCampaign({
   targets: { ci: 25, hour: 200 },
   requirement:
     "No acknowledged transfer is lost, no transfer is applied twice or after it was refused, and all replicas end in the same state.",
-  minutes: 2,
+  minutes: 1.5,
   maxConcurrentRounds: 2,
   unitsPerWorker: 25,
   unitsPerRound: 50,
