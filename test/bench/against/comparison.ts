@@ -8,6 +8,8 @@ import { alignColumns, formatSpread } from "../report.ts";
 import { aimOf, formatSetup, formatWork, type Row } from "./plan.ts";
 import type { Sample, Series } from "./rounds.ts";
 
+type Reader = (sample: Sample) => number;
+
 const COST_COLUMNS = [
   "RATE/S",
   "P50 MS",
@@ -71,12 +73,10 @@ export function formatComparison(
   return [...tables, ...LEGEND];
 }
 
-/** Formats the `COST_COLUMNS`. Costs are totals over all rounds, because CPU time is coarse. */
+/** Formats the `COST_COLUMNS`. */
 function formatCosts({ samples, syscalls }: Series): readonly string[] {
-  type Reader = (sample: Sample) => number;
-  const operations = sum(samples.map((sample) => sample.operations));
   const medianOf = (read: Reader) => formatSpread([median(samples.map(read))]);
-  const perOperation = (read: Reader) => formatSpread([sum(samples.map(read)) / operations]);
+  const perOperation = (read: Reader) => formatSpread([costPerOperation(samples, read)]);
   const cpuOf = (read: Reader) => perOperation((sample) => 1e6 * read(sample));
   const [leader = [], follower = []] = samples[0]!.memberCpuSeconds;
   const followerSeconds = ({ memberCpuSeconds: [, ...followers] }: Sample, position: number) =>
@@ -85,7 +85,7 @@ function formatCosts({ samples, syscalls }: Series): readonly string[] {
     medianOf(rateOf),
     medianOf(({ p50Ms }) => p50Ms),
     medianOf(({ p99Ms }) => p99Ms),
-    cpuOf((sample) => sum(sample.memberCpuSeconds.flat()) + sample.clientCpuSeconds),
+    cpuOf(cpuSecondsOf),
     leader.map((_, i) => cpuOf((sample) => sample.memberCpuSeconds[0]![i] ?? 0)).join("+"),
     follower.map((_, i) => cpuOf((sample) => followerSeconds(sample, i))).join("+"),
     cpuOf(({ clientCpuSeconds }) => clientCpuSeconds),
@@ -95,8 +95,30 @@ function formatCosts({ samples, syscalls }: Series): readonly string[] {
   ];
 }
 
-/** Returns the ratio of two systems in each round that both have completed. */
-function ratiosOf(row: Row, series: readonly Series[], pair: readonly string[]): readonly number[] {
+/**
+ * Divides a cost of all rounds by the operations of all rounds. A median of the rounds would be
+ * less exact, because the kernel counts CPU time in steps of 10 ms.
+ */
+export function costPerOperation(samples: readonly Sample[], costOf: Reader): number {
+  return sum(samples.map(costOf)) / sum(samples.map(({ operations }) => operations));
+}
+
+/** Returns the CPU time that all members and the client used in one round. */
+export function cpuSecondsOf({ memberCpuSeconds, clientCpuSeconds }: Sample): number {
+  return sum(memberCpuSeconds.flat()) + clientCpuSeconds;
+}
+
+/**
+ * Returns the ratio of two systems in each round that both have completed. It compares their median
+ * latencies if the row has one operation in flight, and their rates otherwise.
+ *
+ * @param pair - The names of the two systems, with the numerator first.
+ */
+export function ratiosOf(
+  row: Row,
+  series: readonly Series[],
+  pair: readonly string[],
+): readonly number[] {
   const [first = [], second = []] = pair.map((name) =>
     series
       .find(({ system }) => system === name)
@@ -105,7 +127,8 @@ function ratiosOf(row: Row, series: readonly Series[], pair: readonly string[]):
   return first.slice(0, second.length).map((value, round) => value / second[round]!);
 }
 
-function formatAim(row: Row, ratios: readonly number[]): string {
+/** Formats a row's aim and whether its ratios to etcd meet it, such as "at least 2: met". */
+export function formatAim(row: Row, ratios: readonly number[]): string {
   const aim = aimOf(row);
   if (aim === undefined || ratios.length === 0) return "-";
   const isMet = isLatencyRow(row) ? median(ratios) <= aim : median(ratios) >= aim;
@@ -116,6 +139,7 @@ function isLatencyRow({ load }: Row): boolean {
   return load.outstanding === 1;
 }
 
-function rateOf({ operations, seconds }: Sample): number {
+/** Returns the operations per second of one round. */
+export function rateOf({ operations, seconds }: Sample): number {
   return operations / seconds;
 }

@@ -56,7 +56,7 @@ import {
 } from "../../support/command-line.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
 import { sum } from "../costs.ts";
-import { formatConditions, collectConditions } from "../machine.ts";
+import { type BenchConditions, formatConditions, collectConditions } from "../machine.ts";
 import { NETWORK_FLAGS } from "../network.ts";
 import { formatCount, formatBusyWarning } from "../report.ts";
 import { runAll } from "../runner.ts";
@@ -98,6 +98,18 @@ export const COMPARISON_FLAGS = {
   "warm-up": { type: "string" },
 } as const;
 
+/** The results of a comparison, as printed by `--json`. */
+export interface ComparisonReport {
+  readonly conditions: BenchConditions;
+  /** The version of each system, by its name. */
+  readonly versions: Readonly<Record<string, string>>;
+  readonly results: readonly Series[];
+  /** The number of acknowledged writes that the clients found again afterwards. */
+  readonly verified: number;
+  /** An error message for each measurement that failed. */
+  readonly failures: readonly string[];
+}
+
 /**
  * Runs the comparison, prints the report and returns the exit code.
  *
@@ -130,11 +142,12 @@ export async function runComparison(args: readonly string[], directory: string):
   const { runs, isInterrupted, ...outcome } = await runAll({ ...work, runs: 1, keepsFiles: true });
   const failures = [...outcome.failures, ...results.flatMap(({ failure }) => failure ?? [])];
   const verified = sum(runs.map((run) => run.verified));
+  const versions = Object.fromEntries(systems.map((system) => [system.name, system.version()]));
   const report = [
     ...formatConditions(conditions),
     `workload:   ${conditions.workloadHash}: values of ${allRows[0]!.setup.size} bytes, ${formatCount(rounds, "round")} of ${seconds} s after a warm-up of ${warmUpSeconds} s`,
     ...systems.map(
-      (system) => `${`${system.name}:`.padEnd(12)}${system.version()}; ${system.description}`,
+      (system) => `${`${system.name}:`.padEnd(12)}${versions[system.name]}; ${system.description}`,
     ),
     "",
     ...formatComparison(allRows, results),
@@ -147,9 +160,8 @@ export async function runComparison(args: readonly string[], directory: string):
       ? "NOT verified: the comparison is incomplete"
       : `verified: all ${formatCount(verified, "acknowledged write")}`,
   ];
-  console.log(
-    flags.json ? JSON.stringify({ conditions, results, verified, failures }) : report.join("\n"),
-  );
+  const json: ComparisonReport = { conditions, versions, results, verified, failures };
+  console.log(flags.json ? JSON.stringify(json) : report.join("\n"));
   if (isInterrupted) return 130;
   return failures.length > 0 ? 1 : 0;
 }
