@@ -112,7 +112,8 @@ async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
   const directory = mkdtempSync(join(tmpdir(), "raft-mutation-"));
   try {
     for (const name of COPIED_PATHS) {
-      const shouldCopy = (path: string) => path !== join(root, "build", "out");
+      const shouldCopy = (path: string) =>
+        path !== join(root, "build", "out") && !path.endsWith("node_modules");
       cpSync(join(root, name), join(directory, name), { recursive: true, filter: shouldCopy });
     }
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
