@@ -57,6 +57,7 @@ export type {
   ReplicateOptions,
   StateMachine,
   StateReadOptions,
+  StateWatchOptions,
 } from "./client/state-machine/types.ts";
 export type { StateMachineChange, StateMachineStatus } from "./protocol/state-machines.ts";
 export type { ClusterKey } from "./transport/key.ts";

@@ -1,6 +1,7 @@
 /** Tests the proposals, reads and life cycle of a state machine's replicas, on a simulated
  *  cluster. */
 
+import { getEventListeners } from "node:events";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.ts";
 import type { ApplyContext, StateMachine } from "../../src/client/state-machine/types.ts";
@@ -228,6 +229,99 @@ describe("StateMachineReplica.read", () => {
     await expect(fixture.wait(read)).rejects.toBe(error);
     expect(await fixture.lines(replica)).toEqual([]);
     expect(lastIndex()).toBe(replica.id);
+  });
+});
+
+describe("StateMachineReplica.watch", () => {
+  const text = ({ lines }: Journal): string => lines.join("");
+
+  it("starts with the state from a snapshot, and wakes every watch after an outage", async () => {
+    const { replica: writer } = await fixture.replicate();
+    await fixture.propose(writer, "a");
+    await fixture.wait(writer.snapshot());
+    await fixture.trim();
+    const reader = await fixture.replicate();
+    const watches = [reader.replica.watch(text), reader.replica.watch(text)];
+    const next = () => Promise.all(watches.map(async (watch) => (await watch.next()).value));
+    expect(await fixture.wait(next())).toEqual(["a", "a"]);
+    const waiting = next();
+    fixture.isolate(reader);
+    await fixture.propose(writer, "b");
+    await fixture.runFor(10_000);
+    fixture.isolate(reader, "heal");
+    expect(await fixture.wait(waiting)).toEqual(["ab", "ab"]);
+  });
+
+  it("yields once for the commands that a slow loop missed, and not for other entries", async () => {
+    const { replica } = await fixture.replicate();
+    const watch = replica.watch(text);
+    await watch.next();
+    await fixture.propose(replica, "a");
+    await fixture.propose(replica, "b");
+    expect((await fixture.wait(watch.next())).value).toBe("ab");
+    const waiting = watch.next();
+    await fixture.wait(fixture.admin.send("not a command"));
+    await fixture.wait(replica.snapshot());
+    await fixture.propose(replica, "c");
+    expect((await fixture.wait(waiting)).value).toBe("abc");
+  });
+
+  it("ends new, busy and waiting loops on abort, and leaves no listener", async () => {
+    const { replica } = await fixture.replicate();
+    const controller = new AbortController();
+    const start = () => replica.watch(text, { signal: controller.signal });
+    const [busy, idle] = [start(), start()];
+    await Promise.all([busy.next(), idle.next()]);
+    const waiting = idle.next();
+    await fixture.runFor(10);
+    controller.abort();
+    const results = await fixture.wait(Promise.all([start().next(), busy.next(), waiting]));
+    expect(results.map(({ done }) => done)).toEqual([true, true, true]);
+    expect(getEventListeners(controller.signal, "abort")).toEqual([]);
+  });
+
+  it("fails busy and waiting loops with CLOSED when the client closes", async () => {
+    const { client, replica } = await fixture.replicate();
+    const [busy, idle] = [replica.watch(text), replica.watch(text)];
+    await Promise.all([busy.next(), idle.next()]);
+    const waiting = idle.next();
+    await fixture.runFor(10);
+    void client.close();
+    expect((await fixture.failure(waiting)).code).toBe("CLOSED");
+    expect((await fixture.failure(busy.next())).code).toBe("CLOSED");
+  });
+
+  it("never yields the half-updated state of a failed apply", async () => {
+    const { replica } = await fixture.replicate({
+      ...JOURNAL,
+      apply({ lines }, line) {
+        if (lines.push(line) === 2) throw new Error("too many lines");
+        return lines.length;
+      },
+    });
+    const seen: string[] = [];
+    const watching = (async () => {
+      for await (const value of replica.watch(text)) seen.push(value);
+    })();
+    void Promise.allSettled([replica.propose("a"), replica.propose("b")]);
+    expect((await fixture.failure(watching)).code).toBe("APPLY_FAILED");
+    expect(seen).not.toContain("ab");
+  });
+
+  it("passes on an error of select, and leaves the replica running", async () => {
+    const { replica } = await fixture.replicate();
+    const watch = replica.watch(({ lines }) => lines.map((line) => BigInt(line)));
+    await watch.next();
+    const failure = watch.next().catch((error: unknown) => error);
+    await fixture.propose(replica, "a");
+    expect(await fixture.wait(failure)).toBeInstanceOf(SyntaxError);
+    expect(await fixture.propose(replica, "b")).toEqual([2]);
+  });
+
+  it("rejects invalid arguments before the iteration", async () => {
+    const { replica } = await fixture.replicate();
+    expect(() => replica.watch(null as never)).toThrow(/select/);
+    expect(() => replica.watch(text, { stale: true } as never)).toThrow(/stale/);
   });
 });
 

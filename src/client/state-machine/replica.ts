@@ -14,6 +14,7 @@ import { RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions, RULES } from "../validation.ts";
 import { Applier } from "./applier.ts";
+import { ChangeNotifier } from "./change-notifier.ts";
 import { invalidCommandError, readFailedError, replicaClosedError } from "./errors.ts";
 import { followLog } from "./log-follower.ts";
 import { PollPacer } from "./poll-pacer.ts";
@@ -26,8 +27,10 @@ import {
   type ProposeOptions,
   type ReplicateOptions,
   STATE_READ_OPTION_RULES,
+  STATE_WATCH_OPTION_RULES,
   type StateMachine,
   type StateReadOptions,
+  type StateWatchOptions,
   versionOf,
 } from "./types.ts";
 
@@ -87,6 +90,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
   readonly #applier: Applier<State, Command, Result>;
   readonly #proposals: Proposals<Result>;
   readonly #barrier: ReadBarrier;
+  readonly #changes = new ChangeNotifier();
   readonly #pacer: PollPacer;
   readonly #snapshots: SnapshotWriter<State>;
   /** Aborted when the replica stops, with a `RaftError` as the reason. */
@@ -115,7 +119,10 @@ export class StateMachineReplica<State extends object, Command, Result> {
     this.closed.catch(() => {});
     const proposals = new Proposals<Result>(row.id, versionOf(definition), group);
     const applier = new Applier(row, definition, initialState, {
-      onApplied: (prefix, result) => proposals.handleApplied(prefix, result),
+      onApplied: (prefix, result) => {
+        proposals.handleApplied(prefix, result);
+        this.#changes.notify();
+      },
       onFailed: (prefix, error) => proposals.handleFailed(prefix, error),
       onChunk: (attemptId) => this.#snapshots.handleChunk(attemptId),
     });
@@ -238,6 +245,44 @@ export class StateMachineReplica<State extends object, Command, Result> {
     options.signal?.throwIfAborted();
     if (options.stale === true) return select(this.#applier.state);
     return this.#readLinearizably(select, options);
+  }
+
+  /**
+   * Yields `select(state)` when the iteration starts, and again after this replica has applied
+   * further commands, even if the result is the same. The watch waits through outages.
+   *
+   * Commands that arrive together, or while the body of the loop runs, produce a single value. A
+   * slow loop therefore skips intermediate states, but it always gets the latest one, and does not
+   * hold up the replica. Each value is a stale read, which does not contact the cluster.
+   *
+   * @param select - Must not mutate the state. It should return a copy of any object that it takes
+   *   from the state, because later commands may change that object.
+   * @throws {RaftError} `CLOSED` after `close`, or the error with which `closed` rejects. An error
+   *   thrown by `select` is passed on unchanged, and ends only this watch. `INVALID_ARGUMENT` is
+   *   thrown by the call itself, before the iteration.
+   *
+   * @example
+   * // Wait until the counter reaches 10.
+   * for await (const value of counter.watch((state) => state.value)) if (value >= 10) break;
+   */
+  watch<T>(select: (state: State) => T, options: StateWatchOptions = {}): AsyncGenerator<T, void> {
+    checkArgument("select", select, RULES.function);
+    checkOptions(options, STATE_WATCH_OPTION_RULES);
+    return this.#watch(select, options);
+  }
+
+  async *#watch<T>(
+    select: (state: State) => T,
+    { signal }: StateWatchOptions,
+  ): AsyncGenerator<T, void> {
+    for (;;) {
+      if (signal?.aborted === true) return;
+      this.#throwIfRefusing();
+      // Read the count before yielding, because commands are also applied while the caller is busy.
+      const seenCount = this.#changes.count;
+      yield select(this.#applier.state);
+      await this.#changes.waitForChange(seenCount, signal);
+    }
   }
 
   /**
@@ -386,6 +431,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     this.#refusal ??= reason;
     this.#proposals.stop(reason);
     this.#barrier.stop(reason);
+    this.#changes.notify();
     this.#stopped.abort(reason);
     this.#settleClosed(reason.code === "CLOSED" ? null : reason);
   }

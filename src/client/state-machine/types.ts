@@ -208,6 +208,12 @@ export interface StateReadOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of `StateMachineReplica.watch`. */
+export interface StateWatchOptions {
+  /** Ends the watch without an error. */
+  readonly signal?: AbortSignal;
+}
+
 /** The validation rule for the name of a state machine. */
 export const STATE_MACHINE_NAME_RULE: Rule = stringWhere(
   RULES.clusterName.expected,
@@ -256,3 +262,6 @@ export const STATE_READ_OPTION_RULES: Rules<StateReadOptions> = {
   ...PROPOSE_OPTION_RULES,
   stale: RULES.boolean,
 };
+
+/** The validation rules for `StateWatchOptions`. */
+export const STATE_WATCH_OPTION_RULES: Rules<StateWatchOptions> = { signal: RULES.signal };
