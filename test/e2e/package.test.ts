@@ -252,6 +252,29 @@ describe("the key-value store", () => {
 });
 
 describe("the state machine tutorial", () => {
+  it("has a worker that handles a job from another process", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    const sample = samplesInDocument(readDocument(TUTORIAL)).find((code) =>
+      code.includes(".watch("),
+    )!;
+    const [definition, loop] = sample.split(/^(?=for await)/m);
+    const setup = `import { RaftClient } from "raft-lan";
+      const client = await RaftClient.connect({ timeoutMs: 30_000 });
+      ${definition}`;
+    project.write("jobs", {
+      "worker.ts": `${setup} console.log("started"); ${loop}`,
+      "producer.ts": `${setup} await jobs.propose(["add", "paint"]);
+        for await (const size of jobs.watch((state) => state.size)) if (size === 0) break;
+        await client.close();`,
+    });
+    project.compile("jobs", { skipLibCheck: true });
+    const worker = project.start("node", ["jobs/worker.js"], fixture.env);
+    await worker.waitForLine(/^started$/);
+    await outputOf(project.start("node", ["jobs/producer.js"], fixture.env));
+    await worker.waitForLine(/^working on paint$/);
+  });
+
   it("shows the real output of every step, on Node.js and with killed nodes", async () => {
     await new TutorialFixture(project, readDocument(TUTORIAL)).run();
   });
