@@ -32,8 +32,12 @@ export type KeysRequest =
   /** Reads the versions of a key backward from `revision`, or from the current one if it is 0. */
   | { readonly type: "history"; readonly key: Base64; readonly revision: number }
   /**
-   * Puts a value, or deletes the key if `value` is null, provided that the key still has `revision`
-   * in the store `storeId`. The revision 0 requires that the key does not exist.
+   * Puts a value, or deletes the key if `value` is null, unless the key has changed since the page
+   * read it. A transaction checks atomically that the key still has `revision`, where 0 means that
+   * the key must not exist.
+   *
+   * For an existing key, `storeId` detects that the whole store was deleted and created again. That
+   * check runs just before the transaction, so it misses a replacement between the two.
    */
   | {
       readonly type: "write";
