@@ -20,7 +20,7 @@ export function printable(text: string): string {
   });
 }
 
-/** The text of each byte in binary data. */
+/** The printable form of each byte value: the ASCII character, or an escape such as \x00. */
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) =>
   byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${hex(byte, 2)}`,
 );
