@@ -73,7 +73,8 @@ export function readTarget(
     isImplied ? "" : ` --cluster ${cluster}`,
     args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
   ];
-  // A client key cannot start a node, which remembers its own key file anyway.
+  // If --key-file names a client key, leave it out of suggested `raft up` commands. A client key
+  // cannot start a node, and the node remembers its own key file anyway.
   const namesClientKey = key.node === null && args.isSpecified("key-file");
   const suggestions = new CommandSuggestions(executable, flags.join("")).with({
     keyFile,

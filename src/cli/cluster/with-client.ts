@@ -181,7 +181,9 @@ export function readClientSettings(
         readOwnNodes(context.machine),
         isForAllClusters ? null : cluster,
       ),
-      // Omit the client's own default, because passing it would also limit the wait for a change.
+      // Pass a timeout only if the user has set one or it differs from the client's default. An
+      // explicit timeout would also replace the longer default of calls such as a membership
+      // change.
       ...((args.text("timeout") !== null || timeoutMs !== DEFAULT_CALL_TIMEOUT_MS) && {
         timeoutMs,
       }),

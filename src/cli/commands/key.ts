@@ -109,8 +109,9 @@ export const keyCommand: RaftCommand = {
     if (certificate !== null) return createClientCertificate(findActiveKey(), certificate, context);
     if (action === "client") return createClientKey(findActiveKey(), context);
     const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
-    // The name in a key file overrides the local nodes, so it must be theirs even if they are
-    // stopped.
+    // Find the cluster names that this machine's nodes use, even if they are stopped. Commands
+    // prefer the name in a key file, so a key for another name would direct them away from these
+    // nodes.
     const established = readOwnNodes(machine).filter((node) => !isDemoOrUnused(node));
     const clusters =
       running.length > 0

@@ -253,13 +253,21 @@ interface LeaseView {
   readonly lease: Lease;
   readonly nowMs: WallMs;
   /**
-   * The first index that counts toward a consumer's lag. In a restored cluster, this is the first
-   * retained index, because gaps in the indexes before the start of the log may be unknown.
+   * The lowest log index that counts toward the LAG column, which shows how many entries a consumer
+   * has yet to process. It is normally 1.
+   *
+   * In a restored or recovered cluster, it is the oldest index that is still stored. A restore
+   * skips a range of indexes, and skipped indexes in the trimmed part of the log could otherwise be
+   * counted as entries.
    */
   readonly countFrom: LogIndex;
   /** The index of the last client entry in the log, or 0 if there is none. */
   readonly lastEntry: LogIndex;
-  /** The log that the cluster was restored or recovered from, which determines its index gaps. */
+  /**
+   * The cluster from which this one was restored or recovered, or null. It records which log
+   * indexes were skipped then, so that they are not counted as entries that a consumer has yet to
+   * process.
+   */
   readonly predecessor: BootstrapRecord["predecessor"];
 }
 

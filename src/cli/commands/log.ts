@@ -118,7 +118,10 @@ function readOptions(args: ArgumentReader): LogSelection {
   return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
-/** Returns a source of names that needs a leader only if the read itself does. */
+/**
+ * Returns the means to look up the names of the state machines whose entries `raft log` prints. The
+ * lookup needs a leader only if the read of the log does, so `--stale` works without one.
+ */
 function clusterNameSource(
   client: RaftClient,
   { node, stale, timeoutMs, signal }: FollowOptions,

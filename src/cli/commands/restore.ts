@@ -230,7 +230,8 @@ function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null)
       "the log lacks the first commands of a state machine, and has no usable snapshot of it up to that index",
       useOlder,
     );
-  // The record that spans a gap has its only entry at its first index.
+  // The first record after a restore or recovery covers all indexes that were skipped then. Its
+  // only real entry is at its first index, so `--to` may name that index too.
   const isGap = startsSuccessorCluster(record);
   if (to === last || (isGap && to === first)) return last;
   throw refusal(

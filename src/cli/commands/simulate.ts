@@ -342,7 +342,8 @@ async function simulateLink(
       await new Promise<void>((resolve) => clock.defer(resolve));
       signal.throwIfAborted();
     });
-    // A violation matters more than a mismatch, which it may have caused.
+    // If the replay has violated a safety property, report that violation. Otherwise check that it
+    // had the same outcome as when the link was created.
     const mismatch = outcome.violations.length > 0 ? null : findMismatch(link, outcome);
     if (mismatch !== null) throw new InvalidRun(mismatch);
     return outcome;

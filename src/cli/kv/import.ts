@@ -212,7 +212,8 @@ function explainInterruption(
       code: "ABORTED",
     });
   if (!isRaftError(error)) return error;
-  // Without a commit, it does not matter whether the cluster has applied a chunk.
+  // The import failed before its final commit step, so the store's keys are unchanged whether or
+  // not the last request was applied. Report that a retry is safe.
   if (error.code === "OUTCOME_UNKNOWN")
     return new CommandError(
       `the store stopped responding during the import\n${SAFE_TO_RETRY}`,

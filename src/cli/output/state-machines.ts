@@ -38,7 +38,8 @@ export function formatStateMachineTable(
       snapshot === null ? "-" : formatDuration(nowMs - snapshot.timeMs, "short"),
     ),
     right("RETAINED LOG", ({ retainedBytes }) => formatSize(retainedBytes)),
-    // Nodes never run a definition, so they cannot know whether a replica can apply this log.
+    // This column says only whether the log has all entries that a replica needs. Nodes never run a
+    // state machine's code, so they cannot know whether applying those entries succeeds.
     left("ENTRIES", (row) => (isIncomplete(row) ? "incomplete" : "complete"), {
       color: (row) => (isIncomplete(row) ? "red" : null),
     }),

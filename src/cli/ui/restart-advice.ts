@@ -24,7 +24,8 @@ export function withRestartAdvice(
       stopped.length === localNodes.length ? "stopped: no node is running" : health.summary;
     return { ...health, summary, problems: [advice] };
   }
-  // A node that is not running cannot lead the other side of a partition.
+  // Mention a possible network partition only if some unreachable node may still be running. A node
+  // that is known to be stopped cannot be a leader on the other side.
   const mayBePartitioned = nodes.some(({ id, down }) => down !== null && !stopped.includes(id));
   const details = health.details.filter((line) => mayBePartitioned || line !== PARTITION_CAVEAT);
   const repeatsAdvice = (lines: MessageLines) =>

@@ -25,7 +25,10 @@ import { logPageEnd, Services } from "./services.ts";
 const DUPLICATE_WINDOW_MS = 5_000;
 /** The maximum number of log messages that are remembered in order to detect duplicates. */
 const MAX_REMEMBERED_MESSAGES = 1_000;
-/** The interval at which a process that serves the page checks whether a node still runs. */
+/**
+ * The interval at which `raft up --local --ui` checks which nodes of its cluster are running, in
+ * order to decide whether to keep serving the web UI or to exit.
+ */
 const NODE_CHECK_INTERVAL_MS = 200;
 /** The interval at which the parent process passes the state of its services to a node. */
 const SHARE_INTERVAL_MS = 200;
@@ -64,7 +67,8 @@ export async function runLocalCluster(
   };
   const services = new Services(context, log);
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
-  // A page that ends with the only node must not promise to restart it.
+  // In the background, the web UI exits with the last node. If there is only one node, the UI could
+  // never restart it, so do not offer that.
   const restartable = isDetached && nodes.length === 1 ? undefined : processes;
   // The services must be listening when the nodes report that they are ready.
   await services.start(settings.services, inherited, null, restartable);
@@ -110,7 +114,8 @@ async function shareReports(
   const sent = new WeakMap<ChildProcess, string>();
   while (!processes.isClosed) {
     const child = processes.oldest;
-    // The node cannot relay requests to the parent's replica of the store.
+    // Omit the `store` field, which would suggest that the node can serve the store through this
+    // service. A node cannot relay requests to the services of its parent process.
     const line = JSON.stringify(services.reports().map((report) => ({ ...report, store: null })));
     if (child?.stdin?.writable === true && line !== sent.get(child)) {
       child.stdin.write(`${line}\n`);

@@ -63,7 +63,8 @@ export function chooseNode(
   const matching = listUserNodes(id, machine).filter((node) => {
     if (node.cluster === cluster) return true;
     if (named !== null || node.cluster === LOCAL_CLUSTER) return false;
-    // A key file that was added since the last start replaces a default name, but not a chosen one.
+    // A key file may name a different cluster than this node's. The node then still matches only if
+    // the user had chosen its cluster name explicitly.
     return keyCluster === null || hasChosenCluster(node);
   });
   const clusters = candidateClusters(matching, []);

@@ -38,7 +38,8 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
     if (text !== "" && !isAlreadyVisible && !excluded.includes(name))
       result = result.with(name, text, `the environment variable ${variable}`);
   }
-  // The certificate files of the environment are not a mistake if the user has closed their port.
+  // If the user has turned a port off and no TLS port remains, ignore certificate files from
+  // environment variables instead of rejecting them as unused.
   const closesPort = args.text("etcd") === OFF || args.text("http") === OFF;
   if (closesPort && !usesTls(result))
     result = result.without(TLS_FILE_FLAGS.filter((name) => !args.isSpecified(name)));

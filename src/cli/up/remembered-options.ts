@@ -169,9 +169,10 @@ function retainedOptions({ options, directory }: KnownNode, given: ArgumentReade
   const fileValues = TLS_FILE_FLAGS.flatMap((name) => given.text(name) ?? []);
   const names = REMEMBERED_FLAGS.filter((name) => {
     if (name === "size" || name === "voters") return retainsVoters;
-    // The three files are removed together.
+    // Setting any of --tls-cert, --tls-key and --tls-ca to "off" forgets all three.
     if (name.startsWith("tls-") && fileValues.includes(OFF)) return false;
-    // The consent to an open port covers one address, and ends if the user supplies certificates.
+    // Forget --etcd-insecure if the user changes the etcd address or supplies certificates, because
+    // the user allowed unauthenticated access only for the earlier setup.
     const hasMoved = (given.text("etcd") ?? options.etcd) !== options.etcd;
     if (name === "etcd-insecure" && (hasMoved || fileValues.some((text) => text !== OFF)))
       return false;

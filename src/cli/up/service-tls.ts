@@ -68,7 +68,8 @@ function chooseSource(
   const issued = issuedCredentials(currentKey, currentHosts, clock);
   let isInsecure = port.security === "insecure";
   return async () => {
-    // The service's own client adopts a new key, so the port would become a way around that key.
+    // End --etcd-insecure once the cluster has a key. This service starts to use that key, so its
+    // unauthenticated port would give access to clients that do not have the key.
     if (isInsecure && currentKey().auth === "key") {
       isInsecure = false;
       log(tlsRequiredWarning(target));

@@ -173,7 +173,8 @@ function spawnService(
     env: {
       ...context.machine.environment,
       [PARENT_VARIABLE]: JSON.stringify(parent),
-      // The arguments have the final values. A variable may have been overridden, or be "off".
+      // Clear the environment variables that set options, because the arguments have the final
+      // values. An inherited variable could bring back a value that the user has overridden.
       ...Object.fromEntries(Object.values(FLAG_VARIABLES).map((name) => [name, ""])),
       RAFT_LOG_FORMAT: "json",
       RAFT_LOG_LEVEL: logLevel,
