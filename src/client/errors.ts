@@ -122,7 +122,7 @@ export interface RaftErrorDetails {
   APPLY_FAILED: {
     /** The index of the command that could not be applied. */
     readonly index: LogIndex;
-    /** That command, as the log has it. Undefined if it cannot be decoded. */
+    /** The command that could not be applied, decoded from the log. Undefined if decoding fails. */
     readonly command: unknown;
   };
   /** The program's state could not be turned into a snapshot, or a snapshot into a state. */

@@ -51,7 +51,10 @@ export function entryJson(
   return json;
 }
 
-/** Describes a command or chunk. Returns null if the payload belongs to no state machine. */
+/**
+ * Returns the JSON form of an entry that holds a state machine's command or a chunk of its
+ * snapshot. Returns null if the entry belongs to no state machine.
+ */
 function payloadJson({ kind, bytes }: LogEntry, name: string | null): object | null {
   const prefix = readPrefix(bytes, 0, bytes.length);
   if (prefix === null) return null;
@@ -115,14 +118,18 @@ export function leaderJson({ id, address, term }: LeaderInfo): Record<string, un
   return { id, address: address === null ? null : formatAddress(address), term };
 }
 
-/** Returns the name by which JSON shows a kind of authentication. */
+/**
+ * Returns the value of the `auth` field in JSON output such as `raft status --json`: "key" if the
+ * cluster requires a secret key, and otherwise "none".
+ */
 export function publicAuth(auth: ClusterStatus["auth"]): "none" | "key" {
   return auth === "open" ? "none" : auth;
 }
 
 /** Returns the object that `raft status --json` prints and `GET /cluster` responds with. */
 export function statusJson(status: ClusterStatus): Record<string, unknown> {
-  // A member's table is as of its commit index, so the highest commit index has the newest one.
+  // Each member lists the state machines as of its own commit index, so use the report with the
+  // highest commit index.
   const [newest] = status.reports
     .filter(({ stateMachines }) => stateMachines !== undefined)
     .toSorted((a, b) => b.commitIndex - a.commitIndex);

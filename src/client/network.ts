@@ -137,7 +137,8 @@ function assembleNetwork(
     isSending: (connection, attemptId) => endpoint.isSending(connection, attemptId),
     receivingSinceMs: (connection) => endpoint.receivingSinceMs(connection),
     query() {
-      // The user may have wiped the local data that has excluded a node.
+      // Check again the nodes that were ignored because this machine's nodes belong to another
+      // cluster of the same name. The user may have wiped those local nodes since then.
       for (const node of network.unrelatedNodes())
         if (filter.examine(node.remote.hello)) network.reconnect(node);
       discovery.query();

@@ -77,7 +77,8 @@ export class Router {
 
   #prefersLeader({ request, startedMs }: Call): boolean {
     if (request.type !== "store" || request.waitMs > 0) return false;
-    // A call from before the failure keeps its order of nodes, so that it tries each in turn.
+    // After the leader has failed a store request, new calls avoid it for a while. Calls that had
+    // already started keep their order of nodes, so that they still try each node in turn.
     return startedMs <= this.#leaderFailedMs || startedMs > this.#leaderFailedMs + AVOID_LEADER_MS;
   }
 

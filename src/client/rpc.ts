@@ -473,7 +473,8 @@ export class RpcClient {
     const waitMs = longPollMs(request);
     const attempt = this.#attempts.get(lastAttemptId);
     if (waitMs === 0 || attempt === undefined) return -Infinity;
-    // Each attempt of a store request has another next hop, so check the node that holds the poll.
+    // A store request goes to a different node on each attempt, so check the node that received the
+    // last attempt instead of `nextHop`.
     const to =
       request.type === "store" ? this.tracker.connection(attempt.to.remote.identity.id) : nextHop;
     if (to === undefined || !wasSentTo(attempt, to)) return -Infinity;

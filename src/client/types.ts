@@ -89,11 +89,15 @@ export interface LogPage {
 export interface RetentionInfo {
   readonly policy: RetentionPolicy;
   /**
-   * The size limit that applies instead of `policy`, in bytes, or null. It applies if no policy has
-   * ever been set and the log holds only state machines, without user entries or consumers.
+   * The size limit of the log that applies by default, in bytes, or null if `policy` applies. The
+   * default is used only if no policy has ever been set, and the log serves only state machines,
+   * without user entries or consumers.
    */
   readonly defaultLimitBytes: number | null;
-  /** The state machine that needs the oldest entries, where every trim stops. Null if none. */
+  /**
+   * The state machine that needs the oldest log entries to rebuild its state, or null if there is
+   * none. The cluster does not trim those entries, whatever the retention policy says.
+   */
   readonly oldestStateMachine: RetainingStateMachine | null;
   /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;
@@ -156,7 +160,10 @@ export interface NodeStatus {
   readonly longestPauseMs: number | null;
   /** The election timeout in effect on the node, in milliseconds. Null before release 1.2.0. */
   readonly electionTimeoutMs: number | null;
-  /** The delay because of which the node has lengthened its election timeout, or else null. */
+  /**
+   * The reason why the node uses a longer election timeout than the configured one, such as "a
+   * commit took 900 ms". Null if it uses the configured timeout.
+   */
   readonly electionTimeoutReason: string | null;
   readonly address: Address | null;
   /** The name of the node's machine, such as "lab-07". */
@@ -194,8 +201,8 @@ export interface NodeStatus {
    */
   readonly dataDir: string | null;
   /**
-   * The restored or recovered cluster that last used this node ID. Set only for an unreachable
-   * member.
+   * Set if this member is unreachable and its node ID was last used by a new cluster, which
+   * `raft restore` or `raft recover` has created. It identifies that cluster.
    */
   readonly successor?: SuccessorNode | undefined;
 }

@@ -260,7 +260,8 @@ export function toTransactionResult(reply: StoreReply<"result">): KvTransactionR
 /** Returns the result of a transaction without puts in a cluster that has no store. */
 export function resultWithoutStore({ compare, success, failure }: TxnRequest): KvTransactionResult {
   const succeeded = compare.every(({ target, result, version, createRevision, modRevision }) => {
-    // Every number of a missing key is 0, and no constant is negative.
+    // Without a store, every key is missing. A condition on its value is then false. Its version
+    // and revisions count as 0, which is never greater than the constant in a condition.
     if (target === COMPARE_TARGET.value || result === COMPARE_RESULT.greater) return false;
     const isEqual = version + createRevision + modRevision === 0;
     return result === COMPARE_RESULT.equal ? isEqual : !isEqual;

@@ -190,7 +190,8 @@ export class StoreClient implements KvClient {
       const query = { type: "txn", storeId: ANY_STORE, command } as const;
       const served = await this.#reads.send(query, "result", limits);
       if (served === null) return resultWithoutStore(request);
-      // A larger read goes through the log, because only a command's result has pages.
+      // If the result did not fit into one response, continue below and append the transaction to
+      // the log like a write, because only the result of a write can be fetched in pages.
       if (isComplete(served.reply)) return toTransactionResult(served.reply);
     }
     const createsStore = [...request.success, ...request.failure].some((op) => op.requestPut);
@@ -199,7 +200,8 @@ export class StoreClient implements KvClient {
   }
 
   watch(keys: KvSelector, options: KvWatchOptions = {}): AsyncGenerator<KvEvent, void> {
-    // Check outside the generator, because a caller that passes a callback never iterates.
+    // Validate the options now instead of in the generator. A caller that mistakenly passes a
+    // callback never iterates, and would otherwise never see the error.
     checkOptions(options, WATCH_RULES);
     return this.#watch(toRange(keys), options);
   }

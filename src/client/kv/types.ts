@@ -79,8 +79,11 @@ export interface KvDeleteResult extends KvWriteResult {
 }
 
 /**
- * Compares one property of a key with a constant. The numbers of a missing key are 0, so
- * `{ key, version: 0 }` holds if the key does not exist. No condition on its value holds.
+ * A condition of a transaction, which compares one property of a key with a constant.
+ *
+ * If the key does not exist, its `version`, `revision` and `createRevision` count as 0, so
+ * `{ key, version: 0 }` tests for a missing key. A condition on the `value` of a missing key is
+ * always false, even with "!=".
  */
 export type KvCondition = {
   readonly key: KvData;
@@ -93,7 +96,10 @@ export type KvCondition = {
   | { readonly version: number }
 );
 
-/** One operation of a transaction. With `previous`, its result has the entries that it replaced. */
+/**
+ * One operation of a transaction. If a put or delete sets `previous: true`, its result includes the
+ * entries as they were before the operation.
+ */
 export type KvOperation =
   | { readonly get: KvSelector }
   | {
@@ -104,12 +110,15 @@ export type KvOperation =
     }
   | { readonly delete: KvSelector; readonly previous?: boolean };
 
-/** A transaction. Each list has up to 128 items, and a branch may write each key only once. */
+/**
+ * A transaction, which atomically runs `success` if all `conditions` hold, and otherwise `failure`.
+ * Each of the three lists can have up to 128 items. A list may write each key only once.
+ */
 export interface KvTransaction {
   readonly conditions?: readonly KvCondition[];
   /** The operations that run, in order, if all conditions hold. */
   readonly success?: readonly KvOperation[];
-  /** The operations that run otherwise. */
+  /** The operations that run, in order, if any condition does not hold. */
   readonly failure?: readonly KvOperation[];
 }
 
@@ -129,7 +138,10 @@ export interface KvTransactionResult extends KvWriteResult {
   }[];
 }
 
-/** A lease of the store. It is unrelated to the leases of locks, consumers and jobs. */
+/**
+ * A lease of the key-value store. Keys that are attached to it are deleted unless it is renewed in
+ * time. It is unrelated to the leases of locks, consumers and jobs.
+ */
 export interface KvLease {
   /** The ID, which is a 64-bit integer in decimal. */
   readonly id: string;
@@ -146,15 +158,19 @@ export type KvEvent =
 export interface KvWatchOptions {
   /** The first revision to report. Default: the next change after the watch has started. */
   readonly from?: number | undefined;
-  /** The timeout of the start. An outage is reported after the same time, but at least 3 s. */
+  /**
+   * The time to wait for the watch to start, in milliseconds. A started watch never times out.
+   * Instead, it calls `onUnavailable` when an outage has lasted this long, and at least 3 seconds.
+   */
   readonly timeoutMs?: number | undefined;
   /** Ends the watch without an error. */
   readonly signal?: AbortSignal | undefined;
   /** Called once the watch has started, with the first revision that it can report. */
   readonly onStart?: (from: number) => void;
   /**
-   * Called with the reason after each timeout during an outage, and with null when the watch has
-   * resumed. `from` is the revision at which it continues. An error that it throws ends the watch.
+   * Reports that the watch cannot reach the store. It is called with the error after each timeout,
+   * and with null when the watch has resumed. `from` is the revision at which the watch continues.
+   * If this callback throws, the watch ends.
    */
   readonly onUnavailable?: (reason: RaftError | null, from: number) => void;
 }
@@ -374,7 +390,10 @@ export interface KvClient {
   ): Promise<Pick<KvTransactionResult, "succeeded" | "revision">>;
 }
 
-/** The quota and the size of the store. Each version and each lease counts 100 bytes extra. */
+/**
+ * The size of the key-value store and its limit, in bytes. The sizes include 100 bytes of overhead
+ * for each stored version of a key and for each lease.
+ */
 export interface KvQuota {
   /** The limit on `dataBytes`. */
   readonly quotaBytes: number;

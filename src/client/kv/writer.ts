@@ -123,9 +123,12 @@ export class StoreWriter {
   }
 
   /**
-   * Takes the ID from a service, and not from the table of state machines. After a restore, a
-   * service replies only once it has moved the revision forward, and an earlier write would reuse a
-   * revision.
+   * Returns the ID of the key-value store, after creating the store if the write requires that.
+   * Returns null if there is no store.
+   *
+   * It asks a running store service instead of reading the table of state machines. After a
+   * restore, a service replies only once the store has skipped the old cluster's revisions, so the
+   * write cannot reuse one of them.
    */
   async #findStore({ limits, createsStore }: WaitingWrite): Promise<LogIndex | null> {
     for (;;) {
