@@ -33,8 +33,9 @@ export function diagnoseServices(
       const reason = "it gets no response from the leader, although its node does";
       return { type: "service down", peer, kind, problem: problem ?? reason };
     }
-    // Only the clients of a port depend on this node, because `client.kv` uses any node that is
-    // ready. A restarted service counts too, because it may be crashing every time that it loads.
+    // Report a store that is still loading only if it has an etcd port, whose clients depend on
+    // this node, or if it has restarted, because it may crash on every load. Users of `client.kv`
+    // are not affected, because they use any node that is ready.
     const isMissed = kind === "store" && (address !== null || restarts > 0);
     return isMissed ? { type: "store loading", peer } : [];
   });
