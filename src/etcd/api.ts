@@ -54,9 +54,12 @@ export interface EtcdCall {
   /** A signal that aborts when the call ends, for example because the client has canceled it. */
   readonly signal?: AbortSignal;
   /**
-   * Runs long work between other requests, once there is memory for it. The memory stays reserved
-   * until the response has been sent. Rejects with an `EtcdError` if the client leaves. Only unary
-   * calls have this function.
+   * Runs an expensive computation, such as a read of many keys, in short steps so that other
+   * requests are served in between. It first waits until `estimatedBytes` of memory can be
+   * reserved, and holds them until the response has been sent.
+   *
+   * Rejects with an `EtcdError` if the client disconnects or cancels. Undefined for streaming
+   * calls.
    */
   readonly runLarge?:
     | (<Result>(estimatedBytes: number, steps: Steps<Result>) => Promise<Result>)

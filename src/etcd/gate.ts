@@ -13,9 +13,11 @@ export const MAX_GATE_WAIT_MS = 3_000;
 const MAX_WAITING_CALLS = 1_024;
 
 /**
- * Forwards each call to the current server. If there is none, the call waits, and fails without any
- * effect unless one starts in time. A stream that does not require a leader waits without a limit,
- * as in etcd, unless no server can start before an operator acts.
+ * Forwards etcd API calls to the running `EtcdServer`, and holds them back while there is none, for
+ * example while the store loads.
+ *
+ * A held call fails without any effect if no server starts in time. As in etcd, a stream that does
+ * not require a leader waits indefinitely, unless the problem needs an operator.
  */
 export class ApiGate {
   /** The methods for the transports. */
@@ -132,9 +134,10 @@ export class ApiGate {
   }
 
   /**
-   * Calls `onOpen` or `onFailure` later. Returns a function that cancels the wait.
+   * Waits for a server to start, and then calls `onOpen`. Calls `onFailure` if the wait fails.
+   * Returns a function that cancels the wait.
    *
-   * @param waitMs - Null to wait for as long as there is no lasting refusal.
+   * @param waitMs - The timeout, or null to wait until a problem occurs that needs an operator.
    */
   #wait(
     waitMs: number | null,

@@ -83,13 +83,19 @@ export interface StoreServiceOptions {
   /** Returns the cluster ID of the node that relays queries, or null if it has none yet. */
   readonly clusterIdOfNode: () => Promise<string | null>;
   readonly clock: Clock;
-  /** Called after the status has changed accordingly. */
+  /**
+   * Receives the service's events, such as a failure to open its port. The service's status already
+   * reflects the event.
+   */
   readonly onEvent: (event: EtcdEvent) => void;
   /** Called for each command that the replica applies, and for each read. */
   readonly onProgress: () => void;
 }
 
-/** Runs one server after another, until it is closed. */
+/**
+ * Serves the key-value store until it is closed. It runs an `EtcdServer`, and starts a new one
+ * whenever that server's replica of the store stops.
+ */
 export class StoreService implements Service {
   readonly #options: StoreServiceOptions;
   readonly #gate: ApiGate;
@@ -213,7 +219,10 @@ export class StoreService implements Service {
     }
   }
 
-  /** Serves the store of the cluster, and then that of each successor. */
+  /**
+   * Serves the cluster's store. If a restore or recovery replaces the cluster, connects to the new
+   * cluster and serves its store.
+   */
   async #serveClusters(): Promise<void> {
     const { connect, clock } = this.#options;
     for (let isReplacement = false; ; isReplacement = true) {
@@ -224,7 +233,12 @@ export class StoreService implements Service {
     }
   }
 
-  /** Runs servers for the cluster of `client`. After "ended", the last one may still run. */
+  /**
+   * Keeps an `EtcdServer` running for the cluster of `client`.
+   *
+   * @returns "replaced" if a restored or recovered cluster has taken over, or "ended" if the
+   *   service should stop. In the second case, the last server may still be running.
+   */
   async #serve(client: RaftClient): Promise<"ended" | "replaced"> {
     const { clock, endpoint, isStandalone } = this.#options;
     const { signal } = this.#closing;

@@ -48,7 +48,10 @@ import type { RevisionEvents } from "../store/writes.ts";
 import { DEFAULT_CALL } from "./failures.ts";
 import { IntervalIndex } from "./interval-index.ts";
 
-/** The TTL of the lease that a contender gets if its request names none, as in etcd. */
+/**
+ * The TTL of the lease that the server creates for a Lock or Campaign request that names no lease,
+ * as in etcd.
+ */
 const DEFAULT_TTL_SECONDS = 60;
 /** The number of changes that an observer may leave unread. Beyond that, it misses the oldest. */
 export const MAX_UNREAD_CHANGES = 64;
@@ -59,7 +62,7 @@ const NOT_LEADER = new EtcdError(GRPC_STATUS.unknown, "election: not leader");
 const NO_LEADER = new EtcdError(GRPC_STATUS.unknown, "election: no leader");
 const MISSING_LEADER = new EtcdError(GRPC_STATUS.unknown, '"leader" field must be provided');
 
-/** The methods on which the two services are built. */
+/** The key-value and lease methods on which etcd's Lock and Election services are built. */
 type KeyApi = Pick<EtcdApi, "range" | "txn" | "leaseGrant">;
 
 /** A function to call after each command that changes a key in an interval. */
@@ -86,7 +89,11 @@ export class ConcurrencyServices implements ConcurrencyApi {
   readonly #clock: Clock;
   readonly #subscriptions = new IntervalIndex<Subscription>();
   readonly #waiters = new Set<Waiter>();
-  /** The versions with which this server has granted a call. No abandoned call deletes them. */
+  /**
+   * The keys whose clients this server has told that they hold a lock or lead an election. No
+   * canceled call will delete such a key, so a retry with the same lease can reuse it without
+   * writing it again.
+   */
   readonly #granted = new WeakSet<KeyValue>();
 
   constructor(api: KeyApi, store: Pick<Store, "range" | "revision">, clock: Clock) {
@@ -174,13 +181,17 @@ export class ConcurrencyServices implements ConcurrencyApi {
     for (const { onChange } of this.#subscriptions.concernedBy(events)) onChange();
   }
 
-  /** Fails the selected waiting calls. Their keys stay, so that a retry keeps its position. */
+  /**
+   * Fails the waiting Lock and Election calls for which `isSelected` is true. Their keys stay in
+   * the store, so a client that retries keeps its position in the queue.
+   */
   interrupt(error: EtcdError, isSelected: (call: EtcdCall) => boolean = () => true): void {
     for (const waiter of this.#waiters) if (isSelected(waiter.call)) fail(waiter, error, false);
   }
 
   /**
-   * Joins a queue, and resolves when the key is the first.
+   * Acquires a lock or wins an election. It creates a key for the caller under the prefix `name/`,
+   * and resolves when that key is the oldest one with the prefix.
    *
    * @param value - The value of a candidate in an election, or null for a lock.
    */
@@ -190,7 +201,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
     call: EtcdCall,
   ): Promise<{ header: ResponseHeader; leader: LeaderKey }> {
     const waiter = this.#openWaiter(call);
-    // The writes outlast the client's deadline, because the server must know what to undo.
+    // Do not apply the client's deadline to the writes below. If the client gives up, the server
+    // must still learn whether the client's key was created, in order to delete it.
     const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader };
     try {
       const lease = await this.#ensureLease(requestedLease, innerCall);
@@ -204,17 +216,21 @@ export class ConcurrencyServices implements ConcurrencyApi {
       if (check?.succeeded === false) throw value === null ? KEY_LOST : NOT_LEADER;
       const own = this.#find(oneKey(leader.key));
       if (own?.createRevision === leader.rev) this.#granted.add(own);
-      // Even without a wait, a predecessor may have left since the call joined the queue.
+      // Report the current revision even if the call did not wait, because the previous holder may
+      // have released the lock after this call created its key.
       const acquired = check?.header ?? { ...joined.header, revision: this.#store.revision };
-      // As in etcd, a lock reports the revision of its acquisition, and a campaign that of its
-      // entry.
+      // As in etcd, Lock reports the revision at which the client got the lock, whereas Campaign
+      // reports the revision at which the candidate joined the queue.
       return { header: value === null ? acquired : joined.header, leader };
     } finally {
       waiter.close();
     }
   }
 
-  /** Creates a contender's key, or takes it over. `joined.succeeded` is true if the key is new. */
+  /**
+   * Adds a client to the queue of a lock or election by creating its key. If an earlier call with
+   * the same lease has created the key, it is reused, and `joined.succeeded` is false.
+   */
   async #join(
     { name, lease }: LockRequest,
     value: Uint8Array | null,
@@ -237,8 +253,11 @@ export class ConcurrencyServices implements ConcurrencyApi {
   }
 
   /**
-   * Deletes the key of an abandoned call, unless another call may have been granted with that key.
-   * A call that has not created the key can rule that out only if the key still has a predecessor.
+   * Removes a client that has given up from the queue of a lock or election, by deleting its key.
+   *
+   * Calls with the same lease share a key, so the key stays if another call may hold the lock
+   * through it. If this call created the key, that is possible once the key has been written again.
+   * Otherwise it is possible once the key is the first in the queue.
    */
   async #withdraw(own: LeaderKey, isCreator: boolean): Promise<void> {
     const { key, rangeEnd } = firstContender(own.name);
@@ -254,9 +273,10 @@ export class ConcurrencyServices implements ConcurrencyApi {
   }
 
   /**
-   * Waits until a key is the first or is deleted, or until its call must end.
+   * Waits until the key `own` is the first in the queue of its lock or election, the key is
+   * deleted, or the call must end.
    *
-   * @returns False if the key had no predecessor.
+   * @returns False if no other key was ahead of it.
    */
   async #waitForTurn(own: LeaderKey, waiter: Waiter): Promise<boolean> {
     const order = { sortOrder: SORT_ORDER.descend, maxCreateRevision: own.rev - 1 };
@@ -348,7 +368,8 @@ function rethrowLikeEtcd(error: unknown): never {
 }
 
 function firstContender(name: Uint8Array): RangeRequest {
-  // The character "0" follows "/".
+  // Select all keys with the prefix `name/`. The range ends at `name0`, because "0" is the
+  // character after "/".
   const range = { key: withSuffix(name, "/"), rangeEnd: withSuffix(name, "0") };
   const order = { sortTarget: SORT_TARGET.create, sortOrder: SORT_ORDER.ascend };
   return { ...EMPTY_RANGE, ...range, ...order, limit: 1 };

@@ -7,7 +7,7 @@ import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type { HashKvResponse, Revision } from "../../protocol/kv/messages.ts";
 import type { Store } from "../store/store.ts";
 
-/** The number of bytes after which a step ends. */
+/** The number of bytes to hash before pausing, so that other requests can run. */
 const STEP_BYTES = 64 << 10;
 
 /**

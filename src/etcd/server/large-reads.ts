@@ -23,8 +23,9 @@ import type { Store } from "../store/store.ts";
 export const READ_BYTES_PER_KEY = 100;
 
 /**
- * The number of times that the ranges of a transaction may cover all keys, if it runs in steps. A
- * larger one is left to `Store.readTxn`, which rejects it if it could exhaust the memory.
+ * The most keys that a read-only transaction may examine with pauses for other requests, as a
+ * multiple of the number of keys in the store. A larger transaction goes to `Store.readTxn`, which
+ * rejects it if it could exhaust the memory.
  */
 const MAX_STORE_SCANS = 3;
 
@@ -39,8 +40,9 @@ export function estimateTxnKeys(store: Store, { compare, success, failure }: Txn
 }
 
 /**
- * Evaluates a range at the revision of the first step. If that revision is compacted meanwhile, it
- * evaluates the request again without pausing.
+ * Evaluates a large Range request with pauses, in which other requests can run. Writes during the
+ * pauses do not affect the result. If a compaction discards the revision that is being read, the
+ * request is evaluated again without pauses.
  */
 export function* rangeInSteps(
   store: Store,

@@ -26,22 +26,30 @@ import { type StoreReplica, tryPropose } from "./replica.ts";
 export const TICK_MS = 250;
 /** The maximum number of expiries that one server has in flight. */
 export const MAX_EXPIRY_BATCH = 500;
-/** The grace period after the shortest outage. It covers gRPC's first attempts to reconnect. */
+/**
+ * The least extra time that a lease gets after a cluster outage, so that its holder can reconnect
+ * and renew it. It covers gRPC's first attempts to reconnect.
+ */
 const MIN_GRACE_MS = 3_000;
 /** The number of deleted or compacted keys from which a command may stall a server noticeably. */
 export const LARGE_COMMAND_KEYS = 10_000;
 /** The estimated time for a slow server to delete one key and send its watch events. */
 const STALL_MS_PER_KEY = 0.01;
 /**
- * The number of keys in the store for which every lease gets one tick of grace. The pauses for
- * starting a snapshot and for garbage collection grow with the keys, and affect only one server.
+ * The number of keys in the store that adds one `TICK_MS` to the lifetime of every lease. A larger
+ * store pauses its server for longer, for snapshots and garbage collection. That delays renewals,
+ * and the other servers cannot see the pause.
  */
 const KEYS_PER_GRACE_TICK = 100_000;
-/** The longest grace period. gRPC waits for up to 120 s plus 20% between two attempts. */
+/**
+ * The most extra time that a lease gets after a cluster outage. It covers gRPC's longest wait
+ * between two attempts to reconnect, which is 120 s plus 20%.
+ */
 const MAX_GRACE_MS = 150_000;
 /**
- * The interval between checkpoints, as a fraction of the time for which the server has run. A
- * server that is restarted often thus records most of its time, and a stable one rarely writes.
+ * The interval between checkpoints, as a fraction of the server's uptime. A checkpoint is a log
+ * entry that records how much the leases have aged, so that a restart does not reset their TTLs. A
+ * server that restarts often thus loses little of that time, and a stable one rarely writes.
  */
 const CHECKPOINT_INTERVAL_FRACTION = 1 / 4;
 const MIN_CHECKPOINT_INTERVAL_MS = 500;
@@ -98,7 +106,8 @@ export class LeaseTimers {
   restart(lease: StoreLease): void {
     const nowMs = this.#leaseClock.nowMs();
     const pauseMs = TICK_MS * Math.floor(this.#store.usage().keys / KEYS_PER_GRACE_TICK);
-    // A server may have sent this renewal just before it stalled.
+    // Allow extra time if a large command may still be stalling another server, because that server
+    // cannot forward the lease's next renewal until it has finished.
     this.#set(lease, nowMs + lease.ttl * 1_000, Math.max(pauseMs, this.#stallEndMs - nowMs));
   }
 

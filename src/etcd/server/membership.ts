@@ -23,9 +23,15 @@ import { type StoreReplica, tryPropose } from "./replica.ts";
 
 /** The interval at which a server checks whether the member list is up to date. */
 const CHECK_INTERVAL_MS = 2_000;
-/** The age at which a separate server repeats its registration. */
+/**
+ * The interval at which a standalone server (`raft etcd`) renews its entry in etcd's member list,
+ * to show that it is still running.
+ */
 const RENEWAL_AGE_MS = 10_000;
-/** The age at which the other servers remove the registration of a separate server. */
+/**
+ * The time without a renewal after which a standalone server (`raft etcd`) is removed from etcd's
+ * member list.
+ */
 export const MEMBER_EXPIRY_AGE_MS = 30_000;
 /** The time for which a server waits for the nodes to name their leader or their configuration. */
 const QUERY_TIMEOUT_MS = 2_000;
@@ -34,7 +40,7 @@ const QUERY_TIMEOUT_MS = 2_000;
  * because a cluster with full disks accepts no command, but must still serve reads.
  */
 const START_WAIT_MS = 1_000;
-/** The time for which a separate server that stops tries to remove its registration. */
+/** The time for which a stopping `raft etcd` tries to remove itself from etcd's member list. */
 const UNREGISTER_TIMEOUT_MS = 500;
 
 const LOOPBACK_URL = /^\w+:\/\/(localhost|127(\.\d+){3}|\[::1\])(:|\/|$)/i;
@@ -56,7 +62,10 @@ export class Membership {
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #closed = new AbortController();
-  /** The time for which this server has seen each registration, by its index. Outages reset it. */
+  /**
+   * The age of each entry of etcd's member list, keyed by the log index that registered it. The age
+   * counts from when this server first saw the entry, and restarts after a cluster outage.
+   */
   #agesMs = new Map<LogIndex, number>();
   /** The node that led the cluster at the last query. */
   #raftLeader: { readonly term: number; readonly incarnation: Incarnation | undefined } | null =
@@ -194,7 +203,8 @@ export class Membership {
     const registered = this.#registered;
     if (registered === undefined) return this.#others.length < MAX_MEMBERS;
     if (!isDeepStrictEqual(registered, { ...own, index: registered.index })) return true;
-    // Only another member would remove this one, so a single server adds nothing to an idle log.
+    // A standalone server renews its registration so that the other servers do not remove it. If
+    // there are no others, skip the renewal, which would only make an idle log grow.
     const canExpire = own.incarnation === null && this.#others.length > 0;
     return canExpire && this.#ageMsOf(registered) >= RENEWAL_AGE_MS;
   }

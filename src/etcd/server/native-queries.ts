@@ -29,7 +29,10 @@ import { type RecentResult, type RecentResults, toRecentResult } from "./recent-
 import type { StoreReplica } from "./replica.ts";
 import type { WatchPolls } from "./watch-polls.ts";
 
-/** The time for which a batch waits for the replica. Its client tries other nodes meanwhile. */
+/**
+ * The time for which queries of `client.kv` wait for this server's replica to catch up with the
+ * log. The client tries other nodes meanwhile.
+ */
 const CATCH_UP_TIMEOUT_MS = 2_000;
 /** The most keys that can fit into a page. */
 const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);

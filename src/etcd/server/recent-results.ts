@@ -12,9 +12,15 @@ import type { KeyValue, ResponseOp, Revision } from "../../protocol/kv/messages.
 import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { sizeOf } from "../store/key-space.ts";
 
-/** The number of results that fill a generation. It is the most that one client has in flight. */
+/**
+ * The number of command results that fill one generation of the result cache, which keeps the
+ * latest two generations. It equals the most commands that one client can have in flight.
+ */
 export const GENERATION_RESULTS = 100_000;
-/** The size of the results that fill a generation, including the versions that they refer to. */
+/**
+ * The size in bytes that fills one generation of the result cache, which keeps the latest two
+ * generations. It includes the keys and values that the results refer to.
+ */
 export const GENERATION_BYTES = 32_000_000;
 /** The approximate memory of a reply, of each of its operations, and of a reference to a
  *  version. */
@@ -28,7 +34,10 @@ export type RecentResult = StoreReply<"result" | "lease"> | EtcdErrorName | Revi
 /** The results of recent commands, by log index. */
 export class RecentResults {
   readonly #clock: Clock;
-  /** The results that return keys. A few can fill the memory, and must not displace the others. */
+  /**
+   * The cached results that contain keys and values. They have a cache of their own, because a few
+   * large ones would otherwise evict all small results.
+   */
   readonly #withKeys = new Generations();
   readonly #withoutKeys = new Generations();
   /** The callbacks that wait for the command at each index. */

@@ -12,7 +12,11 @@ import type { Store } from "../store/store.ts";
 /** The timeout of a checkpoint or an expiry. It must allow for several syncs of a slow disk. */
 const LEASE_WRITE_TIMEOUT_MS = 30_000;
 
-/** The ID that a new store in a restored or recovered cluster records before the real one. */
+/**
+ * A placeholder for the previous cluster's ID. A store that is created in a restored or recovered
+ * cluster records it before the real ID, because a change of the ID makes the store skip the
+ * revisions that the previous cluster may have used.
+ */
 const UNKNOWN_CLUSTER_ID = "unknown";
 
 /** A replica of the state machine `etcd`. */
@@ -45,8 +49,9 @@ export async function storeClusterId(
   const isNewInSuccessor =
     (await readStoredId()) === null && (await client.retention(timeout)).gaps.length > 0;
   if ((await readStoredId()) === clusterId) return;
-  // The previous cluster may have created its store in the lost part of the log. Only a change of
-  // the ID raises the revision, so a new store needs two commands.
+  // After a restore or recovery, even a new store must skip the revisions that the previous cluster
+  // may have used in the lost part of the log. A store does that only when its cluster ID changes,
+  // so record a placeholder ID first.
   const ids = isNewInSuccessor ? [UNKNOWN_CLUSTER_ID, clusterId] : [clusterId];
   await Promise.all(
     ids.map((id) =>

@@ -115,8 +115,9 @@ const IGNORING_HANDLER: StreamHandler<unknown> = {
 };
 
 /**
- * The time after a serializable read, a Watch call or a native query in which the replica does not
- * lag, because more such requests are likely to follow.
+ * The time for which the replica applies commands without delay after a serializable read, a Watch
+ * call or a query of `client.kv`, because more such requests are likely to follow. The replica may
+ * apply commands slightly late only while no client would notice.
  */
 const NO_LAG_AFTER_QUERY_MS = 1_000;
 /** The longest wait of a new Watch call for a lagging replica. As in etcd, it needs no leader. */
@@ -609,7 +610,8 @@ export class EtcdServer implements EtcdApi {
     for (const lease of this.#store.leases()) this.#leaseTimers.restart(lease);
     this.#watches.handleImport(revisionBeforeImport);
     this.#polls.handleImport(revisionBeforeImport);
-    // An import has no events, so an observer would not learn of an imported leader.
+    // End the waiting Lock and Election calls. An import changes keys without watch events, so a
+    // client that observes an election would otherwise miss an imported leader.
     this.concurrency.interrupt(etcdError("compacted"));
   }
 

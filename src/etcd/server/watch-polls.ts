@@ -19,14 +19,17 @@ import type { RevisionEvents } from "../store/writes.ts";
 import { IntervalIndex } from "./interval-index.ts";
 import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "./watch-hub.ts";
 
-/** A poll that has reached the end of the history. */
+/** A watch request of `client.kv` that has no events to return yet, and waits for the next one. */
 interface WaitingPoll extends KeyInterval {
   readonly from: Revision;
   /** Ends the wait. The poll has no events before `revision`. */
   readonly finish: (revision: Revision) => void;
 }
 
-/** The polls of one server. */
+/**
+ * Serves the watches of `client.kv`. A watch is a series of long polls, each of which asks for the
+ * events from a given revision on.
+ */
 export class WatchPolls {
   readonly #history: WatchHistory;
   readonly #clock: Clock;
@@ -54,7 +57,8 @@ export class WatchPolls {
         cancelTimer();
         this.#index.delete(poll);
         this.#size--;
-        // Continuing at `revision` keeps a compaction of other keys' events from ending the watch.
+        // The watched keys did not change before `revision`, so continue there. Reading from the
+        // original revision would fail if that was compacted during the wait.
         resolve(this.#read(query, Math.max(revision, page.from)));
       };
       const poll = { ...toInterval(query), from: page.from, finish };
@@ -78,9 +82,11 @@ export class WatchPolls {
   }
 
   /**
-   * Returns the first revision to read. A store that is created in a restored cluster begins with a
-   * compaction at a revision without events. A watch that is older than the store has missed
-   * nothing, unless the compaction comes from an import.
+   * Returns the revision from which to serve a watch, which is normally `from`.
+   *
+   * The exception is a watch that started before the store existed. In a restored cluster, a new
+   * store starts at a high revision, and all lower ones count as compacted. The watch has missed
+   * nothing, so it skips them instead of failing. This does not apply after an import.
    */
   #startOf({ storeId, from }: StoreQuery<"watch">): Revision {
     if (storeId !== ANY_STORE || from > EMPTY_REVISION + 1 || this.#history.hasImported)

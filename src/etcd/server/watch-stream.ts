@@ -191,7 +191,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     const { request } = watch;
     if (from < history.compactRevision) {
       this.#skipOrCancel(watch, from);
-      // The check of a range can examine many keys, so it ends the turn.
+      // Checking whether a watch on a key range has missed compacted events can examine many keys,
+      // so count it as the whole work budget. For a single key, the check is cheap.
       return request.rangeEnd.length === 0 ? 0 : budget;
     }
     const events: WatchEvent[] = [];

@@ -6,7 +6,10 @@ import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import { encodeSnapshot, StoreLoader } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
-/** The result of a foreign command. No server has proposed it, so no client receives this. */
+/**
+ * The result of a command that another program has appended under the store's name, and that the
+ * store skips. No client of the store receives it.
+ */
 const SKIPPED: StoreResult = { header: { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 } };
 
 const FOREIGN_SNAPSHOT_TEXT =

@@ -13,7 +13,10 @@ import {
 import type { Revision } from "../../protocol/kv/messages.ts";
 import { keysOf, type Write } from "./writes.ts";
 
-/** The number of ranges at which neighbors are merged, until half as many remain. */
+/**
+ * The limit on the key ranges that record where compacted deletions happened. At the limit,
+ * neighboring ranges are merged until half as many remain, which saves memory but loses precision.
+ */
 export const MAX_DELETED_RANGES = 1_024;
 /** The number of keys above which the deletions of one revision are recorded as one range. */
 const MAX_SEPARATE_KEYS = 128;
@@ -22,7 +25,10 @@ const MAX_SEPARATE_KEYS = 128;
  * This bounds the duration of the compaction.
  */
 export const MAX_ADDED_RANGES = 20_000;
-/** The length at which a key is cut. The result stands for all keys with that prefix. */
+/**
+ * The longest prefix of a deleted key that is remembered, to bound the memory. A longer key is
+ * recorded as if all keys with that prefix may have been deleted.
+ */
 const MAX_KEY_LENGTH = 128;
 
 /** Keys of which some may have been deleted, at `revision` or earlier. */
@@ -38,7 +44,11 @@ export interface DeletedRangesContents {
   readonly ranges: readonly DeletedRange[];
 }
 
-/** A summary of deletions. It may report a deletion that never happened, but it omits none. */
+/**
+ * Remembers roughly which keys were deleted in revisions that have been compacted, so that a watch
+ * from such a revision can continue if it has missed nothing. It may report a deletion that never
+ * happened, but it omits none.
+ */
 export class DeletedRanges {
   readonly #since: Revision;
   #ranges: DeletedRange[];

@@ -14,21 +14,31 @@ import type { KeySpace } from "./key-space.ts";
 
 const MARK_INTERVAL_MS = 10_000;
 /**
- * The number of marks, at least 10 s apart, after which a revision may be compacted for its age.
- * Sixty cover ten minutes, and the other six allow for jumps of the clock.
+ * The age at which a revision is old enough for automatic compaction, counted in marks. A write
+ * records a mark if 10 s have passed since the previous mark. Sixty marks cover ten minutes, and
+ * the other six allow for jumps of the clock.
  */
 const RETAINED_MARKS = 66;
-/** The least and the most that a small write compacts, as shares of `maxHistoryBytes`. */
+/**
+ * The least and the most history that one automatic compaction discards, as shares of
+ * `maxHistoryBytes`. The compaction after a large write may discard more.
+ */
 const MIN_STEP_SHARE = 1 / 64;
 const MAX_STEP_SHARE = 1 / 4;
 
 /** The state of a `HistoryRetention`. Snapshots contain it, so the names must not change. */
 export interface HistoryRetentionState {
-  /** The revision that was current at each of the latest marks, oldest first. */
+  /**
+   * Samples of the store's revision, taken at least 10 s apart, oldest first. The number of later
+   * samples gives the age of a revision.
+   */
   readonly marks: readonly Revision[];
-  /** The log's time from which the next mark is counted. */
+  /** The log timestamp from which the 10 s until the next sample in `marks` are counted. */
   readonly markedMs: WallMs;
-  /** The size of an imported history, which is added to the budget until that history is old. */
+  /**
+   * The size of the old versions that `raft kv import` has loaded. The limit on the history is
+   * raised by this much until they are old enough to be compacted.
+   */
   readonly importedBytes: number;
 }
 
@@ -79,7 +89,8 @@ export class HistoryRetention {
   ): Revision | null {
     const { maxHistoryBytes, historyShare } = this.#limits;
     const { marks, importedBytes } = this.#state;
-    // A step must keep up with its write, or else large writes would outgrow the budget.
+    // Allow the compaction to discard as much history as this write has added. Otherwise a series
+    // of large writes would grow the history beyond its limit.
     const stepBytes = Math.max(MAX_STEP_SHARE * maxHistoryBytes, keys.historyBytes - historyBytes);
     const stepToward = (targetBytes: number): Revision | null => {
       const excessBytes = historyBytes - targetBytes;

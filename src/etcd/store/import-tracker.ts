@@ -18,7 +18,10 @@ export interface ImportTrackerState {
   readonly staged: StagedImportState | null;
   /** The ID of the last import that was committed, or null. */
   readonly committedId: number | null;
-  /** The most by which the store's revision can exceed the log index. */
+  /**
+   * The most by which the store's revision can exceed the log index. Normally each revision takes a
+   * log entry, but an import adds many revisions at once.
+   */
   readonly revisionOffset: number;
 }
 

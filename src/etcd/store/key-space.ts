@@ -251,7 +251,8 @@ export class KeySpace {
       () => `a compaction at revision ${revision} follows one at ${this.#compactRevision}`,
     );
     const compacted = this.#writes.slice(0, this.#positionOf(revision + 1));
-    // The revisions that a jump skips may have had any events in the previous cluster.
+    // A compaction beyond the current revision skips revisions after a restore or recovery. The
+    // previous cluster may have deleted any key in those, so forget what is known about deletions.
     if (revision > this.#revision)
       this.deletedRanges = new DeletedRanges({ since: revision, ranges: [] });
     else this.deletedRanges.addWrites(compacted);

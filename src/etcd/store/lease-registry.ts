@@ -17,9 +17,15 @@ export interface StoreLease {
  * reads it. No result of a command depends on it, so a replica may know less than another.
  */
 export interface LeaseAge {
-  /** The time that checkpoints have counted. The true age is at least as high. */
+  /**
+   * The time since the lease's last renewal, as far as checkpoint commands have recorded it in the
+   * log. The true age is at least as high.
+   */
   readonly ageMs: number;
-  /** The longest period that no checkpoint has counted. */
+  /**
+   * The longest period since the lease's last renewal that no checkpoint command has recorded in
+   * the log. It is treated as a cluster outage.
+   */
   readonly outageMs: number;
   /** The leader's time at the renewal, or at the last checkpoint that counted. 0 if unknown. */
   readonly recordedAtMs: WallMs;

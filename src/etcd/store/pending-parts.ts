@@ -3,12 +3,21 @@
 import type { WallMs } from "../../base/types.ts";
 import { decodeCommand, isOriginalCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
 
-/** The most first parts that a store holds. A sender has about one of them pending at a time. */
+/**
+ * The limit on commands that were split across two log entries and still wait for their second
+ * part. A sender has about one such command at a time.
+ */
 export const MAX_PENDING_PARTS = 64;
-/** The time after which a first part counts as abandoned by its sender. */
+/**
+ * The time for which the store keeps the first part of a command that was split across two log
+ * entries, if the second part does not arrive.
+ */
 export const PART_TIMEOUT_MS = 60_000;
 
-/** A first part. Snapshots contain it, so the names must not change. */
+/**
+ * The first part of a command that was too large for one log entry. Snapshots store these fields by
+ * name, so the names must not change.
+ */
 export interface PendingPart {
   /** A hash of `bytes`. Parts with the same digest are interchangeable. */
   readonly digest: bigint;
@@ -18,8 +27,9 @@ export interface PendingPart {
 }
 
 /**
- * The first parts that wait for their last parts. Dropping one is always safe, because its command
- * then fails without any effect.
+ * Reassembles commands that were split across two log entries, by holding each first part until the
+ * second arrives. Dropping a first part is always safe, because its command then fails without any
+ * effect.
  */
 export class PendingParts {
   #parts: readonly PendingPart[];
@@ -52,8 +62,8 @@ export class PendingParts {
     const encoded = new Uint8Array(first.bytes.length + rest.length);
     encoded.set(first.bytes);
     encoded.set(rest, first.bytes.length);
-    // No node has seen the whole command, so it must not be one that needs the cluster key.
-    // `isOriginalCommand` accepts none of those.
+    // Nodes check a client's permission for each log entry, so they cannot check a split command.
+    // Accept only the commands of release 1.1.0, none of which needs the cluster key.
     return isOriginalCommand(encoded) ? decodeCommand(encoded) : "requestTooLarge";
   }
 }

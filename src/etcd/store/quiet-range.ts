@@ -19,9 +19,11 @@ import type { KeySpace } from "./key-space.ts";
 const MAX_EXAMINED_KEYS = 100_000;
 
 /**
- * Returns all events of a range from revision `from` up to the compaction revision, or null if any
- * may be lost. The only possible event is one put at `from`, without its previous version. It is
- * needed because etcd's Go client resumes at the revision before the start of a watch.
+ * Lets a watch start at the compacted revision `from` if its keys have not changed since. Returns
+ * their events up to the compaction revision, or null if the compaction may have discarded any.
+ *
+ * The result is empty, or is one put at `from` without its previous value. That put is allowed
+ * because etcd's Go client resumes at the revision before the start of a watch.
  */
 export function compactedEvents(
   keys: KeySpace,

@@ -12,7 +12,7 @@ import {
 import type { KeySpace } from "./key-space.ts";
 import { compareBytes, NO_BYTES, toKeyString } from "../../protocol/kv/keys.ts";
 
-/** The number of keys that one step of a range examines. */
+/** The number of keys that a Range request examines before it pauses for other requests. */
 export const STEP_KEYS = 2_048;
 
 /** The keys that a range returns. */

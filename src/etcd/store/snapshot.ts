@@ -48,7 +48,8 @@ export function* encodeSnapshot(contents: StoreContents): Generator {
     if (writer.length >= BLOCK_BYTES) yield writer.take();
   }
   if (writer.length > 0) yield writer.take();
-  // The array distinguishes these blocks from the store's own.
+  // Wrap each block of an unfinished import in an array, so that the loader can tell it from the
+  // blocks that hold the store's current data.
   for (const block of contents.importBlocks) yield [block];
 }
 

@@ -393,7 +393,9 @@ export class Store {
           this.#removeLease(command.id);
         return { header: this.#header() };
       case "checkpoint":
-        // If the period began before the previous checkpoint, a part of it has been counted.
+        // A checkpoint adds the time since `sinceIndex` to the age of the leases. Ignore it if
+        // another checkpoint was applied in that period, because some of the time would count
+        // twice.
         if (command.sinceIndex >= this.#checkpointIndex) {
           this.#leases.addAge(command.sinceIndex, command.elapsedMs, context.timeMs);
           this.#checkpointIndex = context.index;

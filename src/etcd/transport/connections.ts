@@ -15,7 +15,10 @@ import { repairUrlAuthority } from "./url-authority.ts";
 
 /** The start of every HTTP/2 connection (RFC 9113 §3.4). No method of HTTP/1.1 has this name. */
 const HTTP2_PREFIX = "PRI ";
-/** The share of a full port that is freed at once, because each search examines all connections. */
+/**
+ * The share of the connection limit that is closed at once to make room for new connections. They
+ * are closed in batches, because choosing them requires a scan of all connections.
+ */
 const EVICTED_SHARE = 1 / 128;
 
 interface Connection {
@@ -121,8 +124,8 @@ export class Connections {
     );
     const unused = candidates.filter(({ lastCall }) => lastCall === 0);
     const idle = candidates.filter(({ lastCall, openCalls }) => lastCall > 0 && openCalls === 0);
-    // The larger group is the flood. A real client is in the other one, or has joined only
-    // recently.
+    // Close either idle connections or those that have never made a call, whichever are more
+    // numerous, because a flood of connections most likely forms the larger group.
     if (idle.length > unused.length) return idle.sort((a, b) => a.lastCall - b.lastCall);
     const sparesBusy = unused.length > 0 || dominant === undefined || dominant === newClient;
     return sparesBusy ? unused : candidates.slice(-1);
@@ -156,7 +159,8 @@ export class Connections {
     };
     const handleStream = (stream: ServerHttp2Stream): void => {
       this.#countCall(connection);
-      // Unlike `close`, `aborted` precedes the next frame. It occurs only before the response ends.
+      // Count a reset stream on `aborted`, which fires before the next HTTP/2 frame is handled.
+      // That event does not fire once the response has ended, so check on `close` too.
       stream.on("aborted", handleReset).on("close", () => {
         connection.openCalls--;
         if (!stream.aborted && (!stream.headersSent || stream.rstCode)) handleReset();

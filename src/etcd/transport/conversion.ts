@@ -4,22 +4,30 @@ import type { DescField, DescMessage, Message } from "@bufbuild/protobuf";
 import { scalarZeroValue } from "@bufbuild/protobuf/reflect";
 import { ID_FIELDS, RENAMED_FIELDS } from "../../protocol/kv/plain.ts";
 
-/** The properties of a message of any type, in either form. */
+/**
+ * A Protocol Buffers message of any type, as an object of `@bufbuild/protobuf` or a plain object.
+ */
 export type AnyMessage = Record<string, unknown>;
 
-/** The place of one field in both forms of its message. */
+/**
+ * Describes how to copy one field between a message of `@bufbuild/protobuf` and the plain object
+ * that the server uses for that message.
+ */
 export interface FieldMapping {
   readonly field: DescField;
-  /** The name of the property in the plain form. */
+  /** The name of the field in the plain object that the server uses. */
   readonly property: string;
-  /** The name of the property in the library's form, or of the case in a oneof. */
+  /** The name of the field in a message of `@bufbuild/protobuf`, or of its case in a oneof. */
   readonly localName: string;
   /** The name of the oneof that contains the field, or null. */
   readonly oneof: string | null;
   readonly isList: boolean;
-  /** True if the field is a bigint in the library's form, and a number in the plain form. */
+  /**
+   * True if `@bufbuild/protobuf` decodes the field as a bigint, but the server uses a number, which
+   * is clamped to the safe integers.
+   */
   readonly isClamped: boolean;
-  /** The value of the field in the library's form if it is not set. */
+  /** The value that `@bufbuild/protobuf` expects for the field if it is not set. */
   readonly zero: unknown;
   /** The mapping of the field's type, if that is a message. */
   readonly child: MessageMapping | null;

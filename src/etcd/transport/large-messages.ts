@@ -11,7 +11,10 @@ import type { Steps } from "../../base/steps.ts";
 import { encodeJson, encodeProtobuf } from "./codecs.ts";
 import { type AnyMessage, type FieldMapping, isUnset, type MessageMapping } from "./conversion.ts";
 
-/** The size at which a part ends. A single key with its value is never divided. */
+/**
+ * The target size of the parts in which a large response is encoded, so that other requests can run
+ * in between. A single key with its value is never divided.
+ */
 export const PART_BYTES = 64 << 10;
 
 /** A message that has been divided into parts. */

@@ -5,9 +5,15 @@ import type { Clock } from "../../os/clock.ts";
 
 /** The time for which large calls may run before the event loop serves other requests. */
 const SLICE_MS = 2;
-/** The largest share of the budget that one call counts, so that it never excludes all others. */
+/**
+ * The largest share of the memory budget for large responses that one call reserves, even if it
+ * needs more. One huge call therefore cannot block all others.
+ */
 const MAX_SHARE = 1 / 4;
-/** The largest share that one connection holds, so that a frozen client leaves room for others. */
+/**
+ * The largest share of the memory budget for large responses that the calls of one connection may
+ * reserve together, so that a client that stops reading leaves room for others.
+ */
 const MAX_CONNECTION_SHARE = 1 - MAX_SHARE;
 
 /** Runs the steps of all large calls in turns, for a short time in each pass of the event loop. */

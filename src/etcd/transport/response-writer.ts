@@ -17,7 +17,10 @@ const STREAM_BUFFER_BYTES = 64 << 10;
  * complete and keeps the rest in a buffer that the registry cannot count.
  */
 const MAX_WRITE_BYTES = 256 << 10;
-/** The size up to which a line of a JSON stream is written as one chunk. */
+/**
+ * The size up to which one message of a streamed JSON response is sent as a single HTTP chunk. Some
+ * clients cannot parse a message that is split across chunks.
+ */
 const MAX_LINE_BYTES = 64 << 20;
 /** The estimated memory of a response that is being encoded, whose parts can have large values. */
 const ENCODING_BYTES = 2 << 20;
@@ -31,7 +34,11 @@ export const CANCELED = new EtcdError(GRPC_STATUS.canceled, "context canceled");
 export interface ResponseChannel {
   /** An object that all calls of the same connection share. */
   readonly connection: object;
-  /** True if each message should be one write, because some clients parse each HTTP chunk alone. */
+  /**
+   * True if the response is a stream of JSON messages over HTTP, one message per line. Each line
+   * should then be sent in one write, which makes it one HTTP chunk. Some clients parse every chunk
+   * as a complete JSON text, and would fail on half a line.
+   */
   readonly writesLines: boolean;
   encode(schema: DescMessage, response: object): Uint8Array;
   /** Yields the same bytes as `encode`, in parts. */
@@ -179,7 +186,8 @@ export class ResponseWriter {
       throw new EtcdError(GRPC_STATUS.resourceExhausted, message);
     }
     if (writesLines && divided.bytes > ENCODING_BYTES) {
-      // A line is held in memory as a whole, and JSON is about twice as large.
+      // Reserve more memory, because a streamed JSON message is buffered whole before it is sent,
+      // and is about twice as large as in Protocol Buffers.
       this.#release();
       await this.#reserve(2 * divided.bytes);
     }

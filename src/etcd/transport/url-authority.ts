@@ -60,7 +60,8 @@ export function repairUrlAuthority(
   const examineFrames = (): void => {
     for (let frame; (frame = frameAt(bytes, offset)) !== null;) {
       if (!hasAcknowledgment && frame.equals(SETTINGS_ACK)) {
-        // `node:http2` rejects the acknowledgment of settings that it has not sent.
+        // Remove the client's acknowledgment of the SETTINGS frame that this function has sent.
+        // `node:http2` takes over the socket next, and would reject it as unexpected.
         bytes = Buffer.concat([bytes.subarray(0, offset), bytes.subarray(offset + frame.length)]);
         hasAcknowledgment = true;
         continue;
@@ -76,7 +77,8 @@ export function repairUrlAuthority(
       examineFrames();
       if ((hasAcknowledgment && hasOtherFrame) || bytes.length > MAX_HELD_BYTES) finish();
     } else if (bytes.equals(GO_PREFACE)) {
-      // The real settings follow when `node:http2` starts.
+      // A Go client sends no request until it has the server's HTTP/2 SETTINGS frame, so send an
+      // empty one. The real settings follow when `node:http2` takes over the socket.
       socket.write(EMPTY_SETTINGS);
       offset = bytes.length;
     } else if (!bytes.equals(GO_PREFACE.subarray(0, bytes.length))) finish();
