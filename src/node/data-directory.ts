@@ -350,7 +350,8 @@ export class DataDirectory {
    */
   recordAddressInLock(address: Address): void {
     this.#lock.updateHolder({ address: formatAddress(address) });
-    // At startup, the identity is unsaved only if the disk is full.
+    // If the identity file is still unsaved at startup, the disk is full, so the write to the lock
+    // file may have failed too. Remember the address in order to write it again later.
     this.#deferredAddress = this.#isDirty ? address : null;
   }
 

@@ -97,7 +97,10 @@ export type NodeEvent =
       readonly term: Term;
       readonly outageMs: number;
     }
-  /** This node has lengthened its election timeout after a delay, or shortened it after calm. */
+  /**
+   * This node has lengthened its election timeout because the network or a disk was slow, or has
+   * shortened it again because the delays have stopped.
+   */
   | ({ readonly type: "timeout changed"; readonly previousMs: number } & ElectionTimeoutStatus)
   /** This leader has sent TimeoutNow to node `to`, or has aborted the leadership transfer. */
   | (Extract<CoreEvent, { type: "transfer" }> & { readonly term: Term })

@@ -262,7 +262,9 @@ export class RequestRouter {
   ): Response | null {
     const storeId = reservedIdOf(log.state.summaryAt(core.commitIndex).stateMachines);
     const isStore = (id: number): boolean => id === storeId;
-    // The leader trusts a forwarded request, and a lagging node may not know the store's ID yet.
+    // The leader does not check the permissions of a forwarded request, so this node must. An ID is
+    // the index that created the state machine, so any ID above our commit index may be the
+    // store's.
     const mayBeStore = (id: number): boolean => isStore(id) || id > core.commitIndex;
     if (!mayAdministerStore(request, mayBeStore) || this.#deps.peers.isAdmin(from)) return null;
     return mayAdministerStore(request, isStore) ? this.#forbidden(from) : rejection("busy");

@@ -44,7 +44,8 @@ export class StoreRelay {
     const services = this.#services;
     if (services === undefined) return respond(rejection("busy", NO_SERVICES));
     if (!hasStore(replica)) {
-      // A missing store reads as empty, so this node must first prove that it does not merely lag.
+      // The client treats "no store" as an empty store. Before giving that response, catch up with
+      // the leader's commit index, because this node may not have seen the store's creation yet.
       const confirm = () =>
         hasStore(replica)
           ? rejection("busy", NOT_SERVING)

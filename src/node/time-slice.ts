@@ -2,7 +2,10 @@
 
 import type { Clock } from "../os/clock.ts";
 
-/** The length of a time slice, which is a tenth of the default heartbeat interval. */
+/**
+ * The time that one kind of work, such as serving requests, may take in one iteration of the event
+ * loop. It is a tenth of the default heartbeat interval, so that heartbeats stay on time.
+ */
 export const TIME_SLICE_MS = 5;
 
 /** Adds up the time that tasks take. The caller postpones further tasks once it is used up. */

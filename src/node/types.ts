@@ -35,8 +35,10 @@ export interface NodeOptions {
   /** The IP address to bind, or null for all interfaces (0.0.0.0). */
   readonly listen: string | null;
   /**
-   * The UDP port. If it is null, the node uses 7400 plus its ID. If that port is in use, the node
-   * picks a free one from 7401 to 7499, and prefers it from then on.
+   * The UDP port on which the node listens for other nodes and for clients.
+   *
+   * If it is null, the node chooses. It tries the port that it chose last time, or else 7400 plus
+   * its ID, such as 7403 for node 3. If that port is in use, it takes a free one from 7401 to 7499.
    */
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */

@@ -388,7 +388,8 @@ export class Bootstrapper {
     const isGone = ({ unansweredSinceMs }: Connection): boolean =>
       this.isBootstrapping && nowMs - unansweredSinceMs >= BOOTSTRAP_PEER_TIMEOUT_MS;
     const connections = endpoint.nodes().filter((connection) => !isGone(connection));
-    // Diagnostics name a peer by the first address in its hello, so put the proven one there.
+    // A peer announces all its addresses, and diagnostics show the first. Replace them with the
+    // address at which the peer is known to be reachable.
     bootstrapState.update(
       connections.map(({ remote }) => ({ ...remote.hello, addresses: [peers.addressOf(remote)] })),
     );

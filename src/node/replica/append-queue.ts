@@ -309,11 +309,14 @@ export class AppendQueue {
     }
     if (sequence === "early") return "hold";
     if (mayMisuseReservedName(request, log.state.summary)) {
-      // Until the format entry is committed, another leader could still accept a retransmission.
+      // Reject permanently only if the entry that turns this check on, by raising the log format,
+      // is committed. Until then, another leader could still accept a retransmission of the
+      // request.
       const isFinal = mayMisuseReservedName(request, log.state.summaryAt(core.commitIndex));
       return isFinal ? rejection("forbidden", RESERVED_NAME_TEXT) : rejection("busy");
     }
-    // The rejection is not final, because the format may be raised before a retransmission arrives.
+    // Reject with "busy" so that the client retries, because all members may have been upgraded by
+    // the time that its retransmission arrives.
     if (upgradesStoreTooEarly(request, log.state.summary))
       return rejection("busy", "this command requires raft 1.2.0 or later on every member");
     const isSnapshot = request.type === "stateMachineAppend" && request.kind !== "command";

@@ -41,16 +41,16 @@ export function validateAppend(request: AppendRequest, format: number): string |
 }
 
 /**
- * Reports whether a valid request appends commands or chunks to the key-value store, but may come
- * from another program.
+ * Reports whether a valid request may come from a user's state machine that has the name reserved
+ * for the key-value store. Such a request could corrupt the store.
  *
- * The library refuses the store's name since release 1.2.0. The library of 1.1.0 does not, and its
- * payloads have version 0. The servers of 1.1.0 use that library too, and would lose their clients'
- * leases if they could not write, so the store's own commands are accepted. A chunk cannot be
- * recognized by itself, and a server works without writing snapshots.
+ * Only the library of release 1.1.0, whose payloads have version 0, allows that name. The store's
+ * own servers of 1.1.0 use that library too, and must be able to write or their clients' leases
+ * would expire. Commands that the store recognizes are therefore accepted. Snapshot chunks are not,
+ * because their origin cannot be recognized, and a server works without writing snapshots.
  *
- * The check starts when the format shows that every possible leader makes it. One replica sends all
- * payloads of a request, so the first one identifies the program.
+ * The check is off until the log format shows that every possible leader performs it. It examines
+ * only the first payload, because all payloads of a request come from the same program.
  */
 export function mayMisuseReservedName(
   request: AppendRequest,
@@ -65,7 +65,10 @@ export function mayMisuseReservedName(
   return bytes === null || !isOriginalCommand(bytes);
 }
 
-/** Reports whether a request would stop the store's servers of release 1.1.0 during an upgrade. */
+/**
+ * Reports whether a request contains a command of the key-value store that release 1.1.0 does not
+ * know, while members may still run that release. Their servers would stop at the command.
+ */
 export function upgradesStoreTooEarly(
   request: AppendRequest,
   summary: Pick<LogSummary, "format" | "stateMachines">,
@@ -93,7 +96,10 @@ export function mayAdministerStore(
   return hasCommand(request, mayBeStore, (bytes) => bytes === null || isAdminCommand(bytes));
 }
 
-/** Reports whether a command passes both tests. `testBytes` gets null if it is no byte array. */
+/**
+ * Reports whether a request contains a command whose state machine ID passes `testId` and whose
+ * content passes `testBytes`. `testBytes` gets null if the command is not a byte array.
+ */
 function hasCommand(
   request: AppendRequest,
   testId: (id: LogIndex) => boolean,

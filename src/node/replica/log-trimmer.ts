@@ -70,7 +70,10 @@ interface SnapshotDemand {
   /** The term in which this leader made the request. */
   readonly term: Term;
   readonly sinceMs: MonotonicMs;
-  /** Whether the request has been open for `snapshotGraceMs`. */
+  /**
+   * Whether the leader has waited for `snapshotGraceMs` without getting the snapshot that it needs
+   * in order to trim the log.
+   */
   readonly isIgnored: boolean;
 }
 

@@ -55,8 +55,9 @@ const SEEK_COST_BYTES = 16 << 10;
 const RETRY_DELAY_MS = 1;
 
 /**
- * The source of a read: a connection, or the fencing token of the lease that the read renews. All
- * other confirmations of the leadership share the value null.
+ * Identifies the sender of a read, so that each sender gets a fair share of the read queue. It is
+ * the client's connection, or for a lease renewal the lease's fencing token. All other requests
+ * that need a read index share the value null.
  */
 type Reader = Connection | LogIndex | null;
 

@@ -632,7 +632,8 @@ export class Replica {
     }
     if (event.type !== "leader" || event.leader === null) return;
     this.reads.handleLeaderChange(nowMs);
-    // A replaced leader shows at once that it is alive, so that the others can measure its silence.
+    // If this node was just replaced as the leader, send the others a message now. They then learn
+    // that it was slow and had not crashed, and can lengthen their election timeouts.
     if (this.#wasLastLeader) this.#broadcastResourceReport();
     this.#wasLastLeader = event.leader === this.#deps.self.id;
   }

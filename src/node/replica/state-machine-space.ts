@@ -25,7 +25,10 @@ import type { LogStore } from "../../storage/log/store.ts";
 const DEFAULT_LIMIT_BYTES = 256e6;
 /** The largest share of the log's disk space that the default size limit uses. */
 const DEFAULT_LIMIT_FRACTION = 0.25;
-/** The share of the default size limit from which a node warns that the limit is turned off. */
+/**
+ * The log size from which a node warns that the log grows without a limit, as a share of the
+ * default size limit. That default is turned off once the log has a user entry or a consumer.
+ */
 const WARNING_FRACTION = 0.25;
 const MEGABYTE = 1e6;
 /** The part of the headroom that does not depend on earlier snapshots. It covers the first ones. */
