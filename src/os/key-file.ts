@@ -8,18 +8,18 @@ import { inheritedOwner } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
 
 /**
- * Replaces the text of an existing key file in place, and syncs it. Unlike a rename, this preserves
- * the owner, group, mode, access control list, symbolic and hard links, and bind mounts. Only the
- * permissions of "others" are removed.
+ * Overwrites an existing key file, such as raft.key, with `text`, and syncs it to disk.
  *
- * After a crash the file holds the old or the new text, possibly followed by blank lines, because
- * the text fits into one sector and is written only after the file has been extended.
+ * It writes into the same file instead of renaming a new file over it, so that the owner,
+ * permissions, links and bind mounts that the operator has set up stay in effect. The one exception
+ * is that the permissions for other users are removed, as by `chmod o=`.
  *
- * The file is checked and changed through descriptors, because `path` may be a link that another
- * user controls.
+ * A crash leaves either the old or the new key, possibly followed by blank lines.
  *
- * @param isKey - Reports whether the current text is a key. An empty file is accepted too.
- * @throws {DiskFailure} If the file cannot be written, or is anything else.
+ * @param isKey - Reports whether the file's current text is a key. This check keeps a wrong path
+ *   from destroying an unrelated file. It is skipped for an empty file.
+ * @throws {DiskFailure} If the file cannot be written, is not a regular file, or contains something
+ *   other than a key.
  */
 export function rewriteKeyFile(path: string, text: string, isKey: (old: string) => boolean): void {
   withDiskErrors(path, () => {
@@ -49,7 +49,14 @@ export function rewriteKeyFile(path: string, text: string, isKey: (old: string) 
   });
 }
 
-/** Writes `text` over the file that `stat` describes. Throws if `path` now names another file. */
+/**
+ * Replaces the contents of the file at `path` with `text`, so that a crash cannot leave half a key.
+ * It first extends the file with blank lines, and then writes the text, which fits into one disk
+ * sector.
+ *
+ * @param stat - The file that the caller has checked. The function throws if it opens a different
+ *   one, because `path` may be a link that another user has redirected since the check.
+ */
 function overwrite(path: string, stat: fs.Stats, text: string): void {
   const fd = fs.openSync(path, "r+");
   const file = new RealFile(path, path, fd, (run) => run(), false);

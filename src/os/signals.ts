@@ -62,7 +62,8 @@ export function wasIgnoredAtStartup(signal: number): boolean {
     (libc ??= openSigaction()).sigaction(signal, null, action);
     return action[0] === 1n;
   } catch {
-    // The C library is unavailable under a limit on address space, but Linux also lists the mask.
+    // Calls into the C library fail if the address space is limited (`ulimit -v`). On Linux, read
+    // the mask of ignored signals from /proc instead.
     const status = orNull(() => readFileSync("/proc/self/status", "utf8")) ?? "";
     const [, mask = "0"] = /^SigIgn:\s*([0-9a-f]+)$/m.exec(status) ?? [];
     return ((BigInt(`0x${mask}`) >> BigInt(signal - 1)) & 1n) === 1n;
