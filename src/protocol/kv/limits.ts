@@ -4,15 +4,19 @@
  */
 
 /**
- * The number of operations that a transaction may have, including all nested transactions. As in
- * etcd, each transaction counts as the length of its longest list.
+ * The maximum size of a transaction of the key-value store, in operations.
+ *
+ * A transaction has three lists: conditions, operations on success, and operations on failure. As
+ * in etcd, only the longest list counts. For example, 2 conditions, 5 puts on success and 1 read on
+ * failure count as 5. Each nested transaction is counted in the same way and added to the total.
  */
 export const MAX_TXN_OPERATIONS = 128;
 
 /**
- * Returns the size of the versions that the key ranges of one transaction may cover, in bytes. It
- * is enough to compare, read and delete all keys of a store of `storeBytes`. It does not depend on
- * the unused quota, because the servers of a small store may not have the memory for a full one.
+ * Returns the maximum number of bytes of stored data that one transaction may read, which protects
+ * the servers' memory. The limit is at least three times the store's size, so that a transaction
+ * can compare, read and delete all keys. It follows the size instead of the quota, because the
+ * servers of a small store may not have the memory for a full one.
  */
 export function maxTxnReadBytes(storeBytes: number): number {
   return Math.max(150_000_000, 3 * storeBytes);
@@ -31,8 +35,9 @@ export const MAX_QUOTA_BYTES = 2 ** 31;
 export const MAX_REQUEST_BYTES = 1_572_864;
 
 /**
- * The largest command that is appended as one log entry, in bytes. A larger one is split into two
- * parts, which only an upgraded store accepts.
+ * The largest command of the key-value store that is appended as one log entry, in bytes. A larger
+ * one is split across two entries, which requires a store that has been upgraded from the format of
+ * release 1.1.0.
  */
 export const MAX_UNSPLIT_BYTES = 1_000_000;
 
@@ -42,7 +47,10 @@ export const MIN_LEASE_TTL_SECONDS = 2;
 /** The longest TTL of a lease, in seconds. A longer one is rejected, as in etcd. */
 export const MAX_LEASE_TTL_SECONDS = 9_000_000_000;
 
-/** The size that each version and each lease counts in addition to its key and value, in bytes. */
+/**
+ * The bytes that each stored version of a key, and each lease, adds to the size of the store in
+ * addition to any key and value.
+ */
 export const OVERHEAD_BYTES = 100;
 
 /** The limits on the size of a store, in bytes. */
@@ -51,11 +59,20 @@ export interface SizeLimits {
   readonly legacyQuotaBytes: number;
   /** The quota of an upgraded store, until a `setQuota` command changes it. */
   readonly defaultQuotaBytes: number;
-  /** The size of the superseded versions and tombstones up to which no write compacts them. */
+  /**
+   * The size that the history (old values and records of deletions) may always reach. Automatic
+   * compaction starts only above it.
+   */
   readonly maxHistoryBytes: number;
-  /** The most history that an automatic compaction retains until the store is upgraded. */
+  /**
+   * The most history (old values and records of deletions) that remains after an automatic
+   * compaction, in a store that still follows the rules of release 1.1.0.
+   */
   readonly legacyRetainedBytes: number;
-  /** The size beyond which an upgraded store compacts recent history, as a share of the quota. */
+  /**
+   * The share of the quota that the history (old values and records of deletions) may reach before
+   * even recent revisions are compacted. Unused while the store follows the rules of release 1.1.0.
+   */
   readonly historyShare: number;
 }
 
