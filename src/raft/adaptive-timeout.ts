@@ -15,20 +15,25 @@ import type { RaftTimings } from "./types.ts";
  * because the right response to an outage is a quick election.
  */
 export const MAX_ADAPTED_TIMEOUT_MS = 5_000;
-/** The time for which one delay keeps the election timeout long. */
+/** The time for which the election timeout stays lengthened after a slow message or disk write. */
 export const DELAY_MEMORY_MS = 180_000;
-/** The factor by which the timeout must exceed a delay, because the next delay may be longer. */
+/**
+ * The factor by which the election timeout must exceed an observed network or disk delay, because
+ * the next delay may be longer.
+ */
 const SAFETY_MARGIN = 1.5;
 /** The largest factor by which one delay lengthens the timeout, because it may never recur. */
 const MAX_GROWTH = 4;
 
-/** The recent delays that require one particular timeout. */
+/** The recent network or disk delays that justify one particular length of the election timeout. */
 interface Evidence {
-  /** The time at which the first of these delays was recorded. */
+  /** The time at which a delay first required this length of the election timeout. */
   readonly firstMs: MonotonicMs;
-  /** The time at which the latest of these delays is forgotten. */
+  /**
+   * The time at which this length of the election timeout ends, unless another delay requires it.
+   */
   readonly expiresMs: MonotonicMs;
-  /** The description of the latest of these delays. */
+  /** The latest delay that required this election timeout, such as "a commit took 900 ms". */
   readonly reason: string;
 }
 
@@ -36,7 +41,10 @@ interface Evidence {
 export class AdaptiveTimeout {
   /** The timings that the user has chosen. The timeout never falls below them. */
   readonly configured: RaftTimings;
-  /** The evidence for each longer timeout. There is at most one item per doubling. */
+  /**
+   * The recent delays, keyed by the election timeout that they require, in milliseconds. The map
+   * stays small, because the timeout grows by doubling.
+   */
   readonly #evidence = new Map<number, Evidence>();
   readonly #isFixed: boolean;
   #timings: RaftTimings;
@@ -53,7 +61,10 @@ export class AdaptiveTimeout {
     return this.#timings;
   }
 
-  /** The delay that keeps the timeout long, as text for the user. Null if it is not lengthened. */
+  /**
+   * The reason why the election timeout is longer than configured, such as "a commit took 900 ms".
+   * Null if it is not.
+   */
   get reason(): string | null {
     return this.#evidence.get(this.#timings.electionMinMs)?.reason ?? null;
   }
@@ -71,7 +82,8 @@ export class AdaptiveTimeout {
   recordDelay(cause: string, startedMs: MonotonicMs, nowMs: MonotonicMs): void {
     const delayMs = nowMs - startedMs;
     if (!this.isSignificant(delayMs) || delayMs > MAX_ADAPTED_TIMEOUT_MS) return;
-    // Grow from the timeout at the start of the delay, because one stall can delay several things.
+    // Limit the growth relative to the timeout that applied when the delay began. One stall can be
+    // reported several times, and must not multiply the timeout each time.
     this.cover(cause, delayMs, nowMs, MAX_GROWTH * this.#timeoutAt(startedMs));
   }
 

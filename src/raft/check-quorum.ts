@@ -40,8 +40,9 @@ export function quorumDeadlineMs(state: CoreState, leadership: LeaderState): Mon
  */
 export function checkLocalDisk(state: CoreState, leadership: LeaderState): void {
   if (stalledDiskMs(state) === null) return;
-  // If the followers have not committed without this disk, their disks are probably slow too, and
-  // another leader would do no better. That delay lengthens the timeout, so check again.
+  // The leader's disk is stalled. If the followers have not committed without it, their disks are
+  // probably slow too, and another leader would do no better. Let the slow commit lengthen the
+  // election timeout, and step down only if the disk still counts as stalled.
   measureCommitDelay(state, leadership);
   const stalledMs = stalledDiskMs(state);
   if (stalledMs === null) return;

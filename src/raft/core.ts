@@ -141,7 +141,10 @@ export class Core {
     return this.#state.isLogStateKnown;
   }
 
-  /** The timings in effect. After false alarms, they have longer election timeouts. */
+  /**
+   * The heartbeat interval and election timeouts in effect. The timeouts are longer than configured
+   * if the network or the disks were recently slow.
+   */
   get timings(): RaftTimings {
     return this.#state.timings;
   }

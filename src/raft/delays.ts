@@ -23,12 +23,18 @@ import type { CoreState, LeaderState } from "./state.ts";
 const LEADER_SILENCE = "nothing arrived from the leader for";
 const QUORUM_SILENCE = "nothing arrived from a quorum for";
 
-/** Measures the time since the leader's previous message. Call this function for each message. */
+/**
+ * Lengthens the election timeout if the gap since the leader's previous message was long enough to
+ * risk an election. Call this function for each message from the leader.
+ */
 export function measureLeaderSilence(state: CoreState): void {
   state.timeout.recordDelay(LEADER_SILENCE, state.leaderContactMs, state.nowMs);
 }
 
-/** Records a new reply from a follower, and measures the silence of the quorum if this ends it. */
+/**
+ * Records that a follower has replied to the leader. If the reply ends a long period without
+ * contact with a quorum, lengthens the election timeout.
+ */
 export function recordFollowerContact(
   state: CoreState,
   leadership: LeaderState,
@@ -44,14 +50,21 @@ export function recordFollowerContact(
     timeout.recordDelay(QUORUM_SILENCE, sinceMs, nowMs);
 }
 
-/** Returns the latest time since which a quorum has replied, or Infinity for the only voter. */
+/**
+ * Returns the time of the leader's last contact with a quorum: a majority of the voters, counting
+ * the leader, has replied at that time or later. Infinity if the leader is the only voter.
+ */
 export function quorumContactMs(state: CoreState, leadership: LeaderState): MonotonicMs {
   return majorityValue(state.configurations.latest, ({ id }) =>
     id === state.self.id ? Infinity : (leadership.peers.get(id)?.lastContactMs ?? 0),
   );
 }
 
-/** Suspects the current leader of a crash if it has been silent. Call before replacing it. */
+/**
+ * Remembers since when the current leader has been silent, if that is long enough to suggest a
+ * crash. If it later proves to be alive, `detectFalseAlarm` lengthens the election timeout. Call
+ * this function before changing `state.leader`.
+ */
 export function maybeSuspectLeader(state: CoreState): void {
   const { leader, leaderContactMs: sinceMs } = state;
   if (leader === null || !state.timeout.isSignificant(state.nowMs - sinceMs)) return;
@@ -69,7 +82,10 @@ export function maybeSuspectFollowers(state: CoreState, leadership: LeaderState)
   state.suspicion = { bootIds, sinceMs, cause: QUORUM_SILENCE };
 }
 
-/** Measures the silence of `from` if this node has suspected that process of a crash. */
+/**
+ * Handles a sign of life from a peer. If this node had assumed that the peer crashed, it was only
+ * slow, so its silence counts as a delay that can lengthen the election timeout.
+ */
 export function detectFalseAlarm(state: CoreState, from: NodeIdentity): void {
   const { suspicion } = state;
   if (suspicion === null || !suspicion.bootIds.includes(from.bootId)) return;
@@ -78,8 +94,9 @@ export function detectFalseAlarm(state: CoreState, from: NodeIdentity): void {
 }
 
 /**
- * Measures a completed write of the term and vote. The timeout covers this delay in one step,
- * because the other voters probably need as long, and the running election must wait for them.
+ * Lengthens the election timeout if syncing the term and vote to disk was slow. The usual limit on
+ * growth per delay does not apply, because the other voters probably need as long, and the running
+ * election must wait for them.
  */
 export function measureVoteSync(state: CoreState, startedMs: MonotonicMs): void {
   const { timeout, nowMs } = state;
@@ -96,7 +113,10 @@ export function recordExpiredCampaign(state: CoreState, round: number): void {
     if (nowMs - startedMs > MAX_ADAPTED_TIMEOUT_MS) expiredCampaigns.delete(oldRound);
 }
 
-/** Measures a granted vote or pre-vote if its campaign has timed out and no leader has emerged. */
+/**
+ * Lengthens the election timeout if a vote or pre-vote is granted after its election has timed out,
+ * and there is still no leader. The timeout was then too short to collect the votes.
+ */
 export function measureLateVote(state: CoreState, round: number): void {
   const startedMs = state.expiredCampaigns.get(round);
   if (startedMs !== undefined && state.leader === null)

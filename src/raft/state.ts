@@ -26,7 +26,7 @@ import type { CoreOptions, RaftLimits, RaftTimings, Role, WriteId } from "./type
 export interface CoreState {
   /** The identity of the local process. */
   readonly self: NodeIdentity;
-  /** The election timeout, which grows after false alarms. */
+  /** The election timeout, which grows if peers that seemed to have crashed were only slow. */
   readonly timeout: AdaptiveTimeout;
   /** The timings in effect, short for `timeout.timings`. Every timer of the core uses them. */
   readonly timings: RaftTimings;
@@ -91,7 +91,10 @@ export interface CoreState {
   hardStateWriteStartedMs: MonotonicMs | null;
 }
 
-/** A silence that is either a crash or a false alarm. */
+/**
+ * A record of peers that have stopped responding. If one of them responds again without having
+ * restarted, it was only slow, and the election timeout may have to grow.
+ */
 interface Suspicion {
   /** The silent processes. A node that has crashed returns with a different boot ID. */
   readonly bootIds: readonly BootId[];

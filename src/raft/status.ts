@@ -36,13 +36,19 @@ export interface CoreStatus {
   readonly longestContactGapMs: number;
 }
 
-/** The election timeout that a node uses, which grows after false alarms and shrinks after calm. */
+/**
+ * The election timeout that a node uses. It grows if the network or the disks are slow, and returns
+ * to the configured value once the delays have stopped.
+ */
 export interface ElectionTimeoutStatus {
   /** The shortest election timeout in effect, in milliseconds. */
   readonly currentMs: number;
   /** The value of `--election-timeout`, which is the minimum of `currentMs`. */
   readonly configuredMs: number;
-  /** The delay that keeps the timeout long, as text for the user. Null if it is not lengthened. */
+  /**
+   * The reason why the election timeout is longer than configured, such as "a commit took 900 ms".
+   * Null if it is not.
+   */
   readonly reason: string | null;
 }
 
