@@ -102,7 +102,10 @@ export class ParentLink implements ParentInfo {
     return (await this.#pipe.request("listNodes")) ?? [];
   }
 
-  /** Tells the parent that the page is stopping a node, so that the page outlives that node. */
+  /**
+   * Tells `raft up --local` that the user is stopping a node from the web UI. The command then
+   * keeps serving the UI even if that was the last node, so that the user can restart it.
+   */
   announceStop(id: NodeId): void {
     void this.#pipe.request("announceStop", id);
   }

@@ -7,22 +7,37 @@
 
 import type { ProcessActivity } from "../os/process.ts";
 
-/** The time between two probes. */
+/**
+ * The interval between probes, which are the requests by which a node checks that a service's
+ * process still responds.
+ */
 export const PROBE_INTERVAL_MS = 1_000;
 /** The number of missed probes after which a service is reported as down. */
 export const UNRESPONSIVE_PROBES = 3;
-/** The number of missed probes after which a process that does not run at all is hung. */
+/**
+ * The number of unanswered health probes after which a service counts as hung if its process is
+ * idle, for example because it is suspended.
+ */
 export const MAX_IDLE_PROBES = 10;
-/** The CPU time that a process of any size may use without a sign of progress. */
+/**
+ * The CPU time that a service may use without responding or reporting progress before it counts as
+ * hung. `CPU_BUDGET_MS_PER_GB` adds to it.
+ */
 const BASE_CPU_BUDGET_MS = 15_000;
 /**
  * The additional CPU time for each gigabyte of memory, because a single step, such as restoring a
  * snapshot or deleting all keys, takes longer in a larger store.
  */
 const CPU_BUDGET_MS_PER_GB = 60_000;
-/** The CPU time per probe that the runtime's own threads may use in a process that does not run. */
+/**
+ * The CPU time between two health probes up to which a process still counts as idle. It is not
+ * zero, because the runtime's background threads use some.
+ */
 const IDLE_CPU_MS = 20;
-/** The number of missed probes after which a process is hung if its activity is unknown. */
+/**
+ * The number of unanswered health probes after which a service counts as hung if the operating
+ * system does not reveal whether its process is busy.
+ */
 export const MAX_UNOBSERVED_PROBES = 120;
 
 /** Tracks the missed probes of one process. */

@@ -10,11 +10,17 @@ import type { ServiceStatus } from "./service.ts";
 
 /** The delay before a restart starts at this minimum and doubles after each exit. */
 const MIN_RESTART_DELAY_MS = 100;
-/** The limit of that delay. The store's is short, because leases expire while it is down. */
+/**
+ * The longest delay before a service that has exited is restarted. It is short for the key-value
+ * store, because leases expire while the store is down.
+ */
 const MAX_RESTART_DELAY_MS = { store: 2_000, http: 10_000, ui: 10_000 } as const;
 /** The maximum time for which the node delays its "ready" message while a service starts. */
 const START_TIMEOUT_MS = 5_000;
-/** The interval at which the host checks whether its service is needed. A request also does. */
+/**
+ * The interval between checks of whether the service should be running. A request for the service
+ * also triggers the check.
+ */
 const DEMAND_CHECK_INTERVAL_MS = 500;
 
 const UNRESPONSIVE_PROBLEM =
@@ -43,10 +49,16 @@ export class ServiceHost {
   readonly #options: HostOptions;
   readonly #clock: Clock;
   readonly #firstAttempt = new AbortController();
-  /** The current period of demand, which ends when `demand` is aborted. Null between two. */
+  /**
+   * The task that keeps the service running, or null while the service is not needed. Aborting
+   * `demand` ends the task.
+   */
   #period: { readonly demand: AbortController; readonly ended: Promise<void> } | null = null;
   #process: ServiceProcess | null = null;
-  /** The reason for the last exit in this period, or null if there was none. */
+  /**
+   * The reason why the service's process last exited, or null if it has not exited since the
+   * service became needed.
+   */
   #problem: string | null = null;
   #restarts = 0;
   #isStopped = false;

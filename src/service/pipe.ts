@@ -26,7 +26,10 @@ export type ServiceMethods = {
 export type LocalClusterControl = {
   /** Returns the nodes that the parent can start. */
   listNodes(): readonly { readonly id: NodeId; readonly isRunning: boolean }[];
-  /** Announces that the page stops a node, and must stay even if that node is the last one. */
+  /**
+   * Announces that the user is stopping a node from the web UI, which must stay available even if
+   * that is the last node.
+   */
   announceStop(id: NodeId): void;
   /** Starts a node. Resolves with "" once it has opened its data, or else with the reason. */
   restartNode(id: NodeId): Promise<string>;
@@ -95,7 +98,8 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
 
   #send(message: Message): void {
     if (this.#output.writableEnded) return;
-    // The clone of a view would include the whole buffer behind it.
+    // Copy each byte array first, because serializing a view would include its whole underlying
+    // buffer.
     const body = serialize(
       message.map((item) => (item instanceof Uint8Array ? new Uint8Array(item) : item)),
     );

@@ -16,7 +16,10 @@ import type { ServiceStatus } from "./service.ts";
 const STOP_TIMEOUT_MS = 1_750;
 /** The maximum number of relayed requests without a response, including long polls. */
 export const MAX_PENDING_CALLS = 16_384;
-/** The maximum total size of those requests. */
+/**
+ * The maximum total size of the requests that a node has relayed to a service and that have no
+ * response yet.
+ */
 export const MAX_PENDING_BYTES = 32 << 20;
 
 /** The callbacks of a {@link ServiceProcess}. */

@@ -5,7 +5,10 @@ import type { Clock } from "../os/clock.ts";
 /** The minimum time between two reports of the same reason. */
 export const REPORT_INTERVAL_MS = 10_000;
 
-/** Reports the first event for each reason immediately, and further ones as a sum. */
+/**
+ * Keeps frequent events, such as rejected connections, from flooding the log. It reports the first
+ * event for each reason immediately, and then one count per `REPORT_INTERVAL_MS`.
+ */
 export class ReportLimiter {
   readonly #clock: Clock;
   readonly #reportedMs = new Map<string, number>();
@@ -16,17 +19,21 @@ export class ReportLimiter {
   }
 
   /**
-   * Records an event.
+   * Counts an event, and reports it now unless the same reason was reported recently.
    *
    * @param reason - One of a fixed set of names.
-   * @param report - Receives the number of unreported events, unless a later event replaces it.
+   * @param report - Receives the number of events since the last report. If several events are
+   *   reported together, only the latest one's callback runs.
    */
   add(reason: string, report: (count: number) => void): void {
     this.#pending.set(reason, { report, count: (this.#pending.get(reason)?.count ?? 0) + 1 });
     this.flush();
   }
 
-  /** Reports the sums that are due. Call it periodically. */
+  /**
+   * Reports the counts of the events that were held back, for each reason whose last report is at
+   * least `REPORT_INTERVAL_MS` old. Call it periodically.
+   */
   flush(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [reason, { report, count }] of this.#pending) {

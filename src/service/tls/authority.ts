@@ -158,7 +158,8 @@ export class Authority {
       signingAlgorithm: ALGORITHM,
       extensions: [
         ...extensions,
-        // Strict verifiers, such as Python 3.13, require both identifiers.
+        // Strict verifiers, such as Python 3.13, require a certificate to identify both its own key
+        // and its issuer's key.
         await x509.SubjectKeyIdentifierExtension.create(fields.publicKey),
         await x509.AuthorityKeyIdentifierExtension.create(this.#keys.publicKey),
       ],

@@ -50,7 +50,8 @@ export class Handshakes {
       requestCert: true,
       // The default depends on NODE_TLS_REJECT_UNAUTHORIZED (oven-sh/bun#35240).
       rejectUnauthorized: true,
-      // As in etcd, an intermediate CA is trusted without its root, which may have other users.
+      // As in etcd, allow the operator to trust an intermediate CA without its root CA, because the
+      // root may also sign certificates that should have no access.
       allowPartialTrustChain: true,
       minVersion: "TLSv1.2",
       // gRPC clients offer only h2. Clients that offer both, such as curl, want JSON on HTTP/1.1.
@@ -125,7 +126,10 @@ export class Handshakes {
     socket.destroy();
   }
 
-  /** Closes the oldest handshake of the host that has the most, so a flood displaces itself. */
+  /**
+   * Makes room for a new TLS handshake by closing the oldest one of the host that has the most. A
+   * host that floods the port thus loses its own connections first.
+   */
   #evict(): void {
     const highest = Math.max(...this.#counts.byHost.values());
     for (const [id, { host }] of this.#pending)

@@ -30,7 +30,8 @@ export function issuedCredentials(
   let last: { inputs: unknown; issuedMs: number; credentials: Credentials } | null = null;
   return async () => {
     const [secret, previousSecret] = authoritySecrets(currentKey());
-    // The file may have been replaced in a rotation, so the CA in use may have been revoked.
+    // Without a secret, also stop using the current certificate. The key file may have been
+    // replaced in a key rotation, which revokes the CA that was derived from the old key.
     if (secret === undefined)
       throw new CredentialsError(
         "cannot issue a TLS certificate, because the key file has no cluster secret\nA client key is not enough. Use the key file of the nodes, or give --tls-cert, --tls-key and --tls-ca.",

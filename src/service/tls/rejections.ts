@@ -71,7 +71,10 @@ export class RejectionLog {
     });
   }
 
-  /** Reports the sums that are due. Call it periodically. */
+  /**
+   * Reports the counts of rejected connections that rate limiting has held back, if they are due.
+   * Call it periodically.
+   */
   flush(): void {
     this.#limiter.flush();
   }

@@ -123,7 +123,8 @@ export class TlsTerminator {
     const problem = this.#checkDates({ certificate, authorities });
     if (problem !== null) throw new CredentialsError(problem);
     if (unchanged !== null) return;
-    // The runtime gets only the CAs that were parsed here, so it cannot find more of them, or none.
+    // Pass `node:tls` only the CA certificates that were parsed above. Given the original text, its
+    // own parser might find additional ones, or none.
     const ca = authorities.join("\n");
     const handshakes = new Handshakes({ ...credentials, ca }, this.#clock, this.#rejections);
     const closedConnections = this.#replace({ credentials, certificate, authorities, handshakes });
@@ -152,7 +153,8 @@ export class TlsTerminator {
     const isStillTrusted = ({ publicKey }: X509Certificate): boolean =>
       authorities.some((authority) => authority.publicKey.equals(publicKey));
     if (previous?.authorities.every(isStillTrusted) === true) return 0;
-    // A client with a longer chain must connect again, so that the runtime verifies that chain.
+    // Keep only the connections whose certificate is signed directly by a trusted CA. A client with
+    // an intermediate CA must reconnect, so that a new handshake verifies its whole chain.
     const revoked = [...this.#connections].filter(
       ([, certificate]) => !authorities.some(({ publicKey }) => certificate?.verify(publicKey)),
     );
