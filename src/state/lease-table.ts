@@ -73,8 +73,9 @@ export class LeaseTable {
    *   precede the index passed to `settle`.
    */
   get(name: string, upTo: LogIndex = Infinity): Lease | undefined {
-    // Skip the earlier changes by binary search. The list can be long after a restart, because
-    // recovery applies a whole segment before the commit index is known.
+    // Each change to a lease has an undo record with the value that it overwrote. The first change
+    // after index `upTo` therefore shows what the lease was at `upTo`. Use binary search to skip to
+    // that index, because after a restart there can be undo records for a whole file of the log.
     const next = this.undos
       .slice(this.countUndosUpTo(upTo))
       .find((undo) => undo.name === name || undo.evicted?.name === name);
@@ -125,7 +126,8 @@ export class LeaseTable {
       }
       case "offset": {
         const advances = offset !== null && change.offset > offset && change.offset < index;
-        // A consumer needs no holder, because the leader advances idle consumers before a trim.
+        // Accept a consumer's new offset even if no client holds its lease, because the leader
+        // itself advances the offsets of idle consumers before it trims the log.
         return advances ? { ...lease, offset: change.offset } : undefined;
       }
     }

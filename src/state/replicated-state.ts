@@ -17,7 +17,10 @@ import { type LeaseSnapshot, LeaseTable } from "./lease-table.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
 import { type AppliedRecord, copySummary, type LogSummary, summarizeRecord } from "./summary.ts";
 
-/** The number of settled records to accumulate before they are dropped. Dropping each is slower. */
+/**
+ * The number of undo records of committed, durable entries to accumulate before they are dropped
+ * together, which is faster than dropping them one by one.
+ */
 const MAX_SETTLED_RECORDS = 1_024;
 
 /** The replicated state at one point in the log, as stored in a segment header (§7). */
