@@ -17,8 +17,8 @@ const FIRST_CHECK_INTERVAL_MS = 50;
 /** The pause between two header checks once every header has been checked. */
 const CHECK_INTERVAL_MS = 1_000;
 /**
- * The header size that earns one pause. A larger header, up to 4 MiB, is followed by a
- * proportionally longer pause.
+ * The number of bytes of a segment header that the background corruption check may read per
+ * interval. A larger header, up to 4 MiB, is followed by a proportionally longer pause.
  */
 const BYTES_PER_INTERVAL = 65_536;
 

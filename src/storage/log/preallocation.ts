@@ -28,8 +28,8 @@ const ZEROS = new Uint8Array(LATE_CHUNK_BYTES);
 /** The pause between two writes of zeros. It leaves the disk free for the log's own syncs. */
 const CHUNK_PAUSE_MS = 4;
 /**
- * The fraction of a segment by which zero-filling tries to stay ahead of the use of the active
- * segment.
+ * The lead that the preparation of the next log file tries to keep over the use of the current one.
+ * With 0.25, the next file should be 75% filled with zeros when the current one is half full.
  */
 const LEAD_FRACTION = 0.25;
 /** The delay before preallocation is tried again on a full disk. */

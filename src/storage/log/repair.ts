@@ -108,10 +108,15 @@ export class SegmentRepair {
   }
 
   /**
-   * Handles data that another member has sent for the first corrupt range. Ignores data that does
-   * not fit, and any data that arrives while a segment or the replicated state is being rebuilt.
+   * Repairs the oldest corrupt part of this node's log with a copy that another member has sent.
+   * The copy may arrive over several calls. Once it is complete, the segment (log file) that
+   * contains the corruption is rewritten in the background.
    *
-   * @param bytes - Consecutive records, or the snapshot with which the sender's log starts.
+   * Data that does not continue the copy is ignored. So is all data while the log is busy rewriting
+   * a segment or rebuilding its state.
+   *
+   * @param bytes - Consecutive log records. If the sender has already trimmed them, it sends the
+   *   snapshot with which its log starts instead.
    * @param onRepaired - Called when the rewritten segment is durable and has been verified.
    */
   handleData(bytes: Uint8Array, onRepaired: () => void): void {
@@ -191,7 +196,9 @@ export class SegmentRepair {
         checksumBefore = verified.lastChecksum;
         number += 1;
       } else if (otherRange !== undefined) {
-        // Skip one batch number, so that a scan of the new file finds this corrupt range again.
+        // The file has a second corrupt range, which is not repaired yet. Leave a hole in the
+        // numbering of the write batches, so that a scan of the new file still detects the missing
+        // entries.
         firstIndex = otherRange.to + 1;
         checksumBefore = otherRange.checksumAfter;
         number += 1;
@@ -216,7 +223,14 @@ export class SegmentRepair {
     });
   }
 
-  /** Returns the segment's existing header, or a received snapshot adapted to its file. */
+  /**
+   * Returns the header for the new file that replaces a corrupt segment (one file of the log).
+   *
+   * Normally this is a copy of the old header. But if the member that helps with the repair has
+   * already trimmed the lost entries, that member sends the header with which its own log starts,
+   * `snapshotHeader`. The result is then that header, with the numbering and size of the local
+   * file.
+   */
   private headerForRewrite(segment: SegmentFile, snapshotHeader: SegmentHeader | null): Uint8Array {
     if (snapshotHeader === null)
       return this.deps.log.headerScrubber.read(segment) ?? segment.readHeaderBytes();

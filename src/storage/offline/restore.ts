@@ -44,7 +44,10 @@ interface InitialMemberOptions {
   readonly id: NodeId;
   /** A new random incarnation for the data directory, as 32 hex digits. */
   readonly incarnation: Incarnation;
-  /** The time that determines the first new index. The caller should check that it is plausible. */
+  /**
+   * The current time. The new cluster derives its first new log index from it, in order to skip the
+   * indexes that the old cluster may have used. The caller should check that it is plausible.
+   */
   readonly nowMs: WallMs;
 }
 
@@ -93,7 +96,8 @@ export function* restore(
   }
   copy.close();
   const bootstrapRecord = successorRecordFor(source, lastIndex, gaps, member);
-  // Clients have also seen the terms of the entries that were not copied.
+  // Start at the last term of the whole source log, even if only a part was copied. Clients may
+  // have seen that term, and terms must not go backward.
   createHardState(disk, { term: source.headerAt(source.lastIndex).term, votedFor: null });
   const identity = successorIdentity(bootstrapRecord, member.incarnation, member);
   writeIdentity(disk, identity);
@@ -198,8 +202,9 @@ export function recover(
 }
 
 /**
- * Returns the bootstrap record of a new cluster that continues `log` after `lastIndex`. Its gap
- * also covers the later entries of `log`.
+ * Returns the bootstrap record of a new cluster that continues `log` after `lastIndex`. The new
+ * cluster skips a range of indexes, including those of any later entries of `log`, so that it does
+ * not reuse them for different entries.
  *
  * @param earlierGaps - The gaps that earlier restores and recoveries have left in the log.
  */
