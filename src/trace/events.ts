@@ -15,13 +15,16 @@ import type { RaftMessage } from "../raft/messages.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { Role, TermRun } from "../raft/types.ts";
 
-/** The maximum number of labels in one event, and in the tail of a report. */
+/** The maximum number of log entries that one trace event or `TraceReport.tail` describes. */
 export const MAX_LABELS = 32;
 
-/** The number of bytes at the beginning of an entry from which its label is decoded. */
+/** The number of bytes at the beginning of a log entry from which a trace builds its preview. */
 export const MAX_LABEL_BYTES = 64;
 
-/** The maximum number of term runs in a node's state. */
+/**
+ * The maximum number of term runs (consecutive entries with the same term) that a trace lists to
+ * describe a node's log.
+ */
 export const MAX_TERM_RUNS = 32;
 
 /** The maximum number of core events in one event. If there are more, the last ones are listed. */
@@ -63,9 +66,12 @@ export type NodeTraceEvent = NodeAction & {
   /** The labels of the last few entries that the event added to the log. */
   readonly entries: readonly EntryLabel[];
   /**
-   * The number of messages since the node's previous event that were left out because they only
-   * repeated an earlier one. Most are heartbeats and their replies. Any other message, such as the
-   * PreVote of a node without a quorum, is left out from its fourth repeat on.
+   * The number of Raft messages that the node sent or received since its previous trace event, but
+   * did not record because they repeated an earlier message. This keeps an idle cluster from
+   * filling the trace with heartbeats.
+   *
+   * Of a series of equal heartbeats or heartbeat replies, only the first is recorded. For other
+   * messages, such as the PreVotes of a node without a quorum, the first four are recorded.
    */
   readonly folded: number;
   /**
@@ -80,8 +86,8 @@ export type NodeAction =
   /** The process has started its Raft core, with the state that it read from disk. */
   | { readonly type: "start" }
   /**
-   * The node has sent a message. A receipt of this message has the same sender, receiver, message
-   * type, term and round.
+   * The node has sent a Raft message. The matching "receive" event is the one with the same sender,
+   * receiver, message type, term and round.
    */
   | { readonly type: "send"; readonly to: NodeId; readonly message: TracedMessage }
   /**
