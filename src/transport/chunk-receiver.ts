@@ -52,7 +52,7 @@ export class ChunkReceiver {
   readonly #onAckPending: () => void;
   #unfinishedBytes = 0;
   #highestFinished = 0;
-  /** Whether the latest chunk frame was a run with all chunks of its stream. */
+  /** Whether the latest message with chunks contained all chunks of its frame. */
   #wasWholeRun = false;
 
   /**
@@ -72,8 +72,10 @@ export class ChunkReceiver {
   }
 
   /**
-   * Whether the only pending acknowledgment is for a frame that has arrived as one run. As in TCP
-   * (RFC 1122 §4.2.3.2), a second frame ends the delay, because its sender may need the window.
+   * Whether the pending acknowledgment may wait to share a datagram with other data. That is
+   * allowed if it covers only one frame, whose chunks all arrived in one message. As in TCP (RFC
+   * 1122 §4.2.3.2), a second frame ends the wait, because the sender may be blocked until it gets
+   * the acknowledgment.
    */
   get canDelayAck(): boolean {
     return this.#wasWholeRun && this.#toAcknowledge.size === 1;

@@ -60,15 +60,20 @@ const TAIL_PROBE_CHUNKS = 2;
  */
 const WINDOW_PROBE_INTERVAL_MS = 250;
 /**
- * The fewest chunks in a run. It exceeds the tail probe, so that the acknowledgment of the probe
- * reveals whether the run was lost.
+ * The fewest chunks in a run (consecutive chunks that are sent as one message). After a timeout,
+ * the sender retransmits only the last `TAIL_PROBE_CHUNKS` chunks. A run must be longer, so that
+ * the acknowledgment of those chunks reveals whether the rest was lost.
  */
 const MIN_RUN_CHUNKS = TAIL_PROBE_CHUNKS + 1;
-/** The size limit of a run. With the headers of its fragments, it must fit into one send. */
+/**
+ * The size limit of a run (consecutive chunks that are sent as one message). Together with its
+ * datagram headers, a run must fit into the 65,507 bytes that one system call can send.
+ */
 const MAX_RUN_BYTES = 60_000;
 /**
- * The number of chunks that are sent singly after a loss. A network that loses more than about one
- * datagram in this many thus rarely carries a run.
+ * The number of chunks that are sent one per message after a packet loss, before the sender
+ * combines chunks again. Combining is cheaper, but one lost datagram then loses all chunks of the
+ * message, so a lossy network should rarely use it.
  */
 const SINGLE_CHUNKS_AFTER_LOSS = 512;
 /**
@@ -79,7 +84,10 @@ const SINGLE_CHUNKS_AFTER_LOSS = 512;
 const MIN_RUN_TIMEOUT_MS = 2 * MAX_RUN_ACK_DELAY_MS;
 /** The round-trip time from which a loss suggests that the queue of a slow link has overflowed. */
 const CONGESTED_RTT_MS = 20;
-/** The time for which a link counts as congested after such a loss. */
+/**
+ * The time for which a link counts as congested after it has lost a chunk while its round-trip time
+ * was at least `CONGESTED_RTT_MS`.
+ */
 const CONGESTION_MEMORY_MS = 10_000;
 
 const UNSENT = 0;
@@ -162,7 +170,7 @@ export class ChunkSender {
   #sendCount = 0;
   /** The transmission number up to which the chunks of small frames are sent twice. */
   #duplicateUntilSend = 0;
-  /** Whether the receiver has said that it accepts runs. */
+  /** Whether the receiver has announced that it accepts runs (several chunks in one message). */
   #acceptsRuns = false;
   /** The transmission number up to which chunks are sent singly because of a loss. */
   #singlyUntilSend = 0;
@@ -343,7 +351,7 @@ export class ChunkSender {
     }
   }
 
-  /** Whether new chunks are currently sent in runs. */
+  /** Whether new chunks are currently sent in runs (several chunks in one message). */
   get #usesRuns(): boolean {
     return this.#acceptsRuns && this.#sendCount >= this.#singlyUntilSend;
   }
@@ -351,8 +359,9 @@ export class ChunkSender {
   /** Returns the number of chunks from index `first` on to send as a run, or 1 for no run. */
   #runLength(stream: OutboundStream, first: number): number {
     if (!this.#usesRuns) return 1;
-    // The receiver learns of a run only when all of it has arrived. On a slow link, a client would
-    // meanwhile request a long response again, so a single chunk announces it.
+    // Send the first chunk of a long frame by itself, so that the receiver learns early that the
+    // frame is coming. A message of many chunks is noticed only once it is complete, and on a slow
+    // link a client would repeat its request in the meantime.
     if (first === 0 && stream.chunkCount > MAX_FRAGMENTS) return 1;
     const maxBytes = Math.min(
       MAX_RUN_BYTES,

@@ -35,8 +35,8 @@ export const MIN_PROBE_WINDOW_BYTES = 9_600;
  */
 export const ALL_CHUNKS = 0xffff_ffff;
 /**
- * The flag by which a receiver says that it accepts runs, as the index of a bit. Release 1.1.0
- * neither sets nor reads it.
+ * The bit of an acknowledgment by which a receiver announces that it accepts runs (several chunks
+ * in one message). Release 1.1.0 neither sets nor reads it.
  */
 export const ACCEPTS_RUNS_BIT = 0;
 

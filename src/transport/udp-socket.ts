@@ -39,8 +39,9 @@ const MAX_RESENDS = 3;
 /** The time for which outgoing datagrams are dropped after the kernel reports a full buffer. */
 const SEND_PAUSE_MS = 2;
 /**
- * The time without offload after the kernel has rejected a batch. It is limited, because the cause
- * may be the route to one client.
+ * The time for which datagrams are sent one by one after the kernel has refused to split a batch of
+ * them (UDP segmentation offload). Batches are then tried again, because the cause may have been
+ * the route to a single client.
  */
 const OFFLOAD_PAUSE_MS = 60_000;
 /** The longest time for which we process received datagrams without letting timers run. */
@@ -245,7 +246,8 @@ class DgramSocket implements UdpSocket {
 
   #trySetSegmentSize(bytes: number): boolean {
     if (bytes === this.#segmentBytes) return true;
-    // While the kernel's buffer is full, the runtime queues sends. They need the current size.
+    // Do not change the size into which the kernel splits batches while the runtime has queued
+    // sends, because those were built for the current size.
     if (this.#socket.getSendQueueCount?.() !== 0 || !setSegmentSize(this.#socket, bytes))
       return false;
     this.#segmentBytes = bytes;
