@@ -43,7 +43,7 @@ export interface LiveUpdate extends ClusterUpdate {
    * must discard its events and start again with the cursor 0.
    */
   readonly generation: number;
-  /** The node whose process serves the page and takes the page with it, or null. */
+  /** The node whose process serves this web UI, or null. Stopping that node also stops the UI. */
   readonly servingNode: NodeId | null;
   /** The nodes that the page can restart. Empty unless `raft up --local` serves the page. */
   readonly localNodes: readonly { readonly id: NodeId; readonly isRunning: boolean }[];
