@@ -1,5 +1,9 @@
-/** The output of `raft up --print-systemd-unit` is pasted into a shell, and a real systemd runs the
- *  service. */
+/**
+ * The output of `raft up --print-systemd-unit` is pasted into a shell, and a real systemd runs the
+ * service in a container. The container is never rebooted, and has no network manager, devices or
+ * writable /sys. These tests therefore cannot show the effect of `WantedBy`,
+ * `network-online.target`, `PrivateDevices`, `ProtectClock` and the `ProtectKernel*` directives.
+ */
 import { describe, expect, it } from "vitest";
 import { until } from "../support/e2e/cluster-fixture.ts";
 import {
