@@ -146,7 +146,11 @@ export class LeaseClientBase {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** @internal */
+  /**
+   * The current time on the client's monotonic clock.
+   *
+   * @internal
+   */
   protected get nowMs(): MonotonicMs {
     return this.rpc.clock.monotonicMs();
   }

@@ -98,8 +98,8 @@ export type NodeEvent =
       readonly outageMs: number;
     }
   /**
-   * This node has lengthened its election timeout because the network or a disk was slow, or has
-   * shortened it again because the delays have stopped.
+   * This node has lengthened its election timeout because the network, a disk or a machine was
+   * slow, or has shortened it again because the delays have stopped.
    */
   | ({ readonly type: "timeout changed"; readonly previousMs: number } & ElectionTimeoutStatus)
   /** This leader has sent TimeoutNow to node `to`, or has aborted the leadership transfer. */

@@ -156,11 +156,12 @@ async function copyLog(
 }
 
 /**
- * Yields the pages that the backup lacks. The caller adds each page before it requests the next.
+ * Fetches the log entries that the backup lacks, in pages. The caller must add each page to the
+ * backup before it requests the next.
  *
- * A read ends at the index that was committed when it began. If the cluster has trimmed its log
- * since then, the backup may begin too late for every snapshot up to that index. A second read
- * includes the snapshot that allowed the trim.
+ * A first backup may need two passes. If the cluster trims its log just as the first pass begins,
+ * that pass can miss both the old commands of a state machine and the new snapshot that replaces
+ * them. The second pass fetches that snapshot.
  */
 export async function* readMissingPages(
   writer: BackupWriter,

@@ -157,7 +157,10 @@ export class Endpoint {
     this.#handshake.setKey(key);
   }
 
-  /** Sends this node's hello to all connected nodes. Call this whenever the hello has changed. */
+  /**
+   * Sends this node's hello (the message that describes the node and its cluster) to all connected
+   * nodes. Call this whenever its content has changed.
+   */
   helloChanged(nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
     this.#peerInfo();

@@ -84,7 +84,8 @@ function toRow(
     return { index, term, kind, timeMs, text };
   }
   const isCut = bytes.length > MAX_TEXT_BYTES;
-  // In streaming mode, the decoder omits a character that the cut has split.
+  // Shortening the text can split a UTF-8 character. With `stream`, the decoder omits that
+  // character instead of showing a replacement character.
   const text = new TextDecoder().decode(bytes.subarray(0, MAX_TEXT_BYTES), { stream: isCut });
   return { index, term, kind, timeMs, text: isCut ? `${text}…` : text };
 }

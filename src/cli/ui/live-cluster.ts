@@ -40,7 +40,10 @@ interface WatchOptions {
   readonly signal: AbortSignal;
 }
 
-/** The objects that belong to one cluster, and the fields that every update about it repeats. */
+/**
+ * The web UI's connection to the cluster that it shows. `constants` holds the fields that are the
+ * same in every update that is sent to the browser.
+ */
 interface Connection extends ActionDependencies {
   readonly client: RaftClient;
   readonly constants: Omit<LiveUpdate, keyof ClusterUpdate | "localNodes">;

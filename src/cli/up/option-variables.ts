@@ -15,8 +15,9 @@ type FlagName = keyof typeof FLAGS;
 const SERVICE_LINK = /^(tcp|udp):\/\//;
 
 /**
- * Returns a reader that takes each option that is not on the command line from its variable. A
- * variable is ignored if it is empty, or if the command line has an option that excludes it.
+ * Adds the options of `raft up` that are set by environment variables, such as RAFT_HTTP for
+ * --http. A variable is ignored if it is empty, or if the command line has the same option or a
+ * conflicting one.
  */
 export function withVariables(args: ArgumentReader, machine: HostEnvironment): ArgumentReader {
   const excluded: FlagName[] = [];

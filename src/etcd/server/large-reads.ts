@@ -23,9 +23,9 @@ import type { Store } from "../store/store.ts";
 export const READ_BYTES_PER_KEY = 100;
 
 /**
- * The most keys that a read-only transaction may examine with pauses for other requests, as a
- * multiple of the number of keys in the store. A larger transaction goes to `Store.readTxn`, which
- * rejects it if it could exhaust the memory.
+ * The size limit of a read-only transaction that is evaluated in the background, in full scans of
+ * the store. A larger one is passed to `Store.readTxn`, which blocks other requests while it runs,
+ * but rejects a transaction that could exhaust the memory.
  */
 const MAX_STORE_SCANS = 3;
 

@@ -33,7 +33,10 @@ export interface ObservedCluster {
   readonly isActive: boolean;
 }
 
-/** Returns the user, host, address and data directory by which a hello identifies its sender. */
+/**
+ * Returns the details by which a warning names a peer. They come from its hello, the message with
+ * which a node introduces itself.
+ */
 export function nameOf({ id, userHost, addresses, dataDir }: NodeHello): PeerName {
   return { id, userHost, address: addresses[0] ?? null, dataDir };
 }

@@ -229,11 +229,12 @@ export class Bootstrapper {
   }
 
   /**
-   * Updates the list of known successor clusters, and decides whether this node withholds its vote.
+   * Stops this node from voting while it knows that `raft restore` or `raft recover` has replaced
+   * its cluster with a new one (a successor), so that the two do not both accept writes. It also
+   * saves the successors that peers have announced.
    *
-   * The node abstains while it knows of a successor that has replaced its cluster. It also abstains
-   * briefly to listen for one, after it starts and after it has lost contact with all other voters.
-   * That wait is skipped if all members are reachable.
+   * To have time to discover a successor, the node also abstains briefly after it starts, and after
+   * it has lost contact with all other voters. That wait is skipped if all members are reachable.
    */
   #updateAbstention(): void {
     const { self, bootstrapState, directory, peers, endpoint, clock } = this.#deps;

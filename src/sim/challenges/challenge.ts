@@ -43,7 +43,10 @@ export function solved(lesson: string): ReturnType<Judge> {
   return { status: "solved", text: lesson };
 }
 
-/** Returns the verdict that no action can reach the goal. `advice` says where to go back to. */
+/**
+ * Returns the verdict that the student can no longer solve a playground challenge from the current
+ * state. `advice` tells the student how far to rewind the simulation.
+ */
 export function failed(advice: string): ReturnType<Judge> {
   return { status: "failed", text: advice };
 }

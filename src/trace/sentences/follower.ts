@@ -21,7 +21,8 @@ export function describeReceipt(group: NodeGroup, context: SentenceContext): Sen
   if (isReceipt(event, "append")) return describeEntries(group, event, context);
   if (isReceipt(event, "installSnapshot")) {
     const index = event.message.lastIncludedIndex;
-    // The core reports the configuration of a snapshot only if it installs the snapshot.
+    // The event includes a configuration change only if the follower has installed the snapshot, so
+    // use that to tell whether it has.
     return changeOf(event, "configuration")
       ? `Node ${node} replaces its log with the snapshot from leader ${from}, which covers the entries up to ${index} (§7).`
       : `Node ${node} keeps its log, and does not install the snapshot up to entry ${index} (§7).`;
