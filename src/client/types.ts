@@ -202,7 +202,7 @@ export interface NodeStatus {
   readonly dataDir: string | null;
   /**
    * Set if this member is unreachable and its node ID was last used by a new cluster, which
-   * `raft restore` or `raft recover` has created. It identifies that cluster.
+   * `raft restore` or `raft recover` has created. It describes the node in that cluster.
    */
   readonly successor?: SuccessorNode | undefined;
 }
