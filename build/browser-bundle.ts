@@ -6,11 +6,11 @@
  * src/ui/bundle.ts runs this script during the build. It is a separate process, because a macro
  * cannot call the bundler that runs it.
  */
-import { readFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import type { Bundle } from "../src/ui/bundle.ts";
 import { REPLACEMENTS } from "../src/ui/worker/adapter/replacements.ts";
+import { readLicenses } from "./licenses.ts";
 
 const root = resolve(import.meta.dir, "..");
 const ADAPTER = "src/ui/worker/adapter";
@@ -43,16 +43,6 @@ function inProject(path: string): string {
   return relative(root, path).replaceAll("\\", "/");
 }
 
-/** Returns the license of each package to which one of `files` belongs. */
-function readLicenses(files: readonly string[]): Bundle["licenses"] {
-  const packages = files.flatMap((file) => [
-    ...file.replaceAll("\\", "/").matchAll(/^.*node_modules\/((?:@[^/]+\/)?[^/]+)/g),
-  ]);
-  return Object.fromEntries(
-    packages.map(([folder, name = ""]) => [name, readFileSync(join(folder, "LICENSE"), "utf8")]),
-  );
-}
-
 const entry = resolve(process.argv[2]!);
 const { outputs, metafile } = await Bun.build({
   entrypoints: [entry],
@@ -67,6 +57,6 @@ const { outputs, metafile } = await Bun.build({
 });
 const bundle: Bundle = {
   code: await outputs[0]!.text(),
-  licenses: readLicenses(Object.keys(metafile!.inputs).toSorted()),
+  licenses: readLicenses(Object.keys(metafile!.inputs)),
 };
 await Bun.write(Bun.stdout, JSON.stringify(bundle));

@@ -178,6 +178,7 @@ function hashSources(entry: string): string {
   const files = [
     ...listFiles(join(root, "src")),
     ...listFiles(join(root, "build")).filter((file) => !file.startsWith(OUT_DIRECTORY)),
+    join(root, "LICENSE"),
     join(root, "package.json"),
     join(root, "package-lock.json"),
     entry,

@@ -11,12 +11,13 @@
  * The declarations are bundled too. This leaves only the types that the public API mentions, and
  * none of the internal ones that need the types of Bun or Node.js.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { build } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
 import manifest from "../package.json";
+import { formatLicenses, readLicenses } from "./licenses.ts";
 
 const root = resolve(import.meta.dir, "..");
 const OUT_DIRECTORY = join(root, "build", "out", "package");
@@ -37,7 +38,7 @@ const OUTPUT = {
 const TARGET = "node20.15";
 const RUNTIME_MODULES = /^(node|bun):/;
 
-/** Bundles the JavaScript, and returns the names of the packages that it includes. */
+/** Bundles the JavaScript, and returns the paths of the files that it includes. */
 async function bundleJavaScript(): Promise<readonly string[]> {
   const { output } = await build({
     cwd: root,
@@ -49,10 +50,7 @@ async function bundleJavaScript(): Promise<readonly string[]> {
   });
   for (const file of output)
     if (file.type === "chunk" && file.isEntry) writeEsModule(file.name, file.exports);
-  const modules = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
-  const packageOf = (path: string) =>
-    /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path.replaceAll("\\", "/"))?.[1] ?? [];
-  return [...new Set(modules.flatMap(packageOf))].toSorted();
+  return output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
 }
 
 /** Returns the path of each entry point's file with the given extension, by the entry's name. */
@@ -99,15 +97,7 @@ async function bundleDeclarations(): Promise<void> {
   }
 }
 
-/** Writes the licenses of the bundled packages, which must accompany every copy of their code. */
-function writeLicenses(packages: readonly string[]): void {
-  const notices = packages.map((name) => {
-    const license = readFileSync(join(root, "node_modules", name, "LICENSE"), "utf8");
-    return `This package contains code from ${name}, under the following license.\n\n${license}`;
-  });
-  writeFileSync(join(OUT_DIRECTORY, "THIRD-PARTY-LICENSES.txt"), notices.join("\n"));
-}
-
 rmSync(OUT_DIRECTORY, { recursive: true, force: true });
-writeLicenses(await bundleJavaScript());
+const licenses = readLicenses(await bundleJavaScript());
+writeFileSync(join(OUT_DIRECTORY, "THIRD-PARTY-LICENSES.txt"), formatLicenses(licenses));
 await bundleDeclarations();

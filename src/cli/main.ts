@@ -21,7 +21,7 @@ import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
 import { formatSudoAdvice, type CommandContext, type ListedCommand } from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
-import { formatGuide, GUIDE_NAMES, GUIDES } from "./help/guides.ts";
+import { formatGuide, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
 import {
   formatCommandHelp,
   formatMainHelp,
@@ -268,11 +268,12 @@ async function formatHelpTopic(topic: string | undefined): Promise<string> {
   const { executable } = context;
   if (topic === undefined || ["help", "--help", "-h"].includes(topic)) return formatOverview();
   if (topic === "--all") return formatManual();
+  if (topic === "licenses") return (await import("./help/licenses.ts")).LICENSE_NOTICES.trimEnd();
   const guide = await formatGuide(topic, executable);
   if (guide !== null) return guide.trimEnd();
   const command = await loadCommand(topic);
   if (command !== null) return formatCommandHelp(executable, command);
-  const suggestions = suggestTopic(topic, [...NAMES_AND_ALIASES, ...GUIDE_NAMES]);
+  const suggestions = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
   const question = didYouMean(suggestions.map((name) => `${executable} help ${name}`));
   throw new UsageError(`there is no command or guide named ${quoted(topic)}${question}`);
 }

@@ -1,6 +1,6 @@
 /**
- * Bundles the page's source. `html.ts` imports this file as a Bun macro, so the bundler calls this
- * function while it builds the executable, and the executable contains only its results.
+ * Bundles the page's source, and runs other build scripts. These functions are imported as Bun
+ * macros, so the bundler calls them during the build, and the executable contains only the results.
  */
 
 import { execFileSync } from "node:child_process";
@@ -20,8 +20,16 @@ export interface Bundle {
  * @throws {Error} If the bundler fails, for example because the file needs the operating system.
  */
 export function bundle(file: string): Bundle {
+  return JSON.parse(runBuildScript("browser-bundle.ts", file)) as Bundle;
+}
+
+/**
+ * Runs a script of the folder `build`, and returns its standard output.
+ *
+ * @throws {Error} If the script fails.
+ */
+export function runBuildScript(name: string, ...args: readonly string[]): string {
   const cwd = fileURLToPath(new URL(".", import.meta.url));
-  const args = ["../../build/browser-bundle.ts", file];
   const options = { cwd, encoding: "utf8", stdio: "pipe", maxBuffer: Infinity } as const;
-  return JSON.parse(execFileSync(process.execPath, args, options)) as Bundle;
+  return execFileSync(process.execPath, [`../../build/${name}`, ...args], options);
 }

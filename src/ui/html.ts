@@ -10,6 +10,9 @@ const SCRIPT = bundle("page/main.tsx");
 const STYLE = bundle("page/style.css");
 const WORKER = bundle("worker/main.ts");
 
+/** The license notices of the libraries in the page and its worker, by package name and version. */
+export const PAGE_LICENSES = { ...SCRIPT.licenses, ...STYLE.licenses, ...WORKER.licenses };
+
 /**
  * The Content-Security-Policy of the page. It permits only the page's own script and style sheet,
  * workers that this script creates, and requests to the page's own server.

@@ -4,7 +4,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join, posix } from "node:path";
 import { describe, expect, it } from "vitest";
 import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
-import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
+import { GUIDE_NAMES, HELP_TOPICS } from "../../src/cli/help/guides.ts";
 import { loadCommand } from "../../src/cli/registry.ts";
 import {
   commandsOf,
@@ -27,7 +27,7 @@ async function problemsOf([name = "", ...rest]: string[], isComplete = true): Pr
   if (["--help", "--version", "COMMAND"].includes(name)) return [];
   if (name === "help") {
     const [topic = "--all"] = rest;
-    const isKnown = ["--all", "TOPIC", ...GUIDE_NAMES].includes(topic);
+    const isKnown = ["--all", "TOPIC", ...HELP_TOPICS].includes(topic);
     return isKnown || (await loadCommand(topic)) !== null ? [] : [`unknown topic ${topic}`];
   }
   const command = await loadCommand(name);

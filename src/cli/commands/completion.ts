@@ -6,7 +6,7 @@
 import type { FlagDefinition } from "../args/options.ts";
 import type { CommandContext, ListedCommand, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { GUIDE_NAMES } from "../help/guides.ts";
+import { HELP_TOPICS } from "../help/guides.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
 
@@ -40,7 +40,7 @@ export function createCompletionCommand(
     exitCodes: [],
     async run(args, { terminal }: CommandContext): Promise<ExitCode> {
       const all = await loadAllCommands();
-      const topics = [...new Set([...GUIDE_NAMES, ...all.map(({ name }) => name)])];
+      const topics = [...new Set([...HELP_TOPICS, ...all.map(({ name }) => name)])];
       const positionals = { usage: "", min: 0, max: 1, choices: topics };
       const help = {
         name: "help",

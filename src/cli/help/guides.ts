@@ -111,6 +111,9 @@ export const GUIDES: readonly Guide[] = [
 /** The topics of all guides, in reading order. */
 export const GUIDE_NAMES: readonly string[] = GUIDES.map(({ name }) => name);
 
+/** The topics of `raft help` that are not commands. */
+export const HELP_TOPICS: readonly string[] = [...GUIDE_NAMES, "licenses"];
+
 /** The line width if standard output is not a terminal. */
 const DEFAULT_COLUMNS = 80;
 /** The line width on a wide terminal, where longer lines would be hard to read. */

@@ -65,6 +65,7 @@ export function formatMainHelp(
     "",
     ...wrap(`Run '${executable} <command> --help' for the options and examples of a command.`, 0),
     ...wrap(`Run '${executable} help --all' for all commands and guides in one text.`, 0),
+    ...wrap(`Run '${executable} help licenses' for the license notices.`, 0),
   ].join("\n");
 }
 

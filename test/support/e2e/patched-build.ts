@@ -17,7 +17,8 @@ export function buildWithPatches(
   ...patches: (readonly [file: string, from: RegExp, to: string])[]
 ): string {
   const directory = temporaryDirectory("changed");
-  for (const path of ["src", "package.json", "build/browser-bundle.ts"])
+  const scripts = new Bun.Glob("build/*.ts").scanSync(root);
+  for (const path of ["src", "package.json", "LICENSE", ...scripts])
     cpSync(join(root, path), join(directory, path), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
   for (const [file, from, to] of patches) {

@@ -1,0 +1,83 @@
+/**
+ * Prints the text of `raft help licenses`: the notices of raft, of the packages in the program, the
+ * page and the worker, and of the Bun runtime.
+ */
+import { readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { PAGE_LICENSES } from "../src/ui/html.ts";
+import { formatLicenses, readLicenses, readStandardLicense } from "./licenses.ts";
+
+const root = resolve(import.meta.dir, "..");
+
+/** The licenses that Bun's notice names without including their text, as SPDX identifiers. */
+const RUNTIME_LICENSES = [
+  "MIT",
+  "LGPL-2.0",
+  "LGPL-2.1",
+  "Apache-2.0",
+  "BSD-2-Clause",
+  "BSD-3-Clause",
+  "Zlib",
+  "Unicode-3.0",
+  "IJG",
+  "libpng-2.0",
+];
+
+/** Turns macros into ordinary imports, because one of them would start this script again. */
+const withoutMacros: Bun.BunPlugin = {
+  name: "without macros",
+  setup(build) {
+    build.onLoad({ filter: /\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replaceAll(' with { type: "macro" }', ""),
+      loader: "ts",
+    }));
+  },
+};
+
+function read(path: string): string {
+  return readFileSync(join(root, path), "utf8");
+}
+
+/** Returns Bun's own notice. Of Bun's npm packages, only bun-types contains it. */
+function formatRuntimeNotice(): string {
+  const { version } = JSON.parse(read("node_modules/bun-types/package.json")) as {
+    version: string;
+  };
+  const notice = read("node_modules/bun-types/docs/project/license.mdx")
+    .replace(/^---[^]*?---\s*/, "")
+    .replaceAll(/([ -])\1{3,}/g, "$1");
+  return `This executable contains the Bun runtime, which includes libraries under the
+GNU LGPL. The source code, with the copyright notices of its parts, is at:
+
+  https://github.com/oven-sh/bun     ${Bun.revision}
+  https://github.com/oven-sh/WebKit  ${process.versions["webkit"]}
+
+To use raft with a modified library, build Bun as described below, and run
+"bun build/build.ts" with it in raft's source code.
+
+The following notice is docs/project/license.mdx of the npm package
+bun-types ${version}.
+
+${notice}`;
+}
+
+const { metafile } = await Bun.build({
+  entrypoints: [join(root, "src/cli/main.ts")],
+  target: "bun",
+  splitting: true,
+  metafile: true,
+  plugins: [withoutMacros],
+});
+const licenses = {
+  raft: read("LICENSE"),
+  ...readLicenses(Object.keys(metafile!.inputs)),
+  ...PAGE_LICENSES,
+  [`Bun ${Bun.version}`]: formatRuntimeNotice(),
+  ...Object.fromEntries(
+    RUNTIME_LICENSES.map((id) => [
+      `${id} (standard text, for parts of Bun)`,
+      readStandardLicense(id),
+    ]),
+  ),
+};
+await Bun.write(Bun.stdout, formatLicenses(licenses));

@@ -1,0 +1,36 @@
+/** Tests the license notices that the build collects and embeds. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { readLicenses } from "../../build/licenses.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+describe("raft help licenses", () => {
+  it("covers raft, direct and indirect dependencies, the page, the worker and Bun", async () => {
+    const text = await createFixture().mustRun(["help", "licenses"]);
+    const packages = ["hono", "bintrees", "preact", "@noble/curves"];
+    for (const folder of [".", ...packages.map((name) => `node_modules/${name}`)]) {
+      const path = join(import.meta.dirname, "../..", folder, "LICENSE");
+      expect(text).toContain(readFileSync(path, "utf8").trim());
+    }
+    expect(text).toMatch(/Copyright .* Buf Technologies/);
+    expect(text).toContain("statically links JavaScriptCore");
+    expect(text).toContain("GNU LIBRARY GENERAL PUBLIC LICENSE");
+    expect(text).not.toContain("vitest");
+  });
+
+  it("is not part of the complete manual", async () => {
+    expect(await createFixture().mustRun(["help", "--all"])).not.toContain("hereby granted");
+  });
+});
+
+describe("readLicenses", () => {
+  it("throws if a bundled package has no license notice", () => {
+    const directory = join(temporaryDirectory("licenses"), "node_modules/bare");
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, "package.json"), '{"name": "bare", "license": "MIT"}');
+    writeFileSync(join(directory, "index.js"), "");
+    expect(() => readLicenses([join(directory, "index.js")])).toThrow("cannot bundle bare");
+  });
+});
