@@ -143,18 +143,29 @@ export const keyCommand: RaftCommand = {
     const path = chooseNewKeyPath(specifiedPath, cluster, machine);
     const key = generateKey(cluster, systemEntropy);
     createKeyFile(path, key, CHOOSE_ANOTHER_PATH);
+    const isService = path === serviceKeyPath(machine, cluster);
     await terminal.writeOutput(`${path}\n`);
     terminal.printMessage(
       [
         `Created a cluster key for "${cluster}" (${formatFingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
-        `Copy ${path} to every machine that runs a node or a raft client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+        isService
+          ? formatServiceKeyAdvice(path)
+          : `Copy ${path} to every machine that runs a node or a raft client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
         "An etcd client does not need this file. Give it a certificate from 'key cert NAME' instead.",
-        "If any nodes are already running without a cluster key, stop them with Ctrl-C and start them again, so that they load the new key. Until then, commands that use the key cannot reach those nodes.",
+        `If any nodes are already running without a cluster key, ${isService ? "restart their services" : "stop them with Ctrl-C and start them again"}, so that they load the new key. Until then, commands that use the key cannot reach those nodes.`,
       ].join("\n"),
     );
     return 0;
   },
 };
+
+/** Tells the user how to install the service's key file at `path` on the other machines. */
+function formatServiceKeyAdvice(path: string): string {
+  return advice(
+    `Copy ${path} to every machine that runs a node, and install the copy (FILE) there:`,
+    `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 FILE ${path}`,
+  );
+}
 
 /** Returns the path for a new key file: the path that the user specified, or else the default. */
 function chooseNewKeyPath(
@@ -229,10 +240,7 @@ function formatRotationSteps(
 ): string {
   const isFirstKey = key.auth === "open";
   const copy = isService
-    ? advice(
-        `Copy ${path} to every machine that runs a node, and install the copy (FILE) there:`,
-        `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 FILE ${path}`,
-      )
+    ? formatServiceKeyAdvice(path)
     : `Copy ${path} to every machine that runs a node. Save it as the node's key file, which by default is raft.key in the same directory as the raft executable.`;
   const restart = isService
     ? advice("Restart the nodes one at a time:", `sudo systemctl restart raft-${key.cluster}-ID`)
