@@ -2,7 +2,7 @@
  * Compiles the executable and checks that the result runs.
  *
  *     bun build/build.ts                          build build/out/raft for this machine
- *     bun build/build.ts --targets all            build one file per platform, and SHA256SUMS
+ *     bun build/build.ts --targets all            build each platform into build/out/release
  *     bun build/build.ts --targets darwin-arm64,linux-x64-musl
  *     bun build/build.ts --entry FILE --out FILE  build another program, with the same checks
  *     bun build/build.ts --force                  build even if no source file has changed
@@ -20,9 +20,10 @@ import { checkStartupFiles } from "./startup-files.ts";
 
 const root = resolve(import.meta.dir, "..");
 const OUT_DIRECTORY = join(root, "build", "out");
+const MAIN_ENTRY = join(root, "src", "cli", "main.ts");
 
 /** The platforms of a release. Bun's name for each target is the same with `bun-` before it. */
-const TARGETS = [
+export const TARGETS = [
   "linux-x64",
   "linux-arm64",
   "linux-x64-musl",
@@ -48,7 +49,7 @@ function main(): void {
   const { values } = parseArgs({
     options: {
       targets: { type: "string" },
-      entry: { type: "string", default: join(root, "src", "cli", "main.ts") },
+      entry: { type: "string", default: MAIN_ENTRY },
       out: { type: "string" },
       force: { type: "boolean", default: false },
     },
@@ -83,43 +84,45 @@ function buildHost(entry: string, out: string, force: boolean): void {
   console.log(`${out}  ${megabytes(out)} MB  ${((Date.now() - startedMs) / 1000).toFixed(1)} s`);
 }
 
-/**
- * Builds the listed targets into build/out/release and writes their checksums.
- *
- * @param list - Comma-separated platform names, or "all".
- * @throws {BuildError} If any target failed. The remaining targets are still built first.
- */
+/** Builds the platforms that the value of `--targets` names into build/out/release. */
 function buildTargets(entry: string, list: string): void {
-  const names = list === "all" ? TARGETS : list.split(",").map((name) => name.trim());
-  const unknown = names.filter((name) => !TARGETS.includes(name));
-  if (unknown.length > 0) {
-    const known = TARGETS.join(", ");
-    throw new BuildError(`unknown target ${unknown.join(", ")}; the targets are: all, ${known}`);
+  for (const target of parseTargets(list, TARGETS)) {
+    const name = `raft-${target}${target.startsWith("windows") ? ".exe" : ""}`;
+    buildTarget(target, join(OUT_DIRECTORY, "release", name), entry);
   }
-  const directory = join(OUT_DIRECTORY, "release");
-  mkdirSync(directory, { recursive: true });
-  const failures: string[] = [];
-  for (const name of names) {
-    const out = join(directory, `raft-${name}${name.startsWith("windows") ? ".exe" : ""}`);
-    try {
-      rmSync(out, { force: true });
-      compile({ entry, out, target: name });
-      if (canRunOnHost(name)) console.log(runVersion(out), "\n" + checkStartupFiles(out));
-      console.log(
-        `${basename(out)}  ${megabytes(out)} MB${canRunOnHost(name) ? "" : "  (not tested: it cannot run on this machine)"}`,
-      );
-    } catch (error) {
-      rmSync(out, { force: true });
-      failures.push(`${name}: ${error instanceof Error ? error.message : String(error)}`);
-    }
+}
+
+/**
+ * Parses the value of `--targets`, which is "all" or comma-separated names.
+ *
+ * @throws {BuildError} If a name is not in `known`.
+ */
+export function parseTargets(list: string, known: readonly string[]): readonly string[] {
+  const names = list === "all" ? known : list.split(",").map((name) => name.trim());
+  const unknown = names.filter((name) => !known.includes(name));
+  if (unknown.length === 0) return names;
+  throw new BuildError(
+    `unknown target ${unknown.join(", ")}; the targets are: all, ${known.join(", ")}`,
+  );
+}
+
+/**
+ * Compiles one of `TARGETS` into the file `out`, and checks the result if this machine can run it.
+ *
+ * @throws {Error} If either step fails. The file is then deleted.
+ */
+export function buildTarget(target: string, out: string, entry = MAIN_ENTRY): void {
+  mkdirSync(dirname(out), { recursive: true });
+  rmSync(out, { force: true });
+  try {
+    compile({ entry, out, target });
+    if (canRunOnHost(target)) console.log(`${runVersion(out)}\n${checkStartupFiles(out)}`);
+  } catch (error) {
+    rmSync(out, { force: true });
+    throw error;
   }
-  const sums = readdirSync(directory)
-    .filter((file) => file.startsWith("raft-"))
-    .toSorted()
-    .map((file) => `${sha256(readFileSync(join(directory, file)))}  ${file}\n`);
-  writeFileSync(join(directory, "SHA256SUMS"), sums.join(""));
-  console.log(`${join(directory, "SHA256SUMS")}: ${sums.length} files`);
-  if (failures.length > 0) throw new BuildError(`not built:\n  ${failures.join("\n  ")}`);
+  const note = canRunOnHost(target) ? "" : "  (not tested: it cannot run on this machine)";
+  console.log(`${basename(out)}  ${megabytes(out)} MB${note}`);
 }
 
 /**
@@ -225,16 +228,12 @@ function defaultOutputPath(): string {
   return join(OUT_DIRECTORY, process.platform === "win32" ? "raft.exe" : "raft");
 }
 
-function sha256(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("hex");
-}
-
 function megabytes(file: string): number {
   return Math.round(statSync(file).size / 1e6);
 }
 
 try {
-  main();
+  if (import.meta.main) main();
 } catch (error) {
   if (!(error instanceof Error)) throw error;
   console.error(`build: ${error.message}`);

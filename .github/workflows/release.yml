@@ -1,11 +1,11 @@
-# Builds the executables for all platforms and the npm package when a version tag is pushed, and
-# attaches them and their checksums to a draft release. A maintainer reviews the draft and publishes
-# it. Nothing is published on npm.
+# Creates the release files and runs them on Linux, macOS and Windows. For a version tag, it also
+# attaches them to a draft release, which a maintainer publishes. Nothing is published on npm.
 name: Release
 
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -14,12 +14,10 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
-  release:
+  build:
     needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    permissions:
-      contents: write
     steps:
       - uses: actions/checkout@v4
         with:
@@ -30,6 +28,7 @@ jobs:
         with:
           node-version: 20
       - name: Check that the tag matches the version in package.json
+        if: github.ref_type == 'tag'
         run: |
           expected="v$(node --print 'require("./package.json").version')"
           if [ "$GITHUB_REF_NAME" != "$expected" ]; then
@@ -37,21 +36,59 @@ jobs:
             exit 1
           fi
       - run: npm ci
-      # The next step writes the checksums of all files in this directory, including the tarball.
-      - name: Pack the library
+      - run: npm run release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist
+          path: build/out/dist
+          compression-level: 0
+
+  smoke:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: ubuntu-24.04-arm, target: linux-arm64, unpack: tar -xf, file: raft }
+          - { os: macos-latest, target: darwin-arm64, unpack: tar -xf, file: raft }
+          - { os: windows-latest, target: windows-x64, unpack: 7z x, file: raft.exe }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: oven-sh/setup-bun@v2
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist
+          path: dist
+      - name: Run a cluster from the archive
+        shell: bash
         run: |
-          mkdir -p build/out/release
-          npm pack --pack-destination build/out/release
-      - name: Build all targets
-        run: npm run build -- --targets all
+          ${{ matrix.unpack }} dist/raft-*-${{ matrix.target }}.*
+          bun build/smoke.ts ./raft-*/${{ matrix.file }}
+
+  # This job is separate, so that no npm package runs with the permission to publish.
+  draft:
+    needs: smoke
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist
       - name: Verify the checksums
-        working-directory: build/out/release
         run: sha256sum --check --strict SHA256SUMS
       - name: Create the draft release
         env:
           GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
         run: |
           changelog="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/src/docs/changelog.md"
-          gh release create "$GITHUB_REF_NAME" build/out/release/* --draft --verify-tag \
+          gh release create "$GITHUB_REF_NAME" ./* --draft --verify-tag \
             --title "raft $GITHUB_REF_NAME" \
             --notes "See the [change log]($changelog). Verify your download against SHA256SUMS."

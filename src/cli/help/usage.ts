@@ -148,7 +148,8 @@ function formatExamples(executable: string, { examples }: ListedCommand): readon
   );
 }
 
-function describeOption([name, flag]: Option): Pair {
+/** Returns the syntax of an option, and its description with the default value. */
+export function describeOption([name, flag]: Option): Pair {
   return [formatFlagSyntax(name, flag), formatFlagDescription(flag)];
 }
 

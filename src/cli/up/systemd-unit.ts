@@ -14,6 +14,8 @@ export interface SystemdService {
   readonly command: readonly string[];
   /** Environment variables, each as `NAME=VALUE`. */
   readonly environment: readonly string[];
+  /** A file of further variables, which systemd reads at each start if it exists. */
+  readonly environmentFile?: string;
   /** The directory in which other commands look for the service's data. */
   readonly stateDirectory: string;
   /**
@@ -78,7 +80,7 @@ const HARDENING = [
 
 /** Returns the text of the unit file, without a final newline. */
 export function formatSystemdUnit(service: SystemdService): string {
-  const { id, cluster, command, dataDirectory } = service;
+  const { id, cluster, command, dataDirectory, environmentFile } = service;
   const [executable = ""] = command;
   const capabilities = service.hasPrivilegedPort ? "CAP_NET_BIND_SERVICE" : "";
   return [
@@ -92,6 +94,7 @@ export function formatSystemdUnit(service: SystemdService): string {
     "[Service]",
     `ExecStart=${command.map((argument) => quote(argument).replaceAll("$", "$$$$")).join(" ")}`,
     ...service.environment.map((variable) => `Environment=${quote(variable)}`),
+    ...(environmentFile === undefined ? [] : [`EnvironmentFile=-${environmentFile}`]),
     `User=${SERVICE_USER}`,
     `Group=${SERVICE_USER}`,
     ...storageDirectives(service),

@@ -1,15 +1,15 @@
 #!/bin/sh
-# Usage: boot-systemd.sh EMPTY_DIRECTORY EXECUTABLE
+# Usage: boot-systemd.sh EMPTY_DIRECTORY EXECUTABLE [FILE...]
 # Builds a root file system and starts systemd in it. Run by systemd-fixture.ts as PID 1 of new namespaces.
 set -e
 [ $$ = 1 ] || { echo "this script must run in namespaces of its own" >&2; exit 1; }
 
 mount -t tmpfs tmpfs "$1"
 cd "$1"
-mkdir new upper work
+mkdir new upper work usr-upper usr-work
 mount -t tmpfs -o mode=755 tmpfs new
 cd new
-mkdir -p dev etc home old proc root run srv sys tmp usr var/lib var/tmp
+mkdir -p dev etc home old proc root run srv sys tmp usr var/lib/dpkg var/log var/tmp
 chmod 1777 tmp var/tmp
 
 # The host's programs and configuration, without its units.
@@ -21,11 +21,13 @@ for name in bin sbin lib lib64; do
     mount -o bind,ro /$name $name
   fi
 done
-mount -o bind,ro /usr usr
+mount -t overlay -o lowerdir=/usr,upperdir=../usr-upper,workdir=../usr-work overlay usr
+# Docker images use this file to keep packages from starting and stopping services.
+rm -f usr/sbin/policy-rc.d
 mount -t tmpfs -o mode=755 tmpfs usr/local
 mkdir usr/local/bin
 mount -t overlay -o lowerdir=/etc,upperdir=../upper,workdir=../work overlay etc
-rm -rf etc/raft etc/fstab
+rm -rf etc/raft etc/default/raft etc/fstab
 mount -t tmpfs -o mode=755 tmpfs etc/systemd
 
 # Kernel interfaces. The container cannot change the host's settings.
@@ -41,6 +43,8 @@ ln -s pts/ptmx dev/ptmx
 
 install -d -m 700 -o 4242 -g 4242 home/ana
 install -o 4242 "$2" home/ana/raft
+shift 2
+for file; do install -o 4242 "$file" home/ana; done
 pivot_root . old
 cd /
 umount -l /old

@@ -1,7 +1,7 @@
 /**
  * Boots a real systemd as PID 1 of new PID, mount, network, IPC, UTS and cgroup namespaces.
  *
- * The container sees the host's files read-only, with a private overlay on /etc and empty file
+ * The container sees the host's files read-only, with overlays on /etc and /usr and empty file
  * systems wherever a service is installed. It loads no units of the host, so it starts nothing but
  * what a test installs.
  */
@@ -35,11 +35,11 @@ export interface SystemdFixture {
   readonly mustRun: (script: string) => Promise<string>;
 }
 
-/** Boots a container that is removed when the current test ends. */
-export async function bootSystemd(): Promise<SystemdFixture> {
+/** Boots a container that is removed when the current test ends. Copies `files` to /home/ana. */
+export async function bootSystemd(...files: readonly string[]): Promise<SystemdFixture> {
   const directory = temporaryDirectory("systemd");
   const initPid = await bootContainer(
-    [BOOT_SCRIPT, directory, executable],
+    [BOOT_SCRIPT, directory, executable, ...files],
     (pid) => existsSync(join("/proc", pid, "root", "run/systemd/private")) && isSystemd(pid),
   );
   const asAna = ["setpriv", "--reuid=4242", "--regid=4242", "--clear-groups", "--reset-env"];

@@ -1,0 +1,118 @@
+/** Creates the files of a release. `npm run release -- --help` lists the options. */
+import { execFileSync } from "node:child_process";
+import {
+  chmodSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { version } from "../package.json";
+import { runBuildScript } from "../src/ui/bundle.ts";
+import { buildTarget, parseTargets, TARGETS } from "./build.ts";
+import { DEBIAN_ARCHITECTURES, writeDebianTree } from "./debian-package.ts";
+
+const root = resolve(import.meta.dir, "..");
+const RELEASE_TARGETS = [...TARGETS, "npm"];
+
+/** Matches the files of any release, so that a new run deletes nothing else in its directory. */
+const RELEASE_FILE = /^(raft(-|_|-lan-)\d+\.\d+\.\d+.*\.(tar\.gz|zip|deb|tgz)|SHA256SUMS)$/;
+
+const HELP = `Usage: npm run release -- [--targets LIST] [--out DIR]
+
+Creates an archive for each platform, the Debian packages, the npm tarball and
+SHA256SUMS. Needs Git, GNU tar, zip and dpkg-deb. Publishes nothing.
+
+  --targets LIST  Comma-separated targets (default: all)
+  --out DIR       The directory, in which earlier release files are replaced
+                  (default: build/out/dist)
+
+Targets:
+  ${RELEASE_TARGETS.join("\n  ")}`;
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: {
+      targets: { type: "string", default: "all" },
+      out: { type: "string", default: join(root, "build/out/dist") },
+      help: { type: "boolean", short: "h", default: false },
+    },
+  });
+  if (values.help) return console.log(HELP);
+  const targets = parseTargets(values.targets, RELEASE_TARGETS);
+  for (const target of targets) checkPrograms(target);
+
+  process.umask(0o022);
+  const out = resolve(values.out);
+  const listFiles = () =>
+    readdirSync(out)
+      .filter((file) => RELEASE_FILE.test(file))
+      .toSorted();
+  mkdirSync(out, { recursive: true });
+  for (const file of listFiles()) rmSync(join(out, file));
+
+  const licenses = runBuildScript("executable-licenses.ts");
+  for (const [index, target] of targets.entries()) {
+    console.log(`[${index + 1}/${targets.length}] ${target}`);
+    if (target === "npm") run(root, "npm", "pack", "--loglevel=error", "--pack-destination", out);
+    else await packPlatform(target, licenses, out);
+  }
+  const sums = listFiles().map(
+    (file) => `${Bun.CryptoHasher.hash("sha256", readFileSync(join(out, file)), "hex")}  ${file}\n`,
+  );
+  writeFileSync(join(out, "SHA256SUMS"), sums.join(""));
+  console.log(`Created in ${out}:\n  ${listFiles().join("\n  ")}`);
+}
+
+/** Throws if a program that packs the target is not installed. */
+function checkPrograms(target: string): void {
+  const archiver = target.startsWith("windows") ? "zip" : "tar";
+  for (const program of [archiver, ...(target in DEBIAN_ARCHITECTURES ? ["dpkg-deb", "git"] : [])])
+    if (Bun.which(program) === null)
+      throw new Error(
+        `cannot pack ${target}: ${program} is missing. Install it, or use --targets.`,
+      );
+}
+
+/** Compiles one platform, and writes its archive and its Debian package, if any, into `out`. */
+async function packPlatform(target: string, licenses: string, out: string): Promise<void> {
+  const name = `raft-${version}-${target}`;
+  const isWindows = target.startsWith("windows");
+  const staging = mkdtempSync(join(tmpdir(), "raft-release-"));
+  try {
+    const executable = join(staging, name, isWindows ? "raft.exe" : "raft");
+    buildTarget(target, executable);
+    chmodSync(executable, 0o755);
+    writeFileSync(join(staging, name, "LICENSES.txt"), licenses);
+    cpSync(join(root, "src/docs"), join(staging, name, "docs"), { recursive: true });
+    console.log("Compressing the archive");
+    if (isWindows) run(staging, "zip", "-qrX", join(out, `${name}.zip`), name);
+    else run(staging, "tar", "--owner=0", "--group=0", "-czf", join(out, `${name}.tar.gz`), name);
+
+    const architecture = DEBIAN_ARCHITECTURES[target];
+    if (architecture === undefined) return;
+    console.log("Compressing the Debian package");
+    await writeDebianTree(join(staging, "debian"), { architecture, executable, licenses });
+    run(staging, "dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", "debian", out);
+  } finally {
+    rmSync(staging, { recursive: true, force: true });
+  }
+}
+
+function run(cwd: string, program: string, ...args: readonly string[]): void {
+  execFileSync(program, args, { cwd, stdio: "pipe" });
+}
+
+try {
+  await main();
+} catch (error) {
+  if (!(error instanceof Error)) throw error;
+  console.error(`release: ${error.message}`);
+  process.exitCode = 1;
+}

@@ -1,0 +1,85 @@
+/** Creates the release files for this machine, and uses them with tar, dpkg and systemd. */
+import { execFileSync } from "node:child_process";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { version } from "../../package.json";
+import { bootSystemd, noSystemdReason } from "../support/e2e/systemd-fixture.ts";
+import { checkInstalled } from "../support/programs.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const TIMEOUT_MS = 240_000;
+const scripts = join(import.meta.dirname, "../../build");
+const target = `linux-${process.arch}`;
+const name = `raft-${version}-${target}`;
+const debianFile = `raft_${version}_${process.arch === "x64" ? "amd64" : process.arch}.deb`;
+
+const skipReason = checkInstalled("dpkg-deb", "dpkg") ?? checkInstalled("man", "man-db");
+if (skipReason !== null) console.warn(`skipped: the release files (${skipReason})`);
+
+describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS }, () => {
+  const out = temporaryDirectory("release", afterAll);
+  const run = (program: string, ...args: readonly string[]) =>
+    execFileSync(program, args, { cwd: out, encoding: "utf8", stdio: "pipe", timeout: TIMEOUT_MS });
+
+  beforeAll(() => {
+    for (const file of ["raft-0.9.0-linux-x64.tar.gz", "notes"]) writeFileSync(join(out, file), "");
+    run(process.execPath, join(scripts, "release.ts"), "--targets", target, "--out", out);
+  }, TIMEOUT_MS);
+
+  it("replaces only earlier release files, and writes the checksums of the new ones", () => {
+    expect(readdirSync(out).toSorted()).toEqual([
+      "SHA256SUMS",
+      "notes",
+      `${name}.tar.gz`,
+      debianFile,
+    ]);
+    expect(run("sha256sum", "-c", "SHA256SUMS")).toBe(`${name}.tar.gz: OK\n${debianFile}: OK\n`);
+  });
+
+  it("creates an archive whose executable passes the smoke test", () => {
+    const directory = temporaryDirectory("archive");
+    run("tar", "-xf", `${name}.tar.gz`, "-C", directory);
+    const executable = join(directory, name, "raft");
+    expect(run(process.execPath, join(scripts, "smoke.ts"), executable)).toContain("test passed");
+  });
+
+  it.skipIf(noSystemdReason !== null)(
+    "creates a Debian package whose node keeps its data and key through an upgrade and a purge",
+    async () => {
+      const host = await bootSystemd(join(out, debianFile));
+      // The container has no package database, and its systemd does not search /lib.
+      const install = `sudo dpkg --force-depends --path-include='*' -i ${debianFile}`;
+      const unit = "/lib/systemd/system/raft-raft-1.service";
+      const start = `sudo systemctl enable --now ${unit}; sudo raft leader --wait --timeout 30s`;
+      const read = () => host.mustRun("sudo raft kv get color --timeout 30s 2>/dev/null");
+      const nodePid = () => host.mustRun("sudo systemctl show -P MainPID raft-raft-1");
+      const metrics = "curl -fsS http://127.0.0.1:8080/metrics";
+
+      await host.mustRun(install);
+      expect(await host.mustRun("man --warnings raft >manual")).toBe("");
+      expect(await host.mustRun("cat manual")).toContain("--print-systemd-unit");
+      expect(await host.mustRun(`sudo systemd-analyze verify ${unit}`)).toBe("");
+      expect(await host.mustRun("sudo raft key new")).toContain("640 FILE /etc/raft/raft/raft.key");
+      await host.mustRun(
+        "sudo sed -Ei 's/^#(RAFT_(HTTP|ETCD)=)/\\1/; $a RAFT_SIZE=1' /etc/default/raft",
+      );
+      await host.mustRun(`${start}; sudo raft kv put color blue --timeout 30s; sudo raft status`);
+      await host.mustRun(
+        `sudo raft key cert app --out certs; ${metrics} --retry 5 --retry-connrefused`,
+      );
+
+      const firstPid = await nodePid();
+      await host.mustRun(`${install}; grep RAFT_SIZE=1 /etc/default/raft`);
+      expect(await nodePid()).not.toBe(firstPid);
+      expect(await read()).toBe("blue\n");
+
+      await host.mustRun("sudo dpkg --purge raft; test ! -e /usr/bin/raft");
+      expect(await nodePid()).toBe("0\n");
+      await host.mustRun(`${install}; ${start}`);
+      expect(await read()).toBe("blue\n");
+      // The purge has deleted the options, and a service must not remember them.
+      expect((await host.run(metrics)).code).not.toBe(0);
+    },
+  );
+});
