@@ -25,7 +25,8 @@ export class EndpointDriver {
   scheduleFlush(): void {
     if (this.#isFlushScheduled || this.#isStopped) return;
     this.#isFlushScheduled = true;
-    queueMicrotask(() => this.#flush());
+    // Jest's fake timers replace `queueMicrotask`, but they cannot delay a promise.
+    void Promise.resolve().then(() => this.#flush());
   }
 
   /**

@@ -34,6 +34,8 @@ const PLAIN_CLASSES = [
   ...[Uint8Array, Uint8ClampedArray, Buffer, Uint16Array, Uint32Array, BigUint64Array],
   ...[Int8Array, Int16Array, Int32Array, BigInt64Array, Float32Array, Float64Array],
 ];
+/** The prototype of `Date` when this module was loaded. Fake timers may replace `Date` later. */
+const DATE_PROTOTYPE = Date.prototype;
 const PLAIN_PROTOTYPES = new Set<unknown>(PLAIN_CLASSES.map(({ prototype }) => prototype));
 /** The prototypes of plain classes by source text, such as "function Map() { [native code] }". */
 const PROTOTYPES_BY_SOURCE = new Map<string, unknown>(
@@ -207,7 +209,7 @@ function copyObject(value: object, copy: (item: unknown) => unknown): unknown {
       return new Map(Array.from(value as Map<unknown, unknown>, copyEntry));
     case Set.prototype:
       return new Set(Array.from(value as Set<unknown>, copy));
-    case Date.prototype:
+    case DATE_PROTOTYPE:
       return new Date(value as Date);
     default:
       // This is a typed array. Its clone belongs to the main realm, as `TypedArray` does.
