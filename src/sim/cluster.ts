@@ -35,6 +35,20 @@ export interface ClusterPlan {
   readonly verbose: boolean;
 }
 
+/** The part of a `ClusterPlan` that keeps files and buffers small, so that nodes start quickly. */
+export const SMALL_CLUSTER_SETTINGS = {
+  limits: {
+    minSegmentBytes: 65_536,
+    maxSegmentBytes: 1_048_576,
+    maxCacheBytes: 1_048_576,
+    cachePageBytes: 65_536,
+    maxSessions: 1_024,
+  },
+  maxDatagramBytes: 1_200,
+  receiveBufferBytes: 1_048_576,
+  verbose: false,
+} as const;
+
 /** Optional callbacks that report what happens in a simulated cluster. */
 export interface ClusterObserver extends MachineObserver {
   /**

@@ -11,7 +11,7 @@ import type { CheckCounts } from "../playground/safety.ts";
 import { payloadsOf } from "../protocol/record.ts";
 import { isCut } from "../trace/cuts.ts";
 import type { ObserverEvent, PartitionChange, TracedMessage, TraceEvent } from "../trace/events.ts";
-import { SimCluster, type ClusterPlan } from "./cluster.ts";
+import { SimCluster, type ClusterPlan, SMALL_CLUSTER_SETTINGS } from "./cluster.ts";
 import { type Contents, DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";
 import type { ArrivalCheck, NetworkFault } from "./network.ts";
@@ -117,7 +117,7 @@ export class Simulation {
     this.#details = details;
     this.#onEvent = onEvent;
     this.cluster = new SimCluster(
-      { ...plan, ...FIXED_SETTINGS },
+      { ...plan, ...SMALL_CLUSTER_SETTINGS },
       {
         // The clock of a process starts at 0, so its own times differ from the simulated time.
         onTraceEvent: (event) => onEvent({ ...event, timeMs: this.cluster.nowMs }),
@@ -443,19 +443,6 @@ export class Simulation {
 export function isTraceEvent(event: SimulationEvent): event is TraceEvent {
   return event.type !== "launch" && event.type !== "datagram";
 }
-
-const FIXED_SETTINGS = {
-  limits: {
-    minSegmentBytes: 65_536,
-    maxSegmentBytes: 1_048_576,
-    maxCacheBytes: 1_048_576,
-    cachePageBytes: 65_536,
-    maxSessions: 1_024,
-  },
-  maxDatagramBytes: 1_200,
-  receiveBufferBytes: 1_048_576,
-  verbose: false,
-} as const;
 
 function endpointAt(host: string): NodeId | "client" {
   const id = NODE_HOST.exec(host)?.[1];
