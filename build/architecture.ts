@@ -41,6 +41,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
   ui: ["sim", "playground", "service", "client", ...FOUNDATION],
   sim: ["playground", "node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
+  testing: ["sim", "etcd", "node", "client", ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
     ...[
@@ -138,7 +139,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
   },
   {
     message: "Take a Random or an Entropy as a parameter.",
-    except: ["os/entropy.ts"],
+    except: ["os/entropy.ts", "testing/replica-globals.ts"],
     modules: { regex: "^(node:)?crypto$", importNamePattern: "^(random|getRandomValues)" },
     properties: [
       ...["Math.random", ".getRandomValues", ".randomBytes", ".randomInt"],
@@ -165,7 +166,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "No layer may import this.",
     within: foldersIn(""),
-    paths: ["server.ts", "../test/", "../build/"],
+    paths: ["server.ts", "testing.ts", "../test/", "../build/"],
   },
   {
     message: "Only etcd's formats may load Protocol Buffers, so that the library stays small.",

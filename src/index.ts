@@ -1,7 +1,7 @@
 /**
  * The main entry point of the package `raft-lan`: a client for a cluster, and the functions that
  * create keys. It runs on Node.js and on Bun, so nothing that it imports may load a `bun:` module.
- * server.ts is the only other entry point.
+ * The other entry points are server.ts and testing.ts.
  *
  * Every function validates its arguments and reports an invalid one as a `RaftError` with the code
  * `INVALID_ARGUMENT`.

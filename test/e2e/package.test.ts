@@ -201,6 +201,55 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
   });
 });
 
+describe("raft-lan/testing", () => {
+  const guide = readDocument("src/docs/testing.md");
+  const [check = "", service = ""] = samplesInDocument(guide);
+  const shownError = /^```text\n(.*?)\n```/ms.exec(guide)![1]!.replaceAll(/\s+/g, " ");
+  const fakeTimerTests = readDocument("test/support/consumer/testing.spec.js") + service;
+  /** Returns the test files for a runner whose global object has the name `runner`. */
+  const filesFor = (runner: string) => ({
+    "guide.test.js": check + service,
+    "timers.test.js": `${fakeTimerTests} ${runner}.useFakeTimers();`,
+    "failure.test.js": `${check.replace("+ change", "+ Math.random()").replace("test(", "fails(")}
+      function fails(name, run) {
+        const messageOf = ({ message }) => message.replaceAll(/\\s+/g, " ");
+        const shown = ${JSON.stringify(shownError)};
+        test(name, () => expect(run().catch(messageOf)).resolves.toBe(shown));
+      }`,
+  });
+
+  it("runs its guide under Vitest, also with fake timers", () => {
+    project.write("vitest", filesFor("vi"));
+    project.runDevelopmentTool("vitest", "run", "--globals", "--testTimeout=60000", "--dir=vitest");
+  });
+
+  it("runs its guide under Jest, also with fake timers, and lets Jest exit", ({ skip }) => {
+    skip(noConsumerToolsReason !== null, noConsumerToolsReason ?? "");
+    const files = Object.entries(filesFor("jest")).map(
+      ([name, code]) =>
+        [name, code.replaceAll(/^import (.*) from (.*);/gm, "const $1 = require($2);")] as const,
+    );
+    runInCommonJsProject(
+      project,
+      ["jest", "--runInBand", "--testTimeout=60000"],
+      Object.fromEntries(files),
+    );
+  });
+
+  it("is the only entry point that loads the simulator", async () => {
+    project.write("loaded", {
+      "main.cjs": `
+        const hasSimulator = (path) => /SimNetwork\\b/.test(require("node:fs").readFileSync(path));
+        for (const name of process.argv.slice(2)) {
+          require(name);
+          if (Object.keys(require.cache).slice(1).some(hasSimulator)) console.log(name);
+        }`,
+    });
+    const program = project.start("node", ["loaded/main.cjs", ...ENTRY_POINTS], {});
+    expect(await outputOf(program)).toBe("raft-lan/testing");
+  });
+});
+
 describe("the key-value store", () => {
   it("runs the program of its guide", async () => {
     const fixture = createFixture();

@@ -83,6 +83,11 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/library.md", { with: { type: "text" } }),
   },
   {
+    name: "testing",
+    description: "Test a state machine or a service on a simulated cluster",
+    load: () => import("../../docs/testing.md", { with: { type: "text" } }),
+  },
+  {
     name: "http",
     description: "The HTTP API, with examples in several languages",
     load: () => import("../../docs/http.md", { with: { type: "text" } }),

@@ -10,6 +10,8 @@ import { outcomeUnknownError } from "../failures.ts";
 /** The length at which a message cuts off a command, in characters. */
 const MAX_SHOWN_COMMAND_LENGTH = 300;
 
+const REJECTED_BY_VALIDATE = "invalid argument: validate() rejected the command";
+
 const UNKNOWN_OUTCOME_ADVICE =
   "The command is applied at most once, possibly later. Propose it again only if it has an ID by which apply() recognizes a duplicate.";
 
@@ -20,7 +22,7 @@ export function applyFailedError(
   command: unknown,
   cause: unknown,
 ): RaftError {
-  const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}\nThe command is ${formatCommand(command)}`;
+  const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}\nThe command is ${formatUserValue(command)}`;
   const advice =
     "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica. To reject a command, apply() must return a result that says so, instead of throwing. To keep malformed commands out of the log, define validate().";
   return new RaftError("APPLY_FAILED", summary, { details: { index, command }, advice, cause });
@@ -28,13 +30,19 @@ export function applyFailedError(
 
 /** Returns the error for a command that the definition's `validate` has rejected. */
 export function invalidCommandError(command: unknown, cause: unknown): RaftError {
-  const summary = `invalid argument: validate() rejected the command: ${messageOf(cause)}\nThe command is ${formatCommand(command)}`;
+  const summary = `${REJECTED_BY_VALIDATE}: ${messageOf(cause)}\nThe command is ${formatUserValue(command)}`;
   const advice = "Nothing was proposed. Correct the command.";
   return new RaftError("INVALID_ARGUMENT", summary, { advice, cause });
 }
 
-function formatCommand(command: unknown): string {
-  const text = inspect(command, {
+/** Reports whether `propose` failed because the definition's `validate` rejected the command. */
+export function isRejectedByValidate(error: unknown): boolean {
+  return error instanceof RaftError && error.summary.startsWith(REJECTED_BY_VALIDATE);
+}
+
+/** Formats a command or state for a message, on one line of limited length. */
+export function formatUserValue(value: unknown): string {
+  const text = inspect(value, {
     depth: 4,
     maxArrayLength: 16,
     compact: true,

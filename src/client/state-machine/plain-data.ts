@@ -227,7 +227,8 @@ function findExtraProperty(collection: object, kind: string, indexCount = 0): st
   return key === undefined ? null : `${formatKey(key)} is a property of ${kind}`;
 }
 
-function formatKey(key: unknown): string {
+/** Formats a key as one step of a path in a message, such as ".owner" or "[3]". */
+export function formatKey(key: unknown): string {
   if (typeof key !== "string") return typeof key === "number" ? `[${key}]` : "[...]";
   return /^[a-z_]\w{0,39}$/i.test(key) ? `.${key}` : `[${printableJson(key.slice(0, 40))}]`;
 }

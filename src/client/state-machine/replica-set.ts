@@ -143,7 +143,7 @@ function asIncomplete(name: string, error: unknown): RaftError {
 }
 
 /** Checks the functions of a definition, which may also be an instance of a class. */
-function checkDefinition(definition: StateMachine<object, never, unknown>): void {
+export function checkDefinition(definition: StateMachine<object, never, unknown>): void {
   const isObject = typeof definition === "object" && definition !== null;
   const isInstance = isObject && Object.getPrototypeOf(definition) !== Object.prototype;
   const properties = definition as unknown as Readonly<Record<string, unknown>>;

@@ -53,7 +53,8 @@ export interface StateMachine<State extends object, Command, Result> {
    * Applies a committed command by mutating `state`, and returns the result for the proposer.
    *
    * The function must be synchronous and deterministic. It must not depend on a clock, on random
-   * numbers, or on anything else outside its arguments. This is not checked.
+   * numbers, or on anything else outside its arguments. A cluster does not check this, but
+   * `checkStateMachine` from `raft-lan/testing` does.
    *
    * To reject a command, return a result that says so. Throwing stops the replica, which is the
    * right reaction to a command that this version of the program does not know.

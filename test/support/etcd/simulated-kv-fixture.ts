@@ -7,7 +7,7 @@ import type { KvClient, KvSelector, KvWatchOptions } from "../../../src/client/k
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
 import type { JournalFixture, Program } from "../simulator/journal-fixture.ts";
-import { attachStoreService } from "../simulator/store-pipe.ts";
+import { attachStoreService } from "../../../src/testing/store-pipe.ts";
 import { SimulatedEtcdFixture, type SimulatedServer } from "./simulated-etcd-fixture.ts";
 
 /** Three nodes and a client. The test decides when the services start. */

@@ -12,6 +12,7 @@ declare const key: import("raft-lan").ClusterKey;
 declare const lease: import("raft-lan").Lease;
 declare const entry: import("raft-lan").LogEntry;
 declare const node: import("raft-lan/server").RunningNode;
+declare const cluster: import("raft-lan/testing").TestCluster;
 declare const event: import("raft-lan/server").NodeEvent;
 declare const bank: import("raft-lan").StateMachineReplica<
   { balances: Map<string, number> },
@@ -28,7 +29,11 @@ declare const readFile: typeof import("node:fs/promises").readFile;
 declare const writeFile: typeof import("node:fs/promises").writeFile;
 `;
 
-const ENTRY_POINTS = { "raft-lan": "index.d.cts", "raft-lan/server": "server.d.cts" };
+const ENTRY_POINTS = {
+  "raft-lan": "index.d.cts",
+  "raft-lan/server": "server.d.cts",
+  "raft-lan/testing": "testing.d.cts",
+};
 
 /** Returns the code of every `@example` in the declaration files of `directory`. */
 export function samplesInDeclarations(directory: string): string[] {
@@ -39,9 +44,9 @@ export function samplesInDeclarations(directory: string): string[] {
     .map(([, code = ""]) => code.replaceAll(/^ *\* ?/gm, ""));
 }
 
-/** Returns the TypeScript code blocks of a Markdown document. */
+/** Returns the TypeScript and JavaScript code blocks of a Markdown document. */
 export function samplesInDocument(markdown: string): string[] {
-  return [...markdown.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code = ""]) => code);
+  return [...markdown.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code = ""]) => code);
 }
 
 /**

@@ -10,7 +10,7 @@ import { pick } from "../../../src/sim/random-streams.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import type { StoreLog } from "./store-log.ts";
-import { attachStoreService } from "./store-pipe.ts";
+import { attachStoreService } from "../../../src/testing/store-pipe.ts";
 import { identityOn } from "../etcd/server-identity.ts";
 
 /** The events that show whether runs have reached the interesting cases. */

@@ -1,8 +1,8 @@
 /** Simulates the pipe between a node and its store service. */
 
-import type { EtcdServer } from "../../../src/etcd/server/server.ts";
-import type { SimMachine } from "../../../src/sim/machine.ts";
-import type { SimProcess } from "../../../src/sim/process.ts";
+import type { EtcdServer } from "../etcd/server/server.ts";
+import type { SimMachine } from "../sim/machine.ts";
+import type { SimProcess } from "../sim/process.ts";
 
 /**
  * Gives the later node processes of a machine a store service. A call waits while either process is

@@ -1,0 +1,11 @@
+/**
+ * The entry point `raft-lan/testing`, which tests a program on a simulated cluster inside the
+ * calling process. It runs on Node.js and Bun, and needs no executable, sockets or files.
+ */
+
+export {
+  checkStateMachine,
+  type StateMachineCheckOptions,
+  type StateMachineCheckReport,
+} from "./testing/check.ts";
+export { type TestCluster, type TestClusterOptions, withTestCluster } from "./testing/cluster.ts";
