@@ -23,8 +23,8 @@ export interface StateMachineCheckOptions<State, Command> {
    */
   readonly command: (random: () => number, state: State) => Command;
   /**
-   * Checks the initial state, and the state after each command. To fail the check, throw an error,
-   * as `expect` does, or return false or a reason.
+   * Checks each replica's state at its start and after each command. To fail the check, throw an
+   * error, as `expect` does, or return false or a reason. To pass, return true or nothing.
    */
   readonly invariant?: (state: State) => unknown;
   /**

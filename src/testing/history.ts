@@ -1,6 +1,6 @@
 /** Records the state and result after each command, and compares every replica with that record. */
 
-import { isPromise } from "../base/realm.ts";
+import { isError, isPromise } from "../base/realm.ts";
 import { messageOf } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
 import { formatUserValue } from "../client/state-machine/errors.ts";
@@ -217,12 +217,11 @@ export class CommandHistory<State extends object, Command, Result> {
         cause,
       );
     }
-    if (step.first === undefined) {
-      step.first = { replica, parts };
-      return this.#checkInvariant(replica, step, state);
-    }
+    step.first ??= { replica, parts };
     const difference = differenceOf(step.first.parts, parts);
-    if (difference === null || !this.#isEarliest(step)) return;
+    // Check every replica, because the invariant may read fields that are not compared.
+    if (difference === null) return this.#checkInvariant(replica, step, state);
+    if (!this.#isEarliest(step)) return;
     const isShared =
       call === null &&
       step.command !== null &&
@@ -258,6 +257,9 @@ export class CommandHistory<State extends object, Command, Result> {
         verdict.catch(() => {});
         throw new Error("invariant() returned a promise, but it must be synchronous");
       }
+      if (isError(verdict)) throw verdict;
+      if (Array.isArray(verdict))
+        throw new Error("invariant() returned an array. Return a boolean, a string or nothing.");
       if (typeof verdict === "string" || (verdict !== undefined && !verdict))
         throw new Error(`invariant() returned ${formatUserValue(verdict)}`);
     } catch (cause) {

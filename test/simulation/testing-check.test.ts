@@ -31,6 +31,9 @@ class Tally {
   get total(): number {
     return this.#total;
   }
+  get calls(): number {
+    return this.#calls;
+  }
   add(amount: number): number {
     this.#total += amount;
     return ++this.#calls;
@@ -131,10 +134,20 @@ describe("checkStateMachine with a faulty state machine", () => {
     );
   });
 
+  it("checks the invariant on restored states, whose lost fields no comparison shows", async () => {
+    const run = check(
+      tally,
+      { command: () => 1, invariant: ({ total, calls }) => total !== 1 || calls === 1 },
+    );
+    await expect(run).rejects.toThrow(/violated at command 1 .*from a snapshot/s);
+  });
+
   it.each<[string, Options<{ value: number }>["invariant"], string]>([
     ["returns false", ({ value }) => value !== 25, "violated at command 25 "],
     ["returns a reason", ({ value }) => value < 5 || "too high", "too high"],
     ["throws", ({ value }) => expect(value).toBeLessThan(5), "violated at command 5 "],
+    ["returns an error", ({ value }) => value < 5 || new Error("high"), "violated at command 5 "],
+    ["returns a list of violations", () => ["too high"], "returned an array"],
     ["is asynchronous", () => Promise.resolve(true), "must be synchronous"],
   ])("reports an invariant that %s", async (_, invariant, message) => {
     await expect(check(counter, { invariant, command: () => 1 })).rejects.toThrow(message);
