@@ -78,6 +78,11 @@ function toBranch(
     onHidden();
     return { kind: `an instance of ${value.constructor?.name}` };
   }
+  // These objects have no properties, so any two of them would otherwise count as equal.
+  if (types.isRegExp(value) || value instanceof URL) return { kind: String(value) };
+  if (types.isAnyArrayBuffer(value)) return toBranch(new Uint8Array(value), visit);
+  if (types.isMapIterator(value) || types.isSetIterator(value))
+    return toBranch([...(value as Iterable<unknown>)], visit);
   for (const [key, item] of Object.entries(value))
     if (item !== undefined) children.set(key, visit(item));
   return { kind: "Object", children };

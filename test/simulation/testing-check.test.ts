@@ -64,6 +64,10 @@ describe("checkStateMachine with a faulty state machine", () => {
     ],
     ["the current year", { apply: () => new Date().getFullYear() }, /calls new Date/],
     ["a random ID", { apply: () => new Set([crypto.randomUUID()]) }, /result.has\(.*random ID/s],
+    ["a URL as a result", { apply: () => new URL(`file:///${nextId++}`) }, /result.*file:/s],
+    ["a RegExp as a result", { apply: () => new RegExp(`${nextId++}`) }, /path: result/],
+    ["an ArrayBuffer as a result", { apply: () => Int32Array.of(nextId++).buffer }, /path: result/],
+    ["an iterator as a result", { apply: () => new Set([nextId++]).values() }, /result\[0\]/],
     ["an error as a result", { apply: () => new Error(`${nextId++}`) }, /result.message/],
     ["the end of a long value", { apply: () => "x".repeat(999) + nextId++ }, /: \.{3}x+\d+"/],
     [
@@ -135,10 +139,10 @@ describe("checkStateMachine with a faulty state machine", () => {
   });
 
   it("checks the invariant on restored states, whose lost fields no comparison shows", async () => {
-    const run = check(
-      tally,
-      { command: () => 1, invariant: ({ total, calls }) => total !== 1 || calls === 1 },
-    );
+    const run = check(tally, {
+      command: () => 1,
+      invariant: ({ total, calls }) => total !== 1 || calls === 1,
+    });
     await expect(run).rejects.toThrow(/violated at command 1 .*from a snapshot/s);
   });
 
