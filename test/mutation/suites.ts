@@ -33,7 +33,15 @@ export function isDetected({ suiteResults }: BugResult): boolean {
 
 const BUILD_SCRIPT = "build/build.ts";
 /** The files and folders that the tests and the build need. */
-const COPIED_PATHS = ["src", "test", "build", "package.json", "package-lock.json", "tsconfig.json"];
+const COPIED_PATHS = [
+  "src",
+  "test",
+  "build",
+  "LICENSE",
+  "package.json",
+  "package-lock.json",
+  "tsconfig.json",
+];
 /** The number of bugs tested concurrently. Most suites keep one CPU core busy. */
 const CONCURRENCY = 2;
 /** The number of seeds within which the simulator must detect a bug. */
