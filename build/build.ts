@@ -84,7 +84,7 @@ function buildHost(entry: string, out: string, force: boolean): void {
   console.log(`${out}  ${megabytes(out)} MB  ${((Date.now() - startedMs) / 1000).toFixed(1)} s`);
 }
 
-/** Builds the platforms that the value of `--targets` names into build/out/release. */
+/** Builds executables into build/out/release. `list` is the value of `--targets`. */
 function buildTargets(entry: string, list: string): void {
   for (const target of parseTargets(list, TARGETS)) {
     const name = `raft-${target}${target.startsWith("windows") ? ".exe" : ""}`;

@@ -1,8 +1,8 @@
 /**
  * Compiles the npm package into build/out/package. `npm pack` runs this script first.
  *
- * The JavaScript is bundled, so that the package has no dependencies. The library needs only
- * msgpackr, but installing that would also install its native addon, which we never load.
+ * The JavaScript is bundled, so that the package has no dependencies. As a dependency, msgpackr
+ * would also install its native addon, which we never load.
  *
  * The bundle is CommonJS, because Jest and Node.js before 20.19 cannot require an ES module. The ES
  * modules only re-export it, and the entry points share their common code. `RaftError` is therefore

@@ -1,4 +1,5 @@
-# Runs the Compose file with the published images, which test/e2e/containers.test.ts replaces.
+# Runs the Compose file with the published images. test/e2e/containers.test.ts downloads nothing, so
+# it uses stand-ins for them.
 name: Containers
 
 on:

@@ -27,7 +27,7 @@ export interface DockerFixture {
    * so on. Returns the trimmed standard output, or rejects with all output if a command fails.
    */
   readonly run: (script: string, ...args: string[]) => Promise<string>;
-  /** Creates the image `name` from programs of the host. It runs the first as the user `uid`. */
+  /** Creates an image from programs of the host. Its containers run `programs[0]` as `uid`. */
   readonly createImage: (name: string, programs: readonly string[], uid?: number) => Promise<void>;
 }
 

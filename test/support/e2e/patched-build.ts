@@ -17,6 +17,7 @@ export function buildWithPatches(
   ...patches: (readonly [file: string, from: RegExp, to: string])[]
 ): string {
   const directory = temporaryDirectory("changed");
+  // Macros in src run these scripts during the build.
   const scripts = new Bun.Glob("build/*.ts").scanSync(root);
   for (const path of ["src", "package.json", "LICENSE", ...scripts])
     cpSync(join(root, path), join(directory, path), { recursive: true });
