@@ -5,7 +5,7 @@
  *     npm run build -- --targets linux-arm64,windows-x64
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -35,6 +35,8 @@ interface EmulatedPlatform {
   readonly packages: string;
   /** Sets up the emulator until the end of the test, and returns its environment variables. */
   readonly prepare: () => Record<string, string>;
+  /** Returns the path of a copy of the executable that is changed to suit the emulator. */
+  readonly adapt?: (path: string) => string;
   /** Additional options for `raft up`. */
   readonly flags: readonly string[];
 }
@@ -54,6 +56,7 @@ const PLATFORMS: readonly EmulatedPlatform[] = [
     emulator: "wine",
     packages: "wine gcc-mingw-w64-x86-64",
     prepare: startWine,
+    adapt: copyForWine,
     flags: [],
   },
 ];
@@ -88,6 +91,20 @@ function startWine(): Record<string, string> {
   return settings;
 }
 
+/**
+ * Copies the Windows executable without its import of `DiscardVirtualMemory`, which Wine in Debian
+ * 12 lacks. That function only tells Windows that memory is unused, so the copy calls a harmless
+ * function with the same parameters instead.
+ */
+function copyForWine(path: string): string {
+  const missing = "DiscardVirtualMemory\0";
+  const bytes = readFileSync(path);
+  bytes.write("VirtualUnlock".padEnd(missing.length, "\0"), bytes.indexOf(missing));
+  const copy = join(temporaryDirectory("wine"), "raft.exe");
+  writeFileSync(copy, bytes, { mode: 0o755 });
+  return copy;
+}
+
 function skipReason({ file, emulator, packages }: EmulatedPlatform): string | null {
   if (Bun.which(emulator) === null) return `there is no ${emulator} (Debian: ${packages})`;
   const path = join(release, file);
@@ -97,7 +114,7 @@ function skipReason({ file, emulator, packages }: EmulatedPlatform): string | nu
 
 describe("a cross-compiled executable", () => {
   for (const platform of PLATFORMS) {
-    const { machine, file, emulator, prepare, flags } = platform;
+    const { machine, file, emulator, prepare, adapt = (path) => path, flags } = platform;
     const reason = skipReason(platform);
     if (reason !== null) console.warn(`skipped: the executable for ${machine}: ${reason}`);
     it.skipIf(reason !== null)(
@@ -105,7 +122,7 @@ describe("a cross-compiled executable", () => {
       async () => {
         const env = prepare();
         const fixture = createFixture({
-          executable: join(release, file),
+          executable: adapt(join(release, file)),
           env,
           wrapper: [emulator],
         });
