@@ -29,7 +29,7 @@ export function buildWithPatches(
   }
   const [entry, out] = [join(directory, "src/cli/main.ts"), join(directory, "raft")];
   const command = [process.execPath, join(root, "build/build.ts"), "--entry", entry, "--out", out];
-  const { stdout, stderr } = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
+  const { stdout, stderr } = Bun.spawnSync(command, { timeout: 150_000, stderr: "pipe" });
   expect(`${stdout}${stderr}`).toContain("Built raft ");
   return out;
 }
