@@ -22,6 +22,7 @@ import { CommandError, UsageError } from "../exit-codes.ts";
 import {
   tryInspect,
   lockDataDirectory,
+  readLocalIdentity,
   readLocalNode,
   listDefaultNodesChecked,
   filterRunningNodes,
@@ -85,7 +86,8 @@ export const wipeCommand: RaftCommand = {
       );
     }
     if (!args.isEnabled("yes")) {
-      for (const line of nodes.flatMap((node) => describeNode(node, context.executable)))
+      const rejoining = describeRejoining(nodes, context.executable);
+      for (const line of [...nodes.flatMap(describeNode), ...rejoining])
         context.terminal.printMessage(line);
       if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
     }
@@ -165,7 +167,7 @@ export function chooseNodes(
 }
 
 /** Describes the data that wiping a node would delete, for the confirmation prompt. */
-function describeNode(node: LocalNode, executable: string): readonly string[] {
+function describeNode(node: LocalNode): readonly string[] {
   const data = tryInspect(node.directory);
   const lines = [
     `This will permanently delete the data of node ${node.id} of cluster "${node.cluster}":`,
@@ -182,17 +184,27 @@ function describeNode(node: LocalNode, executable: string): readonly string[] {
       `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${formatDayAndTime(createdMs)}`}`,
     );
   if (lastUsedMs !== null) lines.push(`  Last used: ${formatDayAndTime(lastUsedMs)}`);
+  return lines;
+}
+
+/** Explains how the cluster members among `nodes` can rejoin after the wipe. */
+function describeRejoining(nodes: readonly LocalNode[], executable: string): readonly string[] {
   // Explain how to rejoin only if the node's cluster has not been replaced by a restored or
   // recovered cluster, of which the node would not be a member.
-  if (identity?.member === true && awaitedSuccessorOf(identity.successors) === undefined) {
-    lines.push(
-      advice(
-        `Node ${node.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node and run:`,
-        `${executable} members replace ${node.id}${clusterFlag(node.cluster)}`,
-      ),
-    );
-  }
-  return lines;
+  const members = nodes.filter(({ directory }) => {
+    const identity = readLocalIdentity(directory);
+    return identity?.member === true && awaitedSuccessorOf(identity.successors) === undefined;
+  });
+  const [first] = members;
+  if (first === undefined) return [];
+  const text =
+    members.length === 1
+      ? `Node ${first.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node and run:`
+      : `If the cluster has no members besides ${formatNodes(members.map(({ id }) => id))}, this deletes the whole cluster. If other voters still form a quorum, you can start the wiped nodes and add them again:`;
+  const commands = members.map(
+    ({ id, cluster }) => `${executable} members replace ${id}${clusterFlag(cluster)}`,
+  );
+  return [advice(text, ...commands)];
 }
 
 function wipeNode(node: LocalNode, context: CommandContext): void {

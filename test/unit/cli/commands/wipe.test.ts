@@ -47,6 +47,21 @@ describe("raft wipe", () => {
     },
   );
 
+  it("warns once that wiping several members can delete the whole cluster", async () => {
+    const root = temporaryDirectory("wipe");
+    for (const id of [1, 2, 3]) {
+      const node = { cluster: "g4", id, ...BOOTSTRAPPED_FIELDS };
+      createNodeDirectory(join(root, "raft", "g4", String(id)), node);
+    }
+    const messages: string[] = [];
+    const machine = fakeHost({ environment: { XDG_STATE_HOME: root } });
+    const context = fakeCommandContext(machine, ["wipe", "all"], messages, "no");
+    await runCommand(wipeCommand, { _: ["all"], cluster: "g4" }, context);
+    expect(messages.filter((message) => message.includes("members replace"))).toEqual([
+      expect.stringContaining("besides nodes 1, 2 and 3, this deletes the whole cluster"),
+    ]);
+  });
+
   it("lists the possible wipe commands if the arguments match several nodes", () => {
     const location = { directory: "", dataDir: null, lock: null };
     const node = (cluster: string, id: number) => ({ cluster, id, ...location });
