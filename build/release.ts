@@ -90,6 +90,7 @@ async function packPlatform(target: string, licenses: string, out: string): Prom
     buildTarget(target, executable);
     chmodSync(executable, 0o755);
     writeFileSync(join(staging, name, "LICENSES.txt"), licenses);
+    writeFileSync(join(staging, name, "README.txt"), formatReadme(isWindows));
     cpSync(join(root, "src/docs"), join(staging, name, "docs"), { recursive: true });
     console.log("Compressing the archive");
     if (isWindows) run(staging, "zip", "-qrX", join(out, `${name}.zip`), name);
@@ -103,6 +104,22 @@ async function packPlatform(target: string, licenses: string, out: string): Prom
   } finally {
     rmSync(staging, { recursive: true, force: true });
   }
+}
+
+/** Returns the README of an archive, which tells a new user where to begin. */
+function formatReadme(isWindows: boolean): string {
+  const raft = isWindows ? String.raw`.\raft.exe` : "./raft";
+  return `raft ${version}: a replicated log and key-value store for small clusters
+
+The executable needs no installation. Open a terminal in this directory:
+
+    ${raft} help getting-started    # set up a cluster
+    ${raft} help lab                # learn Raft in six exercises
+    ${raft} --help                  # list all commands
+
+The directory docs has the guides as Markdown files. Their links that begin
+with ../ refer to the source code, which is not in this archive.
+`;
 }
 
 function run(cwd: string, program: string, ...args: readonly string[]): void {

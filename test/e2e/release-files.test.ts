@@ -42,6 +42,9 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
     run("tar", "-xf", `${name}.tar.gz`, "-C", directory);
     const executable = join(directory, name, "raft");
     expect(run(process.execPath, join(scripts, "smoke.ts"), executable)).toContain("test passed");
+    const commands = run("grep", "^ *./raft ", join(directory, name, "README.txt"));
+    const output = run("sh", "-ec", `cd "$0"\n${commands}`, join(directory, name));
+    expect(output).toContain("Getting started");
   });
 
   it.skipIf(noSystemdReason !== null)(
