@@ -26,6 +26,8 @@ export interface StartupSettings {
   readonly nodeClusterFlag: string | null;
   /** True if the local node was started with `--etcd`. */
   readonly hasEtcdPort: boolean;
+  /** Returns the Debian package's service for a node, or null if the cluster does not use one. */
+  readonly packagedServiceOf: (id: NodeId) => string | null;
 }
 
 const DEFAULT_SETTINGS: StartupSettings = {
@@ -35,6 +37,7 @@ const DEFAULT_SETTINGS: StartupSettings = {
   keyFile: "raft.key",
   nodeClusterFlag: null,
   hasEtcdPort: false,
+  packagedServiceOf: () => null,
 };
 /** The placeholder that the user must replace with the path of a data directory. */
 const DIRECTORY_PLACEHOLDER = "DIR";
@@ -65,6 +68,11 @@ export function clusterFlag(cluster: string): string {
 /** Returns the name of a node's systemd service. */
 export function serviceName(cluster: string, id: NodeId): string {
   return `raft-${cluster}-${id}`;
+}
+
+/** Returns a sentence that says where a machine needs its copy of the cluster key. */
+export function formatKeyLocation(cluster: string): string {
+  return `The file belongs next to the raft executable, or in /etc/raft/${cluster} if that directory exists.`;
 }
 
 /**
@@ -161,6 +169,12 @@ export class CommandSuggestions {
     return `${this.executable} up ${nodeFlag}${flags}`;
   }
 
+  /** Returns the command that starts a node that has no data yet. */
+  upNew(id: NodeId): string {
+    const service = this.localSize === null ? this.#settings.packagedServiceOf(id) : null;
+    return service === null ? this.up(id) : `sudo systemctl enable --now ${service}`;
+  }
+
   /**
    * Returns the command that starts an initial member before the bootstrap, when all nodes must
    * agree on the initial voters.
@@ -168,6 +182,7 @@ export class CommandSuggestions {
    * @param initialVoters - The voters, or undefined if the cluster has been bootstrapped.
    */
   upWithVoters(id: NodeId, initialVoters: readonly NodeId[] | undefined, extraFlags = ""): string {
+    if (initialVoters?.join() === "1,2,3" && extraFlags === "") return this.upNew(id);
     if (initialVoters === undefined || initialVoters.join() === "1,2,3" || this.localSize !== null)
       return this.up(id, extraFlags);
     return this.up(id, ` ${initialVotersFlag(initialVoters)}${extraFlags}`);

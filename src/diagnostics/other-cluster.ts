@@ -1,7 +1,7 @@
 /** Formats the advice about an expected node that was discovered under another cluster name. */
 
 import type { NodeId } from "../base/types.ts";
-import type { CommandSuggestions } from "./command-suggestions.ts";
+import { type CommandSuggestions, formatKeyLocation } from "./command-suggestions.ts";
 import { advice, formatRemoteName } from "./format.ts";
 
 /** A node that was discovered under another cluster name. */
@@ -38,9 +38,9 @@ export function formatOtherCluster(
   const description = `at ${host} (${formatRemoteName(userHost)}) uses "${cluster}"`;
   switch (missingKey) {
     case "local":
-      return `The node ${description} and requires a cluster key. If "${cluster}" is your cluster, the likely cause is that node ${self} was started without the key file, which also sets the cluster name. Copy raft.key from ${host} to the directory of the raft executable on ${machine}, then restart node ${self}.`;
+      return `The node ${description} and requires a cluster key. If "${cluster}" is your cluster, the likely cause is that node ${self} was started without the key file, which also sets the cluster name. Copy raft.key from ${host} to ${machine}, then restart node ${self}. ${formatKeyLocation(cluster)}`;
     case "remote":
-      return `Node ${id} ${description} and has no cluster key. If that is your node ${id}, the likely cause is that it was started without the key file, which also sets the cluster name. Copy ${suggestions.keyFile} from ${machine} to the directory of the raft executable on ${host}, then restart node ${id}.`;
+      return `Node ${id} ${description} and has no cluster key. If that is your node ${id}, the likely cause is that it was started without the key file, which also sets the cluster name. Copy ${suggestions.keyFile} from ${machine} to ${host}, then restart node ${id}. ${formatKeyLocation(cluster)}`;
     case null:
       return advice(
         `The node ${description}. If "${cluster}" is the correct name, restart node ${self} with:`,

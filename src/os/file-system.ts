@@ -256,6 +256,18 @@ export function writeNewFile(path: string, bytes: Uint8Array, model?: string): v
   });
 }
 
+/** Sets a file's mode to 0640. Fails for a symbolic link, which another user may have planted. */
+export function allowGroupToRead(path: string): void {
+  withDiskErrors(path, () => {
+    const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW);
+    try {
+      fs.fchmodSync(fd, 0o640);
+    } finally {
+      fs.closeSync(fd);
+    }
+  });
+}
+
 /**
  * Detects a file or link that another user may have planted in a shared directory.
  *

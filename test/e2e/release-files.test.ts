@@ -17,6 +17,11 @@ const debianFile = `raft_${version}_${process.arch === "x64" ? "amd64" : process
 const skipReason = checkInstalled("dpkg-deb", "dpkg") ?? checkInstalled("man", "man-db");
 if (skipReason !== null) console.warn(`skipped: the release files (${skipReason})`);
 
+/** Returns the `install` command that a message suggests, or else a command that fails. */
+function findInstallCommand(message: string): string {
+  return /^ +(?:sudo )?install .*/m.exec(message)?.[0] ?? "false";
+}
+
 describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS }, () => {
   const out = temporaryDirectory("release", afterAll);
   const run = (program: string, ...args: readonly string[]) =>
@@ -63,7 +68,10 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       expect(await host.mustRun("man --warnings raft >manual")).toBe("");
       expect(await host.mustRun("cat manual")).toContain("--print-systemd-unit");
       expect(await host.mustRun(`sudo systemd-analyze verify ${unit}`)).toBe("");
+      expect(await host.mustRun("raft key show")).toContain("found at /etc/raft/raft/raft.key");
       expect(await host.mustRun("sudo raft key new")).toContain("640 FILE /etc/raft/raft/raft.key");
+      expect(await host.mustRun("stat -c '%G %a' /etc/raft/raft/raft.key")).toBe("raft 640\n");
+      expect((await host.run("sudo raft status")).output).toContain("enable --now raft-raft-1");
       await host.mustRun(
         "sudo sed -Ei 's/^#(RAFT_(HTTP|ETCD)=)/\\1/; $a RAFT_SIZE=1' /etc/default/raft",
       );
@@ -71,6 +79,10 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       await host.mustRun(
         `sudo raft key cert app --out certs; ${metrics} --retry 5 --retry-connrefused`,
       );
+
+      const installKey = findInstallCommand(await host.mustRun("sudo raft key client"));
+      await host.mustRun(`sudo cat /etc/raft/raft/client.key >FILE; ${installKey}`);
+      expect(await host.mustRun("raft kv get color --timeout 30s")).toContain("blue");
 
       const firstPid = await nodePid();
       await host.mustRun(`${install}; grep RAFT_SIZE=1 /etc/default/raft`);
@@ -83,6 +95,16 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       expect(await read()).toBe("blue\n");
       // The purge has deleted the options, and a service must not remember them.
       expect((await host.run(metrics)).code).not.toBe(0);
+
+      await host.mustRun("sudo raft backup backup; sudo dpkg --remove raft");
+      expect(await host.mustRun(install)).toContain("No node has been started");
+
+      // On a new machine, the backup must end up where the service reads it.
+      const restore = "sudo raft restore backup --id 1";
+      const refusal = await host.run(`sudo rm -r /var/lib/raft; ${restore}`);
+      expect(refusal.code).toBe(8);
+      await host.mustRun(`${findInstallCommand(refusal.output)}; ${restore}; ${start}`);
+      expect(await read()).toBe("blue\n");
     },
   );
 });

@@ -135,7 +135,7 @@ function formatNextSteps(
   const where = startCommands.length > 1 ? ", each in its own terminal" : "";
   if (startCommands.length > 0) steps.push(advice(`To start ${nodes}${where}:`, ...startCommands));
   else if (hasNodeKey && !isTimeoutTooShort && !isCauseKnown && localNodes.length === 0)
-    steps.push(advice("If no node is running yet, start one:", suggestions.up(1)));
+    steps.push(advice("If no node is running yet, start one:", suggestions.upNew(1)));
   if (!isCauseKnown && !localNodes.some(({ isSuspended }) => isSuspended)) {
     const sentence = `If the cluster runs on other machines, specify the address of one of them${ellipsisNote}`;
     steps.push(advice(sentence, suggestions.command(name, ` --peers HOST${ellipsis}`)));

@@ -10,6 +10,7 @@ import {
 } from "../../lookup/cluster-choice.ts";
 import {
   type FoundKey,
+  installedClusters,
   MAX_KEY_FILE_BYTES,
   serviceKeyPath,
   defaultKeyPaths,
@@ -18,7 +19,13 @@ import { candidateClusters, isDemoOrUnused } from "../../lookup/own-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import { systemEntropy } from "../../os/entropy.ts";
-import { fileSize, fileIdentity, untrustedOwnerOf, writeNewFile } from "../../os/file-system.ts";
+import {
+  allowGroupToRead,
+  fileSize,
+  fileIdentity,
+  untrustedOwnerOf,
+  writeNewFile,
+} from "../../os/file-system.ts";
 import { rewriteKeyFile } from "../../os/key-file.ts";
 import { parseKeyFile, formatKeyFile } from "../../transport/key-file.ts";
 import {
@@ -144,6 +151,7 @@ export const keyCommand: RaftCommand = {
     const key = generateKey(cluster, systemEntropy);
     createKeyFile(path, key, CHOOSE_ANOTHER_PATH);
     const isService = path === serviceKeyPath(machine, cluster);
+    if (isService) allowGroupToRead(path);
     await terminal.writeOutput(`${path}\n`);
     terminal.printMessage(
       [
@@ -217,8 +225,9 @@ async function rotateKey(
     found !== null || (fileIdentity(path) !== null && untrustedOwnerOf(path) === null);
   if (isReusable) replaceKeyFile(path, rotatingKey);
   else createKeyFile(path, rotatingKey, CHOOSE_ANOTHER_PATH);
-  await terminal.writeOutput(`${path}\n`);
   const isService = path === serviceKeyPath(machine, cluster);
+  if (isService && !isReusable) allowGroupToRead(path);
+  await terminal.writeOutput(`${path}\n`);
   const flags = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
   const command = (subcommand: string): string => `${executable} ${subcommand}${flags}`;
   terminal.printMessage(formatRotationSteps(rotatingKey, path, isService, command));
@@ -319,9 +328,16 @@ async function createClientKey(
       `${path} already exists and was not derived from the current cluster key\nMove the file away, then run this command again.`,
       8,
     );
+  const destination =
+    found.path === serviceKeyPath(machine, found.key.cluster)
+      ? advice(
+          "On Linux, install the copy (FILE) as the user who runs the client:",
+          "install -D -m 600 FILE ~/.config/raft/raft.key",
+        )
+      : "Name the copy raft.key, and put it in the same directory as the raft executable.";
   await terminal.writeOutput(`${path}\n`);
   terminal.printMessage(
-    `Created a client key for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. Name the copy raft.key, and put it in the same directory as the raft executable.`,
+    `Created a client key for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. ${destination}`,
   );
   return 0;
 }
@@ -360,7 +376,10 @@ async function showKey(
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
   if (found === null) {
-    const paths = defaultKeyPaths(machine);
+    const servicePaths = installedClusters(machine).flatMap(
+      (name) => serviceKeyPath(machine, name) ?? [],
+    );
+    const paths = [...servicePaths, ...defaultKeyPaths(machine)];
     terminal.printMessage(
       `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
     );

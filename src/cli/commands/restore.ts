@@ -2,7 +2,10 @@
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import {
+  type CommandSuggestions,
+  formatKeyLocation,
+} from "../../diagnostics/command-suggestions.ts";
 import {
   advice,
   abbreviateList,
@@ -13,7 +16,7 @@ import {
   shortId,
 } from "../../diagnostics/format.ts";
 import { installedClusters } from "../../lookup/key-file.ts";
-import { absolutePath } from "../../lookup/paths.ts";
+import { absolutePath, type HostEnvironment, serviceDataDirectory } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
@@ -43,7 +46,7 @@ import {
   lockDataDirectory,
 } from "../host/local-nodes.ts";
 import { type OfflineSource, openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
-import { isUserDataDirectory } from "../host/paths.ts";
+import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
 import {
   formatComplete,
@@ -138,6 +141,7 @@ async function restoreCluster(
   const directory =
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
+  if (isDefault) checkNoPackagedService(machine, cluster, id, directory);
   const node = { id, dataDir: isDefault ? null : directory };
   const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
@@ -257,6 +261,25 @@ function warnOfIncomplete(
   for (const warning of warnings) terminal.printMessage(warning);
 }
 
+/** Refuses to restore into the user's `directory` if the node's service would then start empty. */
+function checkNoPackagedService(
+  machine: HostEnvironment,
+  cluster: string,
+  id: NodeId,
+  directory: string,
+): void {
+  const service = findPackagedService(machine, cluster, id);
+  if (service === null) return;
+  const message = advice(
+    `cannot restore node ${id}, because the service ${service} has no data directory yet\nCreate the directory, then run this command again with sudo:`,
+    `sudo install -d -o ${SERVICE_USER} -g ${SERVICE_USER} -m 700 ${serviceDataDirectory(machine, cluster, id)}`,
+  );
+  throw new CommandError(
+    `${message}\nTo run the node without the service, add --data-dir ${shellQuote(directory)} instead.`,
+    EXIT.rejected,
+  );
+}
+
 /** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
 function readOriginalName(directory: string): string | null {
   const name =
@@ -268,7 +291,7 @@ function readOriginalName(directory: string): string | null {
 function formatMissingKey(cluster: string, suggestions: CommandSuggestions): string {
   return [
     `no cluster key was found, so anyone on the network will be able to read, write and falsify the data of cluster "${cluster}"`,
-    "A backup does not contain the cluster key. If the original cluster had one, copy its raft.key next to the raft executable before you start the node. You do not need to restore again.",
+    `A backup does not contain the cluster key. If the original cluster had one, copy its raft.key to this machine before you start the node. ${formatKeyLocation(cluster)} You do not need to restore again.`,
     advice(
       "If that key is lost, create a new one, and copy it to all nodes and clients:",
       suggestions.command("key new"),

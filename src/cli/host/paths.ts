@@ -2,7 +2,9 @@
 
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
+import { serviceName } from "../../diagnostics/command-suggestions.ts";
 import { findStateDirectory, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
+import { realPath } from "../../os/file-system.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 
 /** The user and group under which a node runs as a systemd service. */
@@ -68,6 +70,21 @@ export function isUserDataDirectory(
 ): boolean {
   if (findStateDirectory(machine) === null) return false;
   return userDataDirectory(machine, cluster, id) === directory;
+}
+
+/** Returns the name of a node's service if the Debian package has installed it, or else null. */
+export function findPackagedService(
+  machine: HostEnvironment,
+  cluster: string,
+  id: NodeId,
+): string | null {
+  if (machine.serviceRoot === undefined) return null;
+  const name = serviceName(cluster, id);
+  const unit = platformPath(machine).join(
+    machine.serviceRoot,
+    `lib/systemd/system/${name}.service`,
+  );
+  return realPath(unit) === null ? null : name;
 }
 
 /**

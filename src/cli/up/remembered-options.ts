@@ -6,6 +6,7 @@
 
 import { join } from "node:path";
 import { messageOf, shellQuote } from "../../base/text.ts";
+import { formatKeyLocation } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { absolutePath, serviceDataDirectory } from "../../lookup/paths.ts";
 import { DiskFailure } from "../../os/disk.ts";
@@ -239,7 +240,7 @@ function checkNeedsNoKey(node: KnownNode, { nodes }: UpSettings, context: Comman
   if (!node.hasKey || nodes.every(({ dataDir }) => readLocalIdentity(dataDir) === null)) return;
   const message = advice(
     `cannot start a node of cluster "${node.cluster}", because it last ran with a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
-      "Copy raft.key next to the raft executable, or add --key-file FILE. To run without authentication instead:",
+      `Copy raft.key to this machine, or add --key-file FILE. ${formatKeyLocation(node.cluster)} To run without authentication instead:`,
     `${formatCommandLine(context)} --key-file ${OFF}`,
   );
   throw new CommandError(message, EXIT.rejected);

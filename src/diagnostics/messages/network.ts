@@ -7,6 +7,7 @@ import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { RelativeVersion } from "../../discovery/beacon.ts";
 import { formatDuration } from "../durations.ts";
+import { formatKeyLocation } from "../command-suggestions.ts";
 import { advice, lines, type PeerName, formatPeer } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { formatOtherCluster, type OtherCluster } from "../other-cluster.ts";
@@ -152,7 +153,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       case "no local key":
         return lines(
           `${node} requires a cluster key for "${cluster}", but none was found on ${machine}`,
-          `Copy raft.key from ${host} to the directory of the raft executable on ${machine}${self === 0 ? "" : `, then restart node ${self}`}.`,
+          `Copy raft.key from ${host} to ${machine}${self === 0 ? "" : `, then restart node ${self}`}. ${formatKeyLocation(cluster)}`,
           self === 0 &&
             advice(
               `If you only need to append and read, copy a client key instead. To create one, run this on ${host}:`,
@@ -162,7 +163,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       case "no remote key":
         return lines(
           `${node} runs cluster "${cluster}" with no authentication, but ${machine} uses a cluster key`,
-          `To use the cluster key, copy ${suggestions.keyFile} to the directory of the raft executable on ${host}, and restart the node there.`,
+          `To use the cluster key, copy ${suggestions.keyFile} to ${host}, and restart the node there. ${formatKeyLocation(cluster)}`,
           `To run without authentication instead, remove ${suggestions.keyFile} from ${machine}${self === 0 ? "" : `, and restart node ${self} with --key-file off`}.`,
         );
     }
