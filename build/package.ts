@@ -8,13 +8,17 @@
  * modules only re-export it, and the entry points share their common code. `RaftError` is therefore
  * one class, however a program loads it.
  *
+ * Bundlers get a second copy that consists of ES modules, through the export condition "module",
+ * which they apply to both `import` and `require`. If esbuild put the CommonJS code into an ES
+ * module, that module would fail at its first `require("node:...")`.
+ *
  * The declarations are bundled too. This leaves only the types that the public API mentions, and
  * none of the internal ones that need the types of Bun or Node.js.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
-import { build } from "rolldown";
+import { build, type InputOptions } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
 import manifest from "../package.json";
 import { formatLicenses, readLicenses } from "./licenses.ts";
@@ -40,14 +44,17 @@ const RUNTIME_MODULES = /^(node|bun):/;
 
 /** Bundles the JavaScript, and returns the paths of the files that it includes. */
 async function bundleJavaScript(): Promise<readonly string[]> {
-  const { output } = await build({
+  const input: InputOptions = {
     cwd: root,
     input: entryFiles(".ts"),
     external: RUNTIME_MODULES,
     platform: "node",
     transform: { target: TARGET },
-    output: { ...OUTPUT, format: "cjs", strict: true },
-  });
+  };
+  const esModuleNames = { entryFileNames: "[name].mjs", chunkFileNames: "chunk-[hash].mjs" };
+  // The polyfill uses `import.meta`, which would fail in a user's CommonJS bundle.
+  await build({ ...input, output: { ...OUTPUT, ...esModuleNames, polyfillRequire: false } });
+  const { output } = await build({ ...input, output: { ...OUTPUT, format: "cjs", strict: true } });
   for (const file of output)
     if (file.type === "chunk" && file.isEntry) writeEsModule(file.name, file.exports);
   return output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));

@@ -55,7 +55,9 @@ describe("the npm package", () => {
     expect(packages.filter((name) => !name.startsWith("."))).toEqual(["raft-lan"]);
     const otherFiles = readdirSync(installed, { recursive: true, withFileTypes: true })
       .filter((file) => file.isFile())
-      .filter(({ name, parentPath }) => parentPath !== compiled || !/\.(c?js|d\.c?ts)$/.test(name))
+      .filter(
+        ({ name, parentPath }) => parentPath !== compiled || !/\.([cm]?js|d\.c?ts)$/.test(name),
+      )
       .map(({ name }) => name);
     expect(otherFiles.toSorted()).toEqual([
       "LICENSE",
@@ -116,6 +118,27 @@ describe("a CommonJS project", () => {
       fixture.env,
     );
   });
+
+  it.each([
+    ["cjs", "bundle.cjs"],
+    ["esm", "bundle.mjs"],
+  ])(
+    "runs a bundle from esbuild with one copy of the library (format: %s)",
+    async (format, name) => {
+      const path = join(project.directory, name);
+      const flags = ["--bundle", "--platform=node", `--format=${format}`, `--outfile=${path}`];
+      runInCommonJsProject(project, ["esbuild", "main.js", ...flags], {
+        "main.js": `
+        import { RaftClient } from "raft-lan";
+        const { RaftError } = require("raft-lan");
+        RaftClient.connect({ timeoutMs: 100 })
+          .then((client) => client.send("x").finally(() => client.close()))
+          .catch((error) => console.log(error.code, error instanceof RaftError));`,
+      });
+      const program = project.start("node", [path], createFixture().env);
+      expect(await outputOf(program)).toBe("UNREACHABLE true");
+    },
+  );
 
   it("loads every entry point with its types under ts-jest", () => {
     runJest({

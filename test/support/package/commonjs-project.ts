@@ -1,4 +1,4 @@
-/** Runs Jest and TypeScript 5 on Node.js, in a CommonJS project that uses the npm package. */
+/** Runs esbuild, Jest and TypeScript 5 in a CommonJS project that uses the npm package. */
 
 import { existsSync, mkdtempSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -7,10 +7,10 @@ import { type ProjectFixture, runTool } from "./project-fixture.ts";
 
 const TOOLS = join(root, "test", "support", "consumer", "node_modules");
 
-/** The reason to skip the tests that need Jest or TypeScript 5, or null if both are installed. */
+/** The reason to skip the tests that need esbuild, Jest or TypeScript 5, or null. */
 export const noConsumerToolsReason = existsSync(TOOLS)
   ? null
-  : "Jest and TypeScript 5 are not installed; run 'npm ci --prefix test/support/consumer'";
+  : "esbuild, Jest and TypeScript 5 are not installed; run 'npm ci --prefix test/support/consumer'";
 
 /**
  * Writes `files`, given by name, into a new CommonJS folder of `project`, and runs a tool there.
@@ -20,7 +20,7 @@ export const noConsumerToolsReason = existsSync(TOOLS)
  */
 export function runInCommonJsProject(
   project: ProjectFixture,
-  [tool, ...args]: readonly ["jest" | "tsc", ...string[]],
+  [tool, ...args]: readonly ["esbuild" | "jest" | "tsc", ...string[]],
   files: Readonly<Record<string, string>>,
   env: Readonly<Record<string, string>> = {},
 ): void {
