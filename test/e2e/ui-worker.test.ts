@@ -51,8 +51,11 @@ describe("the playground's file", () => {
     expect(Buffer.byteLength(html)).toBeLessThan(1_500_000);
     const libraries = ["@noble/ciphers", "@noble/curves", "@noble/hashes", "base64-js", "buffer"];
     for (const name of [...libraries, "crc-32", "ieee754", "msgpackr", "preact"]) {
-      const license = readFileSync(join(root, "node_modules", name, "LICENSE"), "utf8");
-      expect(html.includes(`from ${name}, under this license.\n\n${license}-->`), name).toBe(true);
+      const read = (file: string) => readFileSync(join(root, "node_modules", name, file), "utf8");
+      const { version } = JSON.parse(read("package.json")) as { version: string };
+      const license = read("LICENSE").replaceAll("\r", "");
+      const notice = `from ${name} ${version}, under this license.\n\n${license}-->`;
+      expect(html.includes(notice), name).toBe(true);
     }
   });
 
