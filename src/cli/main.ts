@@ -155,7 +155,11 @@ async function runCommand(
   }
 }
 
-/** Runs `command` until it ends, or until Ctrl-C or a closed output ends the wait for it. */
+/**
+ * Runs `command` and returns its exit code. After Ctrl-C, returns `EXIT.interrupted` even if the
+ * command is still running, unless the command handles its own shutdown. If the standard output of
+ * a read-only command is closed, as in `raft log | head`, returns 0.
+ */
 function runUntilAborted(command: ListedCommand, args: ArgumentReader): Promise<number> {
   const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
   hasSideEffects = command.hasSideEffects === true && !isReadOnly;

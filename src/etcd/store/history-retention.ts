@@ -29,8 +29,9 @@ const MAX_STEP_SHARE = 1 / 4;
 /** The state of a `HistoryRetention`. Snapshots contain it, so the names must not change. */
 export interface HistoryRetentionState {
   /**
-   * Samples of the store's revision, taken at least 10 s apart, oldest first. The number of later
-   * samples gives the age of a revision.
+   * Samples of the store's revision, taken at least 10 s apart, oldest first. Automatic compaction
+   * uses them to tell the age of a revision. For example, a sample that is followed by six others
+   * is at least a minute old.
    */
   readonly marks: readonly Revision[];
   /** The log timestamp from which the 10 s until the next sample in `marks` are counted. */
