@@ -26,7 +26,16 @@ const checks: [name: string, command: string[]][] = [
   ],
   [
     "format",
-    [bin("oxfmt"), "-c", "build/oxfmt.json", "--check", ...folders, "!**/*.md", "!**/*_pb.ts"],
+    [
+      bin("oxfmt"),
+      "-c",
+      "build/oxfmt.json",
+      "--check",
+      ...folders,
+      "!**/*.md",
+      "!**/figures/*.json",
+      "!**/*_pb.ts",
+    ],
   ],
   ["generated code", [process.execPath, "build/generate.ts", "--check"]],
   ["unused exports", [bin("knip"), "--config", "build/knip.json", "--no-progress"]],

@@ -1,0 +1,54 @@
+/** Reads the recorded comparisons, and selects the measurements that the README shows. */
+import { readDocument } from "../../support/guides.ts";
+import type { Api } from "../against/plan.ts";
+import type { Sample } from "../against/rounds.ts";
+import type { ComparisonReport } from "../against/side-by-side.ts";
+
+/** The numbers of writes in flight that the README shows. */
+export const SHOWN_IN_FLIGHT = [1, 64, 1_000] as const;
+
+/** The writes to one system through one API: a row in the README's table, and bars in its chart. */
+export interface ShownWrites {
+  readonly label: string;
+  readonly isRaft: boolean;
+  /** The rounds that were measured for each number in `SHOWN_IN_FLIGHT`. */
+  readonly samples: readonly (readonly Sample[])[];
+}
+
+/** Reads one of the two reports in this folder. */
+export function readReport(name: "comparison" | "growth"): ComparisonReport {
+  return JSON.parse(readDocument(`test/bench/figures/${name}.json`));
+}
+
+/**
+ * Returns the writes of a single client, for each of raft's APIs and each other system.
+ *
+ * @throws If one of these measurements failed or is missing from the report.
+ */
+export function selectWrites({ results, versions }: ComparisonReport): readonly ShownWrites[] {
+  const select = (label: string, system: string, api: Api): ShownWrites => {
+    const samples = SHOWN_IN_FLIGHT.map((outstanding) => {
+      const load = { call: "put", outstanding, clients: 1, connections: 1 };
+      const series = results
+        .filter((candidate) => candidate.system === system && candidate.failure === null)
+        .find(({ rows }) => rows.some((row) => row.api === api && Bun.deepEquals(row.load, load)));
+      if (series === undefined)
+        throw new Error(`the report has no result for "${label}" with ${outstanding} in flight`);
+      return series.samples;
+    });
+    return { label, isRaft: system === "raft", samples };
+  };
+  return [
+    select("raft: log", "raft", "log"),
+    select("raft: store, client.kv", "raft", "kv"),
+    select("raft: store, etcd API", "raft", "etcd"),
+    select(`etcd ${versions["etcd"]}`, "etcd", "etcd"),
+    select(`NATS ${versions["nats-sync"]}, synced`, "nats-sync", "log"),
+    select(`NATS ${versions["nats"]}, not synced`, "nats", "log"),
+  ];
+}
+
+/** Formats a measurement with two significant digits, because further digits would be noise. */
+export function formatRounded(value: number): string {
+  return value.toLocaleString("en", { maximumSignificantDigits: 2 });
+}

@@ -1,0 +1,54 @@
+/** Checks that the published tables, chart and counts agree with the recorded results. */
+import { describe, expect, it } from "vitest";
+import { rateOf } from "../bench/against/comparison.ts";
+import { formatRounded, readReport, selectWrites } from "../bench/figures/recorded.ts";
+import { renderDocuments, replaceTable } from "../bench/figures/tables.ts";
+import { readDocument } from "../support/guides.ts";
+import { median } from "../support/quantile.ts";
+
+const report = readReport("comparison");
+
+describe("the published figures", () => {
+  it("have the tables that `npm run figures` writes", () => {
+    for (const [path, text] of Object.entries(renderDocuments()))
+      expect(readDocument(path)).toBe(text);
+  });
+
+  it("have a chart with the recorded rates", () => {
+    const chart = readDocument(".github/performance.svg");
+    for (const samples of selectWrites(report).flatMap((writes) => writes.samples))
+      expect(chart).toContain(`>${formatRounded(median(samples.map(rateOf)))}<`);
+  });
+
+  it("name the commit that was measured", () => {
+    expect(readDocument("test/bench/RESULTS.md")).toContain(report.conditions.commit);
+  });
+
+  it("quote the scoreboard's counts in the README", () => {
+    const counts = readDocument("README.md").match(/\d[\d,]* (kills|power cuts|faults)/g) ?? [];
+    expect(counts).toHaveLength(3);
+    for (const count of counts) expect(readDocument("test/SCOREBOARD.md")).toContain(`| ${count} `);
+  });
+});
+
+describe("selectWrites", () => {
+  it("rejects a report in which a system failed", () => {
+    const results = report.results.map((series) =>
+      series.system === "nats" ? { ...series, failure: "timed out" } : series,
+    );
+    expect(() => selectWrites({ ...report, results })).toThrow(/no result for "NATS .*not synced"/);
+  });
+});
+
+describe("replaceTable", () => {
+  it("replaces only the table with the same first header cell", () => {
+    const other = "| A |\n|---|\n| 1 |\n\n";
+    expect(replaceTable(`${other}| B |\n|---|\n| 2 |\n\nText\n`, [["B"], ["3"]])).toBe(
+      `${other}| B |\n| --- |\n| 3 |\n\nText\n`,
+    );
+  });
+
+  it("fails if the document lacks the table", () => {
+    expect(() => replaceTable("Text\n", [["B"]])).toThrow('no table starts with "| B |"');
+  });
+});
