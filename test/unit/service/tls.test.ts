@@ -222,7 +222,14 @@ describe("TlsTerminator", () => {
     const port = await new Port().start();
     const slow = port.connectPlain();
     await until("the slow client is accepted", () => port.accepted === 1);
-    const flood = Array.from({ length: MAX_HANDSHAKES + 9 }, () => port.connectPlain("127.0.0.2"));
+    // Connect one at a time, because a burst would overflow the listen queue. The kernel may then
+    // use SYN cookies, and never pass a connection that sends nothing to the server.
+    const flood: Socket[] = [];
+    while (flood.length < MAX_HANDSHAKES + 9) {
+      const socket = port.connectPlain("127.0.0.2");
+      flood.push(socket);
+      await once(socket, "connect");
+    }
     await until("ten are closed", () => flood.filter(({ destroyed }) => destroyed).length === 10);
     expect(await port.serves({ ...(await clientOf(KEY_A)), socket: slow })).toBe(true);
     expect(port.rejections).toMatchObject([{ reason: "flood", client: "127.0.0.2" }]);
