@@ -3,7 +3,10 @@
 import type { Server, Socket } from "node:net";
 import { type Address, formatAddress } from "../base/hosts.ts";
 
-/** The number of connections that may wait in the kernel until the service accepts them. */
+/**
+ * The number of connections that may wait in the kernel until the service accepts them. Bun 1.5.0
+ * ignores this request and allows 512, so the rest of a larger burst must wait for TCP to retry.
+ */
 const BACKLOG = 4_096;
 /**
  * The silence after which the kernel probes a connection. A machine that loses power never closes
