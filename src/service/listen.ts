@@ -9,8 +9,8 @@ import { type Address, formatAddress } from "../base/hosts.ts";
  */
 const BACKLOG = 4_096;
 /**
- * The silence after which the kernel probes a connection. A machine that loses power never closes
- * its connections, and those with a quiet watch would otherwise accumulate until the port is full.
+ * The idle time after which the kernel sends TCP keep-alive probes. A client that loses power never
+ * closes its connection. Without probes, such connections would use up the connection limit.
  */
 const KEEPALIVE_DELAY_MS = 300_000;
 
@@ -62,8 +62,10 @@ export function listenTcp(
 }
 
 /**
- * Calls `open`, which starts to listen on `address`, and returns its result.
+ * Calls `open`, which starts a server on `address`, and returns its result. If that fails, replaces
+ * the system's error with one that tells the user what to do.
  *
+ * @param title - The name of the server in that error, such as "the HTTP gateway".
  * @throws {ListenError} If the operating system refuses the address.
  */
 export function listen<Result>(title: string, address: Address, open: () => Result): Result {
