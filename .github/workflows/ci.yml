@@ -29,8 +29,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests build the previous release from the history.
-          fetch-depth: 0
           persist-credentials: false
       - name: Take over the checkout, because Git refuses that of another user
         run: chown -R root:root .

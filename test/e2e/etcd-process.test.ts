@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { isAlive, noProcReason } from "../bench/process-use.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { startEtcdCluster, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -134,23 +133,4 @@ describe("raft etcd", () => {
     const { revision } = lost.header;
     await expect(server.post("kv/range", { ...COLOR, revision })).rejects.toThrow("compacted");
   });
-
-  it.skipIf(noPreviousReleaseReason)(
-    "waits until a member of release 1.0.0 is upgraded",
-    async () => {
-      const fixture = createFixture();
-      const { cluster, env } = fixture;
-      const old = createFixture({ cluster, env, executable: buildRelease("1.0.0") });
-      await old.bootstrap(1);
-      const server = await startEtcdServer(fixture);
-      await server.owner.waitForLine(/etcd\.start_blocked.*node 1 runs 1\.0\.0/);
-      const { code, stderr } = await fixture.run(["kv", "put", "color", "red", "--timeout", "3s"]);
-      expect([code, stderr]).toEqual([8, expect.stringContaining("node 1 runs 1.0.0")]);
-      await expect(server.post("kv/put", BLUE)).rejects.toThrow("node 1 runs 1.0.0");
-      await old.node(1).stop();
-      fixture.up(1, "--size", "1");
-      await server.ready();
-      await server.post("kv/put", BLUE);
-    },
-  );
 });

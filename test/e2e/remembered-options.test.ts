@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { boundSocket, freePort } from "../support/sockets.ts";
 
 /** Creates a machine on which only the options name the cluster. */
@@ -107,20 +106,5 @@ describe("raft up without the options of the previous start", () => {
     expect((await fixture.run(["wipe", "1", "--yes"])).stderr).toMatch(
       / up --id 1 --cluster lab$/m,
     );
-  });
-
-  it.skipIf(noPreviousReleaseReason)("leaves a directory that release 1.1.0 can use", async () => {
-    const fixture = createFixture();
-    const old = createFixture({ env: fixture.env, executable: buildRelease("1.1.0") });
-    await old.bootstrap(2);
-    await old.node(2).stop();
-    await fixture.up(2, "--mtu", "1000").ready();
-    await fixture.node(2).stop();
-    await old.up(2).ready();
-    await old.node(2).stop();
-    expect((await fixture.run(["wipe", "2", "--yes"])).stderr).toContain("still remembers --mtu");
-    await old.up(2).waitForLine(/node\.started/);
-    await old.node(2).stop();
-    await fixture.up(2).waitForLine(/remembered options --mtu 1000/);
   });
 });

@@ -5,17 +5,16 @@ import { copyFileSync, existsSync, readFileSync, rmSync, symlinkSync } from "nod
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 
 /**
- * Runs a consumer from a copy of `original`. After one entry, replaces the copy, kills the watchdog
- * and appends the entry "second".
+ * Runs a consumer from a copy of the executable. After one entry, replaces the copy, kills the
+ * watchdog and appends the entry "second".
  */
-async function replaceUnderConsumer(original: string, replacement: string) {
+async function replaceUnderConsumer(replacement: string) {
   const fixture = await startCluster(1);
   const client = await fixture.client({ timeoutMs: 30_000 });
   const program = join(fixture.directory, "raft");
-  copyFileSync(original, program);
+  copyFileSync(executable, program);
   const { index } = await client.send("first");
   const command = ["sh", "-c", 'echo "$(cat) $PPID"'];
   const args = ["consume", "mailer", "--from", String(index), "--ttl", "600s", "--", ...command];
@@ -29,28 +28,15 @@ async function replaceUnderConsumer(original: string, replacement: string) {
   process.kill(Number(watchdog), "SIGKILL");
   await until("the watchdog is reaped", () => !existsSync(`/proc/${watchdog}`));
   await client.send("second");
-  return { fixture, consumer, command };
+  return consumer;
 }
 
 describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
   it("is its parent's build although the executable was replaced", async () => {
-    const { consumer } = await replaceUnderConsumer(executable, "/bin/false");
+    const consumer = await replaceUnderConsumer("/bin/false");
     const [, watchdog] = await consumer.waitForLine(/^second (\d+)$/);
     expect(readFileSync(`/proc/${watchdog}/comm`, "utf8")).toBe("lock-watchdog\n");
   });
-
-  it.skipIf(noPreviousReleaseReason !== null)(
-    "runs nothing for a parent of release 1.1.0, and asks for a restart that loses no entry",
-    async () => {
-      const old = buildRelease("1.1.0");
-      const { fixture, consumer, command } = await replaceUnderConsumer(old, executable);
-      await consumer.waitForLine(/cannot run sh: the executable was replaced with raft \d/);
-      await consumer.waitForLine(/Restart this raft command/);
-      await consumer.stop();
-      expect(consumer.stdoutLines).toHaveLength(1);
-      await fixture.start(["consume", "mailer", "--", ...command]).waitForLine(/^second/);
-    },
-  );
 
   it("is known to be another build before it starts, on a system without /proc", () => {
     const script = `

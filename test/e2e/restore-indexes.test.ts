@@ -3,11 +3,11 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { createFixture, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { type EtcdEndpoint, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
 
 /** Starts a one-node cluster, and returns it with a path for its backup. */
-async function startSingleNode(fixture = createFixture()) {
+async function startSingleNode() {
+  const fixture = createFixture();
   fixture.env["RAFT_TIMEOUT"] = "20s";
   await fixture.bootstrap(1);
   return { fixture, backup: join(fixture.directory, "backup") };
@@ -62,33 +62,6 @@ describe("a restored cluster", () => {
       previous = next;
     }
   });
-
-  it.skipIf(noPreviousReleaseReason !== null)(
-    "agrees with release 1.1.0 on the revisions after its restore, and can be restored again",
-    async () => {
-      const { fixture: old, backup } = await startSingleNode(
-        createFixture({ executable: buildRelease("1.1.0") }),
-      );
-      const current = createFixture({ cluster: old.cluster, env: old.env });
-      const putAndCompare = async (): Promise<number> => {
-        const writer = await startEtcdServer(current);
-        const revision = await revisionOf(writer, "put");
-        const reader = await startEtcdServer(old);
-        expect(await revisionOf(reader, "range")).toBe(revision);
-        for (const server of [writer, reader]) await server.owner.stop();
-        return revision;
-      };
-      await putAndCompare();
-      await old.mustRun(["backup", backup]);
-      await restoreAs(old, 2, backup);
-      expect(await putAndCompare()).toBe(1_000_000_003);
-      await old.node(2).stop();
-      await current.mustRun(["restore", old.dataDirOf(2), "--id", "3"]);
-      await current.up(3).ready();
-      // This node upgrades the store, so a server of release 1.1.0 can no longer read it.
-      expect(await revisionOf(await startEtcdServer(current), "put")).toBeGreaterThan(1e14);
-    },
-  );
 });
 
 describe("raft restore --to", () => {

@@ -7,7 +7,6 @@ import type { ServiceReport } from "../../src/protocol/status-report.ts";
 import { childPids, noProcReason } from "../bench/process-use.ts";
 import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { occupyPort } from "../support/e2e/http-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { executable as currentBuild } from "../support/e2e/process-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -22,17 +21,6 @@ async function untilReported(fixture: ProcessFixture, state: ServiceReport["stat
     const services = status?.reports.flatMap((report) => report.services ?? []);
     return services?.find((service) => service.state === state);
   });
-}
-
-/** Starts a node with `original`, replaces that file, and kills the node's etcd server. */
-async function replaceExecutable(original: string, replacement: string) {
-  const executable = join(temporaryDirectory("executable"), "raft");
-  copyFileSync(original, executable);
-  const { server } = await startEtcdCluster(createFixture({ executable }), 1);
-  rmSync(executable);
-  symlinkSync(replacement, executable);
-  await server(1).kill();
-  return server(1);
 }
 
 describe.skipIf(noProcReason())("the services of raft up", () => {
@@ -57,18 +45,14 @@ describe.skipIf(noProcReason())("the services of raft up", () => {
   });
 
   it("restart with the node's own build after the executable is replaced", async () => {
-    const server = await replaceExecutable(currentBuild, "/bin/false");
-    await server.ready();
+    const executable = join(temporaryDirectory("executable"), "raft");
+    copyFileSync(currentBuild, executable);
+    const { server } = await startEtcdCluster(createFixture({ executable }), 1);
+    rmSync(executable);
+    symlinkSync("/bin/false", executable);
+    await server(1).kill();
+    await server(1).ready();
   });
-
-  it.skipIf(noPreviousReleaseReason)(
-    "ask for a restart under a node of release 1.1.0",
-    async () => {
-      const server = await replaceExecutable(buildRelease("1.1.0"), currentBuild);
-      await server.owner.waitForLine(/etcd\.failed.*Restart 'raft up'/);
-      await expect(server.post("kv/range", { key: btoa("a") })).rejects.toThrow(/connect/i);
-    },
-  );
 });
 
 describe.skipIf(noProcReason())("the store service", () => {

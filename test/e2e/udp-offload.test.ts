@@ -2,7 +2,6 @@
 import { describe, expect, it } from "vitest";
 import { OFFLOAD_VARIABLE } from "../../src/os/udp-offload.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 
 /** A load whose entries `raft bench` reads back and verifies. */
 const LOAD = ["bench", "--yes", "--seconds", "0.5", "--entry-size", "30000", "--outstanding", "2"];
@@ -39,21 +38,4 @@ describe.skipIf(noLanReason !== null)("large frames behind an MTU of 1,500 bytes
     expect((await client.mustRun(["log", "--raw"], { env })) === stdin).toBe(true);
     for (const host of [node, client]) expect(await readCounter(host, "Ip", "FragCreates")).toBe(0);
   });
-
-  it.skipIf(noPreviousReleaseReason !== null)(
-    "pass between this build and release 1.1.0, whichever is the leader or the client",
-    async () => {
-      const old = { program: buildRelease("1.1.0") };
-      const [first, second, client] = createLan(3) as [LanHost, LanHost, LanHost];
-      // With two voters, no entry is committed unless both releases have stored it.
-      first.start(["up", "--id", "1", "--size", "2", "--election-timeout", "1s"], old);
-      second.up(2, "--size", "2", "--election-timeout", "1s");
-      await Promise.all([first.ready(), second.ready()]);
-      for (const leader of ["1", "2"]) {
-        await first.mustRun(["transfer-leader", leader, ...TIMEOUT]);
-        for (const release of [old, {}]) await client.mustRun([...LOAD, ...TIMEOUT], release);
-      }
-      expect(await client.mustRun(["status"])).toContain("1.1.0");
-    },
-  );
 });

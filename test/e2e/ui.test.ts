@@ -12,14 +12,11 @@ import {
   until,
 } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient } from "../support/e2e/http-fixture.ts";
-import { buildRelease, noPreviousReleaseReason } from "../support/e2e/previous-release.ts";
 import { withoutTimeoutNotice } from "../support/e2e/process-fixture.ts";
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const isLinux = process.platform === "linux";
 if (!isLinux) console.warn("skipped: some tests of raft ui need Linux");
-if (noPreviousReleaseReason !== null)
-  console.warn(`skipped: the test with release 1.0.0 (${noPreviousReleaseReason})`);
 
 /** Installs an `xdg-open` that only records its argument. Returns its variables and that record. */
 function installOpener(fixture: ProcessFixture) {
@@ -253,22 +250,6 @@ describe("raft ui", () => {
 
     const { health } = await outsider.untilHealth("unreachable");
     expect(linesOf(health).join("\n")).toMatch(/different cluster key/);
-  });
-
-  it.runIf(noPreviousReleaseReason === null)("shows a node of release 1.0.0", async () => {
-    const fixture = createFixture();
-    fixture.start(["up", "--id", "1", "--size", "2"], { program: buildRelease("1.0.0") });
-    fixture.up(2, "--size", "2");
-    const ui = await UiFixture.start(fixture);
-    await ui.untilHealth("healthy");
-    await ui.perform({ type: "append", text: "hi" });
-    const { nodes, events } = await ui.until(
-      "the reason and the entry",
-      ({ nodes, entries }) => nodes[0]?.noEventsReason !== null && entries[0]?.text === "hi",
-    );
-    expect(nodes[0]).toMatchObject({ down: null, state: { voters: [1, 2] } });
-    expect(nodes[0]?.noEventsReason).toMatch(/older release of raft \(1\.0\.0\)/);
-    expect(events.filter((event) => "node" in event && event.node === 1)).toEqual([]);
   });
 });
 

@@ -1,6 +1,6 @@
 /**
  * Tests upgrades with two real executables: the current build, and a build of the same sources with
- * a higher format version. previous-release.test.ts tests the upgrade to the current build.
+ * a higher format version.
  */
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
