@@ -7,7 +7,7 @@
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
-import { FIRST_VERSION, type StateMachineStatus } from "../protocol/state-machines.ts";
+import type { StateMachineStatus } from "../protocol/state-machines.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { TraceReport } from "../trace/events.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
@@ -55,7 +55,6 @@ import {
   deleteStateMachine,
   listStateMachines,
   type TableAccess,
-  upgradeStateMachine,
 } from "./state-machine/table.ts";
 import {
   type ReplicateOptions,
@@ -250,18 +249,6 @@ export class RaftClient extends AdminClient {
    */
   async stateMachines(options: CallOptions = {}): Promise<readonly StateMachineStatus[]> {
     return listStateMachines(this.#tableAccess(options));
-  }
-
-  /**
-   * Resolves once the format of release 1.2.0 is committed, so that no member can be older.
-   *
-   * @param id - The ID of any state machine, which stays unchanged.
-   * @throws {RaftError} `UPGRADE_REQUIRED`, or `BUSY` if the leader cannot check a member.
-   * @internal
-   */
-  async confirmFormat(id: LogIndex, options: Pick<ReplicateOptions, "signal"> = {}): Promise<void> {
-    // Every state machine has at least the first version, so the leader only checks the format.
-    await upgradeStateMachine({ ...this.#tableAccess({}), ...options }, id, FIRST_VERSION);
   }
 
   /**

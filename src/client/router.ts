@@ -1,8 +1,6 @@
 /** Chooses the node that receives the next attempt of a call. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { supportsFormat } from "../protocol/format.ts";
-import { STORE_REQUEST_SINCE } from "../protocol/requests.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import { isSuperseded } from "./binding.ts";
 import type { Call } from "./call.ts";
@@ -122,11 +120,7 @@ export class Router {
    */
   #eligibleNodes({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
     const { binding } = this.#tracker;
-    if (request.type === "store")
-      return (node) =>
-        !binding.isForeign(node) &&
-        !isSuperseded(node) &&
-        supportsFormat(node.remote.hello.version, STORE_REQUEST_SINCE);
+    if (request.type === "store") return (node) => !binding.isForeign(node) && !isSuperseded(node);
     if (request.type !== "read") return undefined;
     const isDiscovering = binding.clusterId === null && nowMs - startedMs < SUSPICION_MS.missing;
     return (node) => !binding.isForeign(node) && !(isDiscovering && isSuperseded(node));

@@ -99,9 +99,6 @@ const readFields = {
 /** The first release that accepts `readAllKinds`, as a format version. */
 export const READ_ALL_KINDS_SINCE = 10_100;
 
-/** The first release that accepts `store`, as a format version. */
-export const STORE_REQUEST_SINCE = 10_200;
-
 /** The maximum size of the body of a `store` request or response. */
 export const MAX_STORE_BODY_BYTES = 4 << 20;
 

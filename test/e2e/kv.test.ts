@@ -310,6 +310,20 @@ describe.skipIf(noProcReason())("raft kv in a cluster without a store", () => {
   });
 });
 
+describe("the first put of a cluster", () => {
+  it("follows no other command of the store than its cluster ID", async () => {
+    const fixture = createFixture({ env: PATIENT });
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    const lines = (await fixture.mustRun(["log", "--all"])).trimEnd().split("\n");
+    expect(lines.slice(1)).toEqual([
+      expect.stringMatching(/created with the name "etcd"/),
+      expect.stringMatching(/set the store's cluster ID/),
+      expect.stringMatching(/put color = blue/),
+    ]);
+  });
+});
+
 describe("raft kv with raft up --local", () => {
   it("needs no options, and leaves the log unchanged until it is used", async () => {
     const fixture = createFixture({ env: { ...PATIENT, RAFT_CLUSTER: "" } });

@@ -313,7 +313,7 @@ describe("the identity of a server", () => {
 
 describe("another program that uses the name of the store", () => {
   const FOREIGN = { initial: () => ({}), apply: (_state: object, _command: unknown) => null };
-  /** Starts a replica that can append what release 1.1.0 let any program append. */
+  /** Starts a replica that bypasses the check of the reserved name. */
   const intrude = () => wait(etcd.sim.admin.replicate("etcd", FOREIGN, { allowReserved: true }));
 
   it("cannot replicate, upgrade or delete the state machine", async () => {
@@ -326,14 +326,6 @@ describe("another program that uses the name of the store", () => {
     ])
       expect((await etcd.sim.failure(call())).summary).toContain('"etcd" is reserved');
     expect(etcd.lastIndex).toBe(lastIndex);
-  });
-
-  it("has no effect with a command in the log that is not a byte array", async () => {
-    const foreign = await intrude();
-    for (const command of [{ type: "put" }, "put", 1, undefined, [1], Uint16Array.of(1)])
-      await wait(foreign.propose(command));
-    expect((await etcd.put(server, "a", "1")).header.revision).toBe(2);
-    expect(await etcd.list(await etcd.startServer())).toEqual(["a=1"]);
   });
 
   it("stops the server with an unknown byte array, which may be a newer command", async () => {

@@ -112,24 +112,6 @@ describe("a read of client.kv", () => {
     expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "1" });
     expect(await sim.wait(kv.put("a", "2"))).toEqual({ revision: 3 });
   });
-
-  it("asks only nodes of release 1.2.0, and names the older ones if there is no other", async () => {
-    const { sim, relayedBy } = await SimulatedKvFixture.start();
-    const restartAs = async (version: string, ...ids: number[]) => {
-      for (const machine of ids.map((id) => sim.scenario.machine(id))) {
-        machine.overrides.version = version;
-        machine.kill();
-        machine.start();
-      }
-      return (await sim.connect()).client.kv;
-    };
-    expect(await sim.failure((await restartAs("1.1.0", 1, 2, 3)).get("a"))).toMatchObject({
-      code: "UPGRADE_REQUIRED",
-      details: { nodes: [1, 2, 3].map((id) => ({ id, version: "1.1.0" })) },
-    });
-    expect(await sim.wait((await restartAs("1.2.0", 2)).get("a"))).toBeNull();
-    expect(new Set(relayedBy)).toEqual(new Set([2]));
-  });
 });
 
 describe("a watch of client.kv", () => {

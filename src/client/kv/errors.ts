@@ -1,13 +1,10 @@
 /** Builds the errors of `client.kv`. */
 
-import { formatList } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { asParagraph, formatSize } from "../../diagnostics/format.ts";
-import { formatToVersion, supportsFormat } from "../../protocol/format.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../protocol/kv/limits.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
-import { STORE_REQUEST_SINCE } from "../../protocol/requests.ts";
 import { RaftError, type RaftErrorCode, RETRY_WILL_FAIL, SAFE_TO_RETRY } from "../errors.ts";
 import { isLate } from "../failure-detector.ts";
 import { outcomeUnknownError, timeoutError } from "../failures.ts";
@@ -110,15 +107,6 @@ export function requestTooLargeError(bytes: number): RaftError {
   return new RaftError("TOO_LARGE", summary, { advice });
 }
 
-/** Returns the error for a write that a store accepts only after its upgrade. */
-export function notUpgradedError(): RaftError {
-  const summary =
-    "the key-value store still has the limits of raft 1.1.0, which do not allow this request";
-  const advice =
-    "Nothing was changed. Retry a few seconds after all members are running raft 1.2.0 or later. 'raft status' shows their versions.";
-  return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes: [] }, advice });
-}
-
 /** Returns the error for a quota that is below the size of the store. */
 export function quotaTooSmallError(quotaBytes: number): RaftError {
   const summary = `cannot lower the quota to ${formatSize(quotaBytes)}: the store holds more than that`;
@@ -149,17 +137,7 @@ export function unavailableError(
   const general = timeoutError(null, "leader", { ...context, interruption });
   // These two codes mean that the cluster can serve reads, so the cause lies with the services.
   if (general.code !== "NO_RESPONSE" && general.code !== "DISK_FULL") return general;
-  const nodes = rpc.tracker
-    .nodes((node) => !isLate(node, context.nowMs))
-    .map(({ remote: { hello } }) => ({ id: hello.id, version: hello.version }))
-    .sort((a, b) => a.id - b.id);
-  if (nodes.length === 0) return general;
-  if (nodes.every(({ version }) => !supportsFormat(version, STORE_REQUEST_SINCE))) {
-    const outdated = formatList(nodes.map(({ id, version }) => `node ${id} runs ${version}`));
-    const summary = `this client needs a node of raft ${formatToVersion(STORE_REQUEST_SINCE)} or later to reach the key-value store, but ${outdated}`;
-    const advice = "Nothing was changed. Upgrade the members one at a time, and then retry.";
-    return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes }, advice });
-  }
+  if (rpc.tracker.nodes((node) => !isLate(node, context.nowMs)).length === 0) return general;
   const summary = `no node has served the key-value store within ${formatLatency(context.waitedMs)}\nThe store may be loading, overloaded or down. 'raft status' shows its state.`;
   const hint = "Only the nodes of 'raft up' serve the store. Those of startNode do not.";
   return new RaftError("STORE_UNAVAILABLE", summary, { hint, advice: SAFE_TO_RETRY });

@@ -382,14 +382,8 @@ function toLease(reply: StoreReply<"lease"> | null): KvLease {
   return { id: String(reply.id), ttlMs: reply.ttl * 1_000 };
 }
 
-/**
- * Reports whether an error may be temporary. `UPGRADE_REQUIRED` counts as temporary, because during
- * a rolling upgrade the only node that can serve the store may be restarting.
- */
+/** Reports whether an error may be temporary. */
 function isOutage(error: unknown): error is RaftError {
   if (!isRaftError(error) || isClusterReplaced(error)) return false;
-  return (
-    error.isRetryable ||
-    ["OUTCOME_UNKNOWN", "AMBIGUOUS_CLUSTER", "UPGRADE_REQUIRED"].includes(error.code)
-  );
+  return error.isRetryable || ["OUTCOME_UNKNOWN", "AMBIGUOUS_CLUSTER"].includes(error.code);
 }

@@ -185,7 +185,7 @@ export interface KvWatchOptions {
  *
  * A write that fails with `OUTCOME_UNKNOWN` is applied at most once, possibly later. After any
  * other error it has had no effect. In addition to the errors of `RaftClient`, any call can fail
- * with `STORE_UNAVAILABLE`, `STORE_REPLACED`, `TOO_LARGE` or `UPGRADE_REQUIRED`.
+ * with `STORE_UNAVAILABLE`, `STORE_REPLACED` or `TOO_LARGE`.
  *
  * @example
  * await client.kv.put("color", "blue");

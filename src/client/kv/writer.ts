@@ -6,8 +6,6 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { requiresUpgrade } from "../../protocol/kv/commands.ts";
-import { MAX_UNSPLIT_BYTES } from "../../protocol/kv/limits.ts";
 import { appendInParts } from "../../protocol/command-parts.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { encodePrefixed, FIRST_VERSION, RESERVED_NAME } from "../../protocol/state-machines.ts";
@@ -18,12 +16,7 @@ import { encodeValue } from "../state-machine/plain-data.ts";
 import { randomSenderId } from "../state-machine/sender-id.ts";
 import { findOrCreate, type TableAccess } from "../state-machine/table.ts";
 import { QUOTA_QUERY } from "./conversions.ts";
-import {
-  appendFailedError,
-  notUpgradedError,
-  resultFailedError,
-  unavailableError,
-} from "./errors.ts";
+import { appendFailedError, resultFailedError, unavailableError } from "./errors.ts";
 import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 
@@ -58,8 +51,6 @@ export class StoreWriter {
   readonly #waiting: PendingCalls<WaitingWrite>;
   #nextCounter = 0;
   #store: LogIndex | "unknown" | "searching" = "unknown";
-  /** Whether the store had been upgraded when the last search found it. */
-  #isUpgraded = false;
 
   constructor(group: SessionGroup, status: TableAccess["status"], reads: QueryBatcher) {
     this.#group = group;
@@ -83,14 +74,9 @@ export class StoreWriter {
     { createsStore, isUrgent = false }: WriteOptions,
   ): Promise<StoreReply<Type> | null> {
     const queues = isUrgent ? this.#urgent : this.#ordinary;
-    const lacksUpgrade = (): boolean =>
-      !this.#isUpgraded && (requiresUpgrade(command) || command.length > MAX_UNSPLIT_BYTES);
-    // Search again, because the store may have been upgraded since the last search.
-    if (lacksUpgrade() && typeof this.#store === "number") this.#store = "unknown";
     return new Promise<StoreReply | null>((resolve, reject) => {
       const proceed = (storeId: LogIndex | null): void => {
         if (storeId === null) resolve(null);
-        else if (lacksUpgrade()) reject(notUpgradedError());
         else resolve(this.#apply(queues, storeId, command, replyType, limits));
       };
       if (typeof this.#store === "number") return proceed(this.#store);
@@ -133,7 +119,6 @@ export class StoreWriter {
   async #findStore({ limits, createsStore }: WaitingWrite): Promise<LogIndex | null> {
     for (;;) {
       const served = await this.#reads.send(QUOTA_QUERY, "quota", limits);
-      this.#isUpgraded = served?.reply.isUpgraded ?? false;
       if (served !== null || !createsStore) return served?.storeId ?? null;
       const access = { rpc: this.#group.rpc, status: this.#status, ...this.#remaining(limits) };
       await findOrCreate(access, RESERVED_NAME);

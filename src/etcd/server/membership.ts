@@ -160,8 +160,7 @@ export class Membership {
   }
 
   async #update(): Promise<void> {
-    // A server of release 1.1.0 would stop at these commands.
-    const commands = this.#store.isUpgraded ? await this.#findChanges() : [];
+    const commands = await this.#findChanges();
     if (!this.#closed.signal.aborted) await tryPropose(this.#replica, commands);
   }
 

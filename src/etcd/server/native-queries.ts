@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { isRaftError } from "../../index.ts";
-import { decodeCommand, EMPTY_RANGE, isOriginalCommand } from "../../protocol/kv/commands.ts";
+import { EMPTY_RANGE, tryDecodeCommand } from "../../protocol/kv/commands.ts";
 import {
   etcdError,
   type EtcdErrorName,
@@ -162,8 +162,8 @@ export class NativeQueries {
         return result === undefined ? null : this.#toReply(result, query.skip);
       }
       case "quota": {
-        const { isUpgraded, quotaBytes, dataBytes, historyBytes } = store;
-        return { type: "quota", isUpgraded, quotaBytes, dataBytes, historyBytes };
+        const { quotaBytes, dataBytes, historyBytes } = store;
+        return { type: "quota", quotaBytes, dataBytes, historyBytes };
       }
       case "watch":
       case "snapshot":
@@ -182,7 +182,7 @@ export class NativeQueries {
   }
 
   #readTxn(encoded: Uint8Array): StoreReply {
-    const command = isOriginalCommand(encoded) ? decodeCommand(encoded) : null;
+    const command = tryDecodeCommand(encoded);
     if (command?.type !== "txn" || !isReadOnlyTxn(command.request))
       return this.#error("invalidQuery");
     const { request } = command;

@@ -59,7 +59,6 @@ import { createStoreDefinition } from "../store/definition.ts";
 import {
   MAX_TXN_OPERATIONS,
   MAX_REQUEST_BYTES,
-  MAX_UNSPLIT_BYTES,
   OVERHEAD_BYTES,
   SIZE_LIMITS,
   type SizeLimits,
@@ -86,7 +85,6 @@ import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { NativeQueries } from "./native-queries.ts";
 import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
-import { upgradeEventually, upgradeNewStore } from "./upgrade.ts";
 import { SnapshotDownloads } from "./snapshot-downloads.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { WatchPolls } from "./watch-polls.ts";
@@ -229,9 +227,7 @@ export class EtcdServer implements EtcdApi {
       canLag: () => server !== null && server.#canLag(),
     });
     try {
-      await upgradeNewStore(replica, client, options.signal);
       await storeClusterId(replica, client, replicateOptions);
-      void upgradeEventually(replica, client, clock);
       // Create the server inside the read, so that it misses no command after those it has seen.
       const create = (store: Store) => (server = new EtcdServer(replica, store, results, options));
       const created = await replica.read(create, { stale: true });
@@ -514,8 +510,7 @@ export class EtcdServer implements EtcdApi {
     this.#throwIfRefusing(call);
     const encoded = encodeCommand(command);
     const { length } = encoded;
-    const maxBytes = this.#store.isUpgraded ? MAX_REQUEST_BYTES : MAX_UNSPLIT_BYTES;
-    if (length > maxBytes) throw etcdError("requestTooLarge");
+    if (length > MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
     if (this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES)
       throw etcdError("tooManyRequests");
     this.#pendingCalls++;

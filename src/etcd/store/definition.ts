@@ -6,12 +6,6 @@ import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import { encodeSnapshot, StoreLoader } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
-/**
- * The result of a command that another program has appended under the store's name, and that the
- * store skips. No client of the store receives it.
- */
-const SKIPPED: StoreResult = { header: { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 } };
-
 const FOREIGN_SNAPSHOT_TEXT =
   "Another program has replaced the snapshot of the key-value store. Restore a backup up to an index before that snapshot, or delete the store.";
 
@@ -38,10 +32,6 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
   return {
     initial: () => new Store(limits),
     apply(store, command, context) {
-      // With release 1.1.0, any program could use the name. Every command of the store is a byte
-      // array, in every release, so any other value is provably foreign. An unknown byte array may
-      // be from a newer server, and must not be skipped.
-      if (!(command instanceof Uint8Array)) return SKIPPED;
       if (!(store instanceof Store)) throw new Error(FOREIGN_SNAPSHOT_TEXT);
       const { result, change } = store.apply(decodeCommand(command), context);
       onApplied?.(change, context.index, result);

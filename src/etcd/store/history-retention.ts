@@ -1,5 +1,5 @@
 /**
- * Decides when an upgraded store compacts its history. README.md states the rules.
+ * Decides when a store compacts its history. README.md states the rules.
  *
  * The age of a revision comes from the timestamps in the log, so all replicas agree on it. Those
  * timestamps can jump, so the age is not a difference of two of them. Instead, a write records a

@@ -14,7 +14,7 @@ export interface StoreLease {
 
 /**
  * What the log shows about the time since the last renewal of a lease. Only a server that starts
- * reads it. No result of a command depends on it, so a replica may know less than another.
+ * reads it. No result of a command depends on it.
  */
 export interface LeaseAge {
   /**
@@ -27,16 +27,18 @@ export interface LeaseAge {
    * the log. It is treated as a cluster outage.
    */
   readonly outageMs: number;
-  /** The leader's time at the renewal, or at the last checkpoint that counted. 0 if unknown. */
+  /** The leader's time at the renewal, or at the last checkpoint that counted. */
   readonly recordedAtMs: WallMs;
 }
 
-/** The age of a lease from a snapshot that has no ages. */
-export const UNKNOWN_AGE: LeaseAge = { ageMs: 0, outageMs: 0, recordedAtMs: 0 };
+/** A lease with its age, as a snapshot stores it. */
+export interface AgedLease extends StoreLease {
+  readonly age: LeaseAge;
+}
 
 /** Returns the longest period between a renewal and `untilMs` that no checkpoint has counted. */
 export function longestOutageMs({ outageMs, recordedAtMs }: LeaseAge, untilMs: WallMs): number {
-  return recordedAtMs === 0 ? outageMs : Math.max(outageMs, untilMs - recordedAtMs);
+  return Math.max(outageMs, untilMs - recordedAtMs);
 }
 
 /** The leases of a store. */
@@ -65,9 +67,9 @@ export class LeaseRegistry {
     this.#ages.set(lease.id, age);
   }
 
-  /** Returns the recorded age of a lease. */
+  /** Returns the recorded age of an existing lease. */
   ageOf(id: LeaseId): LeaseAge {
-    return this.#ages.get(id) ?? UNKNOWN_AGE;
+    return this.#ages.get(id)!;
   }
 
   /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */

@@ -1,7 +1,7 @@
 /** Joins the two parts of a command that protocol/command-parts.ts has split. */
 
 import type { WallMs } from "../../base/types.ts";
-import { decodeCommand, isOriginalCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
+import { type StoreCommand, tryDecodeCommand } from "../../protocol/kv/commands.ts";
 
 /**
  * The limit on commands that were split across two log entries and still wait for their second
@@ -63,7 +63,8 @@ export class PendingParts {
     encoded.set(first.bytes);
     encoded.set(rest, first.bytes.length);
     // Nodes check a client's permission for each log entry, so they cannot check a split command.
-    // Accept only the commands of release 1.1.0, none of which needs the cluster key.
-    return isOriginalCommand(encoded) ? decodeCommand(encoded) : "requestTooLarge";
+    const command = tryDecodeCommand(encoded);
+    const isWrite = command !== null && ["put", "deleteRange", "txn"].includes(command.type);
+    return isWrite ? command : "requestTooLarge";
   }
 }

@@ -22,11 +22,7 @@ import type {
   TxnResponse,
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
-import {
-  requiresUpgrade,
-  type StoreCommand,
-  type StoreResult,
-} from "../../protocol/kv/commands.ts";
+import type { StoreCommand, StoreResult } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
 import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
 import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
@@ -34,7 +30,7 @@ import type { ImportRequest } from "../../protocol/kv/import.ts";
 import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
-import { type LeaseAge, LeaseRegistry, type StoreLease, UNKNOWN_AGE } from "./lease-registry.ts";
+import { type AgedLease, type LeaseAge, LeaseRegistry, type StoreLease } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   maxTxnReadBytes,
@@ -51,30 +47,37 @@ import { readsMoreThan } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
 
-/** Everything that is needed to rebuild a `Store`. */
-export interface StoreContents extends KeySpaceContents {
-  readonly clusterId: string | null;
-  readonly leases: readonly StoreLease[];
-  /** The ages in the order of `leases`, or an empty list if they are unknown. */
-  readonly leaseAges: readonly LeaseAge[];
-  readonly checkpointIndex: LogIndex;
-  /** The state that release 1.1.0 does not know, or null before the store's upgrade. */
-  readonly upgraded: UpgradedContents | null;
-  /** The records of an import in progress. They can be iterated once. */
-  readonly importBlocks: Iterable<Uint8Array>;
-}
-
 /**
- * The state that only an upgraded store has. A snapshot stores these fields by name and in one
- * value, so each must keep its name, and be plain data of at most a few megabytes.
+ * The state of a store apart from its keys, leases and imported records. A snapshot stores these
+ * fields by name and in one value, so each must keep its name, and be plain data of at most a few
+ * megabytes.
  */
-export interface UpgradedContents {
+export interface StoreMetadata {
+  readonly revision: Revision;
+  readonly compactRevision: Revision;
+  readonly clusterId: string | null;
+  readonly checkpointIndex: LogIndex;
   readonly deletedRanges: DeletedRangesContents;
   readonly members: readonly StoreMember[];
   readonly quotaBytes: number;
   readonly history: HistoryRetentionState;
   readonly imports: ImportTrackerState;
   readonly parts: readonly PendingPart[];
+}
+
+/** Everything that is needed to rebuild a `Store`. */
+export interface StoreContents extends StoreMetadata, KeySpaceContents {
+  readonly leases: readonly AgedLease[];
+  /** The records of an import in progress. They can be iterated once. */
+  readonly importBlocks: Iterable<Uint8Array>;
+}
+
+/** The contents of a snapshot, which its loader has decoded in steps. */
+export interface LoadedContents {
+  readonly metadata: StoreMetadata;
+  readonly leases: AgedLease[];
+  readonly keys: KeySpace;
+  readonly imports: ImportTracker;
 }
 
 /** The effects of one command. */
@@ -102,7 +105,6 @@ export interface StoreChange {
  * header, and leaves those inside a transaction as they are, as etcd does.
  */
 export class Store {
-  readonly #limits: SizeLimits;
   readonly #imports: ImportTracker;
   /** The keys and their history. The commit of an import replaces this object. */
   #keys: KeySpace;
@@ -112,8 +114,7 @@ export class Store {
   #members: readonly StoreMember[];
   #clusterId: string | null;
   #checkpointIndex: LogIndex;
-  /** The quota, or null before the upgrade. */
-  #quotaBytes: number | null;
+  #quotaBytes: number;
   /** The revision that the writes of the current command get. */
   #writeRevision: Revision = 0;
   /** The lease that the current command has granted or renewed. */
@@ -121,30 +122,19 @@ export class Store {
   /** The lease that the current command has removed. */
   #removedLeaseId: LeaseId | null = null;
 
-  /**
-   * @param contents - The result of `contents`. By default, the store is empty.
-   * @param keys - The keys of `contents`, if the caller has loaded them in steps.
-   * @param imports - The imports of `contents`, if the caller has loaded their blocks in steps.
-   */
-  constructor(
-    limits: SizeLimits,
-    contents?: StoreContents,
-    keys = new KeySpace(contents),
-    imports = new ImportTracker(contents?.upgraded?.imports),
-  ) {
-    this.#limits = limits;
-    this.#members = contents?.upgraded?.members ?? [];
-    this.#keys = keys;
-    this.#imports = imports;
-    for (const block of contents?.importBlocks ?? []) imports.restoreBlock(block);
-    if (contents?.upgraded) keys.deletedRanges = new DeletedRanges(contents.upgraded.deletedRanges);
-    this.#clusterId = contents?.clusterId ?? null;
-    this.#checkpointIndex = contents?.checkpointIndex ?? 0;
-    this.#quotaBytes = contents?.upgraded?.quotaBytes ?? null;
-    this.#history = new HistoryRetention(limits, contents?.upgraded?.history);
-    this.#parts = new PendingParts(contents?.upgraded?.parts);
-    for (const [position, lease] of contents?.leases.entries() ?? [])
-      this.#leases.set(lease, contents?.leaseAges[position] ?? UNKNOWN_AGE);
+  /** @param loaded - The contents of a snapshot, which the store takes over. By default, it is empty. */
+  constructor(limits: SizeLimits, loaded?: LoadedContents) {
+    const metadata = loaded?.metadata;
+    this.#keys = loaded?.keys ?? new KeySpace();
+    if (metadata) this.#keys.deletedRanges = new DeletedRanges(metadata.deletedRanges);
+    this.#imports = loaded?.imports ?? new ImportTracker();
+    this.#members = metadata?.members ?? [];
+    this.#clusterId = metadata?.clusterId ?? null;
+    this.#checkpointIndex = metadata?.checkpointIndex ?? 0;
+    this.#quotaBytes = metadata?.quotaBytes ?? limits.defaultQuotaBytes;
+    this.#history = new HistoryRetention(limits, metadata?.history);
+    this.#parts = new PendingParts(metadata?.parts);
+    for (const { age, ...lease } of loaded?.leases ?? []) this.#leases.set(lease, age);
   }
 
   /** The current revision. */
@@ -172,14 +162,6 @@ export class Store {
     return this.#checkpointIndex;
   }
 
-  /**
-   * False while the store behaves exactly as in release 1.1.0. Until it is true, a server must
-   * propose no command that is unknown to that release.
-   */
-  get isUpgraded(): boolean {
-    return this.#quotaBytes !== null;
-  }
-
   /** The size of the data, the history and any import in progress, in bytes. */
   get totalBytes(): number {
     return this.dataBytes + this.historyBytes + this.#imports.stagedBytes;
@@ -192,7 +174,7 @@ export class Store {
 
   /** The limit on `dataBytes`. */
   get quotaBytes(): number {
-    return this.#quotaBytes ?? this.#limits.legacyQuotaBytes;
+    return this.#quotaBytes;
   }
 
   /** The size of the current versions and the leases, in bytes. */
@@ -273,7 +255,7 @@ export class Store {
     return this.#leases.list();
   }
 
-  /** Returns the age of a lease, as far as checkpoints have recorded it. */
+  /** Returns the age of an existing lease, as far as checkpoints have recorded it. */
   leaseAge(id: LeaseId): LeaseAge {
     return this.#leases.ageOf(id);
   }
@@ -285,22 +267,12 @@ export class Store {
 
   /** Returns the contents as they are now, for a snapshot. */
   contents(): StoreContents {
-    const { clusterId, checkpointIndex } = this;
-    const leases = this.leases();
-    const leaseAges = leases.map(({ id }) => this.leaseAge(id));
     return {
       ...this.#keys.contents(),
-      clusterId,
-      leases,
-      leaseAges,
-      checkpointIndex,
+      leases: this.leases().map((lease) => ({ ...lease, age: this.leaseAge(lease.id) })),
       importBlocks: this.#imports.blocks(),
-      upgraded: this.isUpgraded ? this.#upgradedContents() : null,
-    };
-  }
-
-  #upgradedContents(): UpgradedContents {
-    return {
+      clusterId: this.#clusterId,
+      checkpointIndex: this.#checkpointIndex,
       deletedRanges: this.#keys.deletedRanges.contents(),
       members: this.#members,
       quotaBytes: this.quotaBytes,
@@ -321,10 +293,6 @@ export class Store {
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
-    // Every command that release 1.1.0 does not know upgrades the store, because the snapshots of
-    // that release could not hold its effect.
-    if (!this.isUpgraded && requiresUpgrade(command))
-      this.#quotaBytes = this.#limits.defaultQuotaBytes;
     const result = this.#execute(command, context);
     this.#parts.expire(context.timeMs);
     assert(
@@ -350,14 +318,9 @@ export class Store {
    * therefore misses nothing.
    */
   #compactAfterWrite(revision: Revision, historyBytes: number, { timeMs }: ApplyContext): void {
-    if (this.isUpgraded) {
-      this.#history.handleWrite(revision, timeMs);
-      const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
-      if (target !== null) this.#keys.compact(target);
-    } else if (historyBytes > this.#limits.maxHistoryBytes) {
-      const excessBytes = historyBytes - this.#limits.legacyRetainedBytes;
-      this.#keys.compact(this.#keys.revisionThatFrees(excessBytes));
-    }
+    this.#history.handleWrite(revision, timeMs);
+    const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
+    if (target !== null) this.#keys.compact(target);
   }
 
   #execute(command: StoreCommand, context: ApplyContext): StoreResult {
@@ -420,8 +383,6 @@ export class Store {
             Math.max(context.index + this.#imports.state.revisionOffset, this.#writeRevision),
           );
         this.#clusterId = command.clusterId;
-        return { header: this.#header() };
-      case "upgrade":
         return { header: this.#header() };
       case "firstPart":
         this.#parts.add({ digest: command.digest, bytes: command.bytes, timeMs: context.timeMs });

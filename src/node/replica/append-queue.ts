@@ -31,18 +31,13 @@ import { type HeldLock, formatHolder } from "../../protocol/leases.ts";
 import { PAYLOADS_OFFSET, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
 import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
-import { RESERVED_NAME_REASON } from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
 import { checkSequence } from "../../state/duplicate-detection.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
-import {
-  mayMisuseReservedName,
-  upgradesStoreTooEarly,
-  validateAppend,
-} from "./append-validation.ts";
+import { validateAppend } from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
@@ -85,7 +80,6 @@ interface PendingRecord extends Pick<RecordHeader, "firstIndex" | "lastIndex" | 
 type Decision = "append" | "duplicate" | "hold" | Response;
 
 const AWAITING_COMMIT_TEXT = "the leader is still waiting for an earlier entry to be committed";
-const RESERVED_NAME_TEXT = `${RESERVED_NAME_REASON}; choose another name or, if this is an etcd server, upgrade it to raft 1.2.0 or later`;
 
 /** The dependencies of `AppendQueue`. */
 export interface AppendQueueDependencies {
@@ -308,17 +302,6 @@ export class AppendQueue {
       );
     }
     if (sequence === "early") return "hold";
-    if (mayMisuseReservedName(request, log.state.summary)) {
-      // Reject permanently only if the entry that turns this check on, by raising the log format,
-      // is committed. Until then, another leader could still accept a retransmission of the
-      // request.
-      const isFinal = mayMisuseReservedName(request, log.state.summaryAt(core.commitIndex));
-      return isFinal ? rejection("forbidden", RESERVED_NAME_TEXT) : rejection("busy");
-    }
-    // Reject with "busy" so that the client retries, because all members may have been upgraded by
-    // the time that its retransmission arrives.
-    if (upgradesStoreTooEarly(request, log.state.summary))
-      return rejection("busy", "this command requires raft 1.2.0 or later on every member");
     const isSnapshot = request.type === "stateMachineAppend" && request.kind !== "command";
     if (!log.acceptsEntries || diskQuorum.isFull(isSnapshot)) return rejection("disk full");
     // Limit the unwritten records, because the followers can keep committing faster than the

@@ -2,7 +2,7 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { isAdminCommand, isOriginalCommand, requiresUpgrade } from "../../protocol/kv/commands.ts";
+import { isAdminCommand } from "../../protocol/kv/commands.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
 import {
   checkPayloads,
@@ -12,14 +12,7 @@ import {
   somePayload,
 } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
-import {
-  byteArrayIn,
-  PREFIX_BYTES,
-  readPrefix,
-  reservedIdOf,
-  VERSIONS_FORMAT,
-} from "../../protocol/state-machines.ts";
-import type { LogSummary } from "../../state/summary.ts";
+import { byteArrayIn, PREFIX_BYTES, readPrefix } from "../../protocol/state-machines.ts";
 
 /**
  * Returns the reason why the leader must not append a request, or null if the request is valid.
@@ -38,48 +31,6 @@ export function validateAppend(request: AppendRequest, format: number): string |
   const isSnapshot =
     count === 1 && decodeControlCommand(kind, firstPayloadOf(request.payloads)) !== null;
   return isSnapshot ? null : "invalid snapshot record";
-}
-
-/**
- * Reports whether a valid request may come from a user's state machine that has the name reserved
- * for the key-value store. Such a request could corrupt the store.
- *
- * Only the library of release 1.1.0, whose payloads have version 0, allows that name. The store's
- * own servers of 1.1.0 use that library too, and must be able to write or their clients' leases
- * would expire. Commands that the store recognizes are therefore accepted. Snapshot chunks are not,
- * because their origin cannot be recognized, and a server works without writing snapshots.
- *
- * The check is off until the log format shows that every possible leader performs it. It examines
- * only the first payload, because all payloads of a request come from the same program.
- */
-export function mayMisuseReservedName(
-  request: AppendRequest,
-  summary: Pick<LogSummary, "format" | "stateMachines">,
-): boolean {
-  if (request.type !== "stateMachineAppend" || summary.format < VERSIONS_FORMAT) return false;
-  if (hasControlCommand(RECORD_KIND[request.kind])) return false;
-  const payload = firstPayloadOf(request.payloads);
-  const prefix = readPrefix(payload, 0, payload.length);
-  if (prefix?.version !== 0 || prefix.id !== reservedIdOf(summary.stateMachines)) return false;
-  const bytes = request.kind === "command" ? byteArrayIn(payload.subarray(PREFIX_BYTES)) : null;
-  return bytes === null || !isOriginalCommand(bytes);
-}
-
-/**
- * Reports whether a request contains a command of the key-value store that release 1.1.0 does not
- * know, while members may still run that release. Their servers would stop at the command.
- */
-export function upgradesStoreTooEarly(
-  request: AppendRequest,
-  summary: Pick<LogSummary, "format" | "stateMachines">,
-): boolean {
-  if (request.type !== "stateMachineAppend" || summary.format >= VERSIONS_FORMAT) return false;
-  const storeId = reservedIdOf(summary.stateMachines);
-  return hasCommand(
-    request,
-    (id) => id === storeId,
-    (bytes) => bytes !== null && requiresUpgrade(bytes),
-  );
 }
 
 /**

@@ -69,8 +69,6 @@ function formatDecoded(command: StoreCommand): string {
       return `unregister the etcd server of index ${command.registrationIndex}`;
     case "setClusterId":
       return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
-    case "upgrade":
-      return "upgrade the store to release 1.2.0";
     case "firstPart":
       return "first part of a large write";
     case "lastPart":

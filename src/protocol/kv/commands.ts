@@ -51,8 +51,6 @@ export type StoreCommand =
   | { readonly type: "unregister"; readonly registrationIndex: LogIndex }
   /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
   | { readonly type: "setClusterId"; readonly clusterId: string }
-  /** Replaces the limits and the snapshot format of release 1.1.0. Repeating it has no effect. */
-  | { readonly type: "upgrade" }
   /** Holds the start of a large put, deletion or transaction until its last part arrives. */
   | { readonly type: "firstPart"; readonly digest: bigint; readonly bytes: Uint8Array }
   /** Appends `bytes` to a first part with the same digest, and executes the resulting command. */
@@ -75,7 +73,6 @@ export interface StoreResponses {
   readonly register: EmptyResponse;
   readonly unregister: EmptyResponse;
   readonly setClusterId: EmptyResponse;
-  readonly upgrade: EmptyResponse;
   readonly setQuota: EmptyResponse;
   readonly firstPart: EmptyResponse;
   readonly lastPart: PutResponse | DeleteRangeResponse | TxnResponse;
@@ -100,8 +97,6 @@ const CODE = {
   /** An expiry with a negative index. That matches no lease, so release 1.1.0 ignores it. */
   checkpoint: 9,
   setClusterId: 10,
-  /** The first code that release 1.1.0 does not know. */
-  upgrade: 11,
   setQuota: 12,
   firstPart: 13,
   lastPart: 14,
@@ -114,7 +109,7 @@ const CODE = {
 const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota, CODE.import]);
 
 /**
- * The limit on the integers that `isOriginalCommand` decodes. It allows 16 for each item in the
+ * The limit on the integers that `tryDecodeCommand` decodes. It allows 16 for each item in the
  * three lists of a transaction: the comparisons, and the operations on success and on failure.
  */
 const MAX_COMMAND_INTEGERS = 3 * MAX_TXN_OPERATIONS * 16;
@@ -260,8 +255,6 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
     case "setClusterId":
       writer.bytes(new TextEncoder().encode(command.clusterId));
       break;
-    case "upgrade":
-      break;
     case "firstPart":
     case "lastPart":
       writer.leaseId(command.digest);
@@ -281,6 +274,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
  */
 export function decodeCommand(encoded: Uint8Array): StoreCommand {
   try {
+    if (!(encoded instanceof Uint8Array)) throw new TypeError("it is not a byte array");
     const reader = new BinaryReader(encoded);
     const command = readCommand(reader);
     if (!reader.isAtEnd) throw new RangeError("it has extra bytes");
@@ -294,11 +288,6 @@ export function decodeCommand(encoded: Uint8Array): StoreCommand {
   }
 }
 
-/** Reports whether a command, or its untrusted encoding, would stop a server of release 1.1.0. */
-export function requiresUpgrade(command: StoreCommand | Uint8Array): boolean {
-  return (command instanceof Uint8Array ? codeOf(command) : CODE[command.type]) >= CODE.upgrade;
-}
-
 /** Reports whether untrusted bytes may be a command that needs the cluster key. */
 export function isAdminCommand(encoded: Uint8Array): boolean {
   return ADMIN_CODES.has(codeOf(encoded));
@@ -309,17 +298,17 @@ function codeOf(encoded: Uint8Array): number {
   return (encoded[0] ?? 0) & 0x3f;
 }
 
-/** Reports whether untrusted bytes are exactly one of the commands that release 1.1.0 knows. */
-export function isOriginalCommand(encoded: Uint8Array): boolean {
-  if (requiresUpgrade(encoded)) return false;
+/**
+ * Decodes untrusted bytes in bounded time. Returns null if they are not exactly one command, or if
+ * they have more integers than a transaction without nested transactions can have.
+ */
+export function tryDecodeCommand(encoded: Uint8Array): StoreCommand | null {
   try {
     const reader = new BinaryReader(encoded, MAX_COMMAND_INTEGERS);
     const command = readCommand(reader);
-    // Check the ID, because a Protocol Buffers message with one string has the same encoding.
-    if (command.type === "setClusterId" && !/^[0-9a-f]{32}$/.test(command.clusterId)) return false;
-    return reader.isAtEnd;
+    return reader.isAtEnd ? command : null;
   } catch {
-    return false;
+    return null;
   }
 }
 
@@ -359,8 +348,6 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "unregister", registrationIndex: reader.integer() };
     case CODE.setClusterId:
       return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
-    case CODE.upgrade:
-      return { type: "upgrade" };
     case CODE.firstPart:
       return { type: "firstPart", digest: reader.leaseId(), bytes: reader.bytes() };
     case CODE.lastPart:

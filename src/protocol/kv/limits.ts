@@ -36,8 +36,7 @@ export const MAX_REQUEST_BYTES = 1_572_864;
 
 /**
  * The largest command of the key-value store that is appended as one log entry, in bytes. A larger
- * one is split across two entries, which requires a store that has been upgraded from the format of
- * release 1.1.0.
+ * one is split across two entries.
  */
 export const MAX_UNSPLIT_BYTES = 1_000_000;
 
@@ -55,9 +54,7 @@ export const OVERHEAD_BYTES = 100;
 
 /** The limits on the size of a store, in bytes. */
 export interface SizeLimits {
-  /** The quota of release 1.1.0, which applies until the store is upgraded. */
-  readonly legacyQuotaBytes: number;
-  /** The quota of an upgraded store, until a `setQuota` command changes it. */
+  /** The quota of a new store, until a `setQuota` command changes it. */
   readonly defaultQuotaBytes: number;
   /**
    * The size that the history (old values and records of deletions) may always reach. Automatic
@@ -65,22 +62,15 @@ export interface SizeLimits {
    */
   readonly maxHistoryBytes: number;
   /**
-   * The most history (old values and records of deletions) that remains after an automatic
-   * compaction, in a store that still follows the rules of release 1.1.0.
-   */
-  readonly legacyRetainedBytes: number;
-  /**
    * The share of the quota that the history (old values and records of deletions) may reach before
-   * even recent revisions are compacted. Unused while the store follows the rules of release 1.1.0.
+   * even recent revisions are compacted.
    */
   readonly historyShare: number;
 }
 
 /** The limits of the state machine `etcd`. Only tests use other values. */
 export const SIZE_LIMITS: SizeLimits = {
-  legacyQuotaBytes: 48_000_000,
   defaultQuotaBytes: 512_000_000,
   maxHistoryBytes: 16_000_000,
-  legacyRetainedBytes: 8_000_000,
   historyShare: 0.25,
 };

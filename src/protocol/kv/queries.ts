@@ -72,14 +72,7 @@ type Reply =
   | { type: "lease"; id: LeaseId; ttl: number; remainingMs: number }
   /** The changed keys, and the position of the next query. A deleted key has the version 0. */
   | ({ type: "events"; kvs: readonly KeyValue[] } & WatchPosition)
-  /** `isUpgraded` is false while the store accepts only the commands of release 1.1.0. */
-  | {
-      type: "quota";
-      isUpgraded: boolean;
-      quotaBytes: number;
-      dataBytes: number;
-      historyBytes: number;
-    };
+  | { type: "quota"; quotaBytes: number; dataBytes: number; historyBytes: number };
 
 /** A reply of the given type. */
 export type StoreReply<Type = string> = Extract<Readonly<Reply>, { type: Type }>;

@@ -184,7 +184,6 @@ function writeReply(writer: BinaryWriter, reply: StoreReply | null): void {
       writer.integer(reply.skip);
       break;
     case "quota":
-      writer.boolean(reply.isUpgraded);
       writer.integer(reply.quotaBytes);
       writer.integer(reply.dataBytes);
       writer.integer(reply.historyBytes);
@@ -236,7 +235,6 @@ function readReply(reader: BinaryReader): StoreReply | null {
     case REPLY.quota:
       return {
         type: "quota",
-        isUpgraded: reader.boolean(),
         quotaBytes: reader.unsigned(),
         dataBytes: reader.unsigned(),
         historyBytes: reader.unsigned(),

@@ -115,7 +115,6 @@ export function clientOf(
   fixture: StoreFixture,
   beforeStep: (request: ImportRequest) => void = () => {},
 ): ImporterOptions["kv"] {
-  fixture.apply({ type: "upgrade" });
   return {
     list: async () => ({
       revision: fixture.store.revision,

@@ -91,11 +91,8 @@ export class StoreModel {
     this.#nextRevision = revision + 1;
     try {
       const response = this.#execute(command, index);
-      if (this.dataBytes > Math.max(dataBytes, this.#limits.legacyQuotaBytes)) reject("noSpace");
-      const { maxHistoryBytes, legacyRetainedBytes } = this.#limits;
-      const before = () => this.historyBytes(this.compactRevision, revision);
-      if (this.#writes.length > writes.length && before() > maxHistoryBytes)
-        while (before() > legacyRetainedBytes) this.compactRevision++;
+      if (this.dataBytes > Math.max(dataBytes, this.#limits.defaultQuotaBytes)) reject("noSpace");
+      if (this.#writes.length > writes.length) this.#compactAfterWrite(revision);
       return { ...response, header: header(this.revision) };
     } catch (error) {
       if (!(error instanceof Rejection)) throw error;
@@ -103,6 +100,17 @@ export class StoreModel {
       this.#writes = writes;
       return error.message;
     }
+  }
+
+  /** Compacts the history up to `revision` by its size. The model has no time, and so no ages. */
+  #compactAfterWrite(revision: number): void {
+    const { maxHistoryBytes, historyShare, defaultQuotaBytes } = this.#limits;
+    const before = () => this.historyBytes(this.compactRevision, revision);
+    const excessBytes = before() - Math.max(maxHistoryBytes, historyShare * defaultQuotaBytes);
+    if (excessBytes <= maxHistoryBytes / 64) return;
+    const stepBytes = Math.max(maxHistoryBytes / 4, this.historyBytes() - before());
+    const retainedBytes = before() - Math.min(excessBytes, stepBytes);
+    while (before() > retainedBytes) this.compactRevision++;
   }
 
   #execute(command: StoreCommand, index: number): object {
@@ -143,7 +151,7 @@ export class StoreModel {
         this.#clusterId = command.clusterId;
         return {};
       default:
-        throw new Error(`the model knows only the commands of release 1.1.0, not ${command.type}`);
+        throw new Error(`the model does not know the command ${command.type}`);
     }
   }
 

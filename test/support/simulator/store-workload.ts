@@ -78,7 +78,7 @@ export class StoreWorkload {
     const random = cluster.randomStream("store");
     // A short history makes the store compact by itself.
     const maxHistoryBytes = pick(random, [1_500, 20_000]);
-    const limits = { ...SIZE_LIMITS, maxHistoryBytes, legacyRetainedBytes: 0, historyShare: 0 };
+    const limits = { ...SIZE_LIMITS, maxHistoryBytes, historyShare: 0 };
     const log = new StoreLog(limits);
     this.#cluster = cluster;
     this.#report = report;

@@ -445,7 +445,7 @@ const samples: readonly Sample[] = [
     { type: "result", revision: 5, succeeded: true, operations: [{ count: 2, kvCount: 1 }], kvs },
     { type: "lease", id: 7n, ttl: 2, remainingMs: 300 },
     { type: "events", kvs, from: 4, skip: 3 },
-    { type: "quota", isUpgraded: true, quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
+    { type: "quota", quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
   ]),
 ];
 

@@ -101,22 +101,32 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ],
   ["11 09", { type: "unregister", registrationIndex: 9 }],
   ["0a 026964", { type: "setClusterId", clusterId: "id" }],
-  ["0b", { type: "upgrade" }],
   ["0c a80f", { type: "setQuota", quotaBytes: 1_000 }],
   ["0d 0007 0161", { type: "firstPart", digest: 7n, bytes: bytes("a") }],
   ["0e 0007 0162", { type: "lastPart", digest: 7n, bytes: bytes("b") }],
 ];
 
 const GOLDEN_SNAPSHOT = [
-  [1, "id", 5, 4, 1],
-  fromHex(
-    [
-      "0007 05 0c",
-      "0161 02 02 01 0131 0007",
-      "0162 00 04 00 00 0000",
-      "0161 02 05 02 0133 0007",
-    ].join(""),
-  ),
+  {
+    format: 1,
+    revision: 5,
+    compactRevision: 4,
+    clusterId: "id",
+    checkpointIndex: 13,
+    deletedRanges: { since: -1, ranges: [{ start: "b", end: "b\0", revision: 4 }] },
+    members: [],
+    quotaBytes: 512_000_000,
+    history: { marks: [], markedMs: 0, importedBytes: 0 },
+    imports: { staged: null, committedId: null, revisionOffset: 0 },
+    parts: [],
+  },
+  ["leases", fromHex("0007 05 0c 03 05 09")],
+  [
+    "versions",
+    fromHex(
+      ["0161 02 02 01 0131 0007", "0162 00 04 00 00 0000", "0161 02 05 02 0133 0007"].join(""),
+    ),
+  ],
 ];
 
 describe("the binary encoding", () => {
@@ -153,6 +163,7 @@ describe("a command", () => {
     ["an unknown field", fromHex("02 09 0161")],
     ["extra bytes", fromHex("05 01 00")],
     ["a truncated integer", fromHex("05 81")],
+    ["another type than a byte array", [5, 1] as unknown as Uint8Array],
     ["a truncated key", fromHex("01 01 02 61")],
   ])("stops the replica if it has %s", (_, command) => {
     const { definition, store } = new StoreFixture();
@@ -178,10 +189,13 @@ describe("a command", () => {
 });
 
 describe("a snapshot", () => {
-  it("has the bytes of version 1", () => {
+  it("has the bytes of format 1", () => {
     const fixture = new StoreFixture();
     fixture.apply({ type: "setClusterId", clusterId: "id" });
+    fixture.timeMs = 1;
     fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+    fixture.timeMs = 9;
+    fixture.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3 });
     fixture.put("a", "1", { lease: 7n });
     fixture.put("b", "2");
     fixture.delete("b");
@@ -194,21 +208,19 @@ describe("a snapshot", () => {
     fixture.restore(GOLDEN_SNAPSHOT);
     expect([fixture.list({ revision: 4 }), fixture.list()]).toEqual([["a=1"], ["a=3"]]);
     expect(fixture.store.leaseKeys(7n)).toEqual([bytes("a")]);
+    expect(fixture.snapshot()).toEqual(GOLDEN_SNAPSHOT);
   });
 
-  it("has the ages of the leases at the end of its header after a checkpoint", () => {
-    const fixture = new StoreFixture();
-    const { store } = fixture;
-    store.apply({ type: "grant", id: 7n, ttl: 5 }, { index: 12, timeMs: 1 });
-    store.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3 }, { index: 13, timeMs: 9 });
-    const golden = [[1, null, 1, -1, 1, 13, fromHex("03 05 09")], fromHex("0007 05 0c")];
-    expect(fixture.snapshot()).toEqual(golden);
-    fixture.restore(golden);
-    expect(fixture.snapshot()).toEqual(golden);
-  });
+  it.each([[{ ...GOLDEN_SNAPSHOT[0], format: 2 }], [[1, null, 1, -1, 0]], [null]])(
+    "is rejected if its header %# has an unknown format",
+    (header) => {
+      expect(() => new StoreFixture().restore([header])).toThrow(/its format is unknown/);
+    },
+  );
 
-  it("is rejected if its version is unknown", () => {
-    expect(() => new StoreFixture().restore([[3, null, 1, -1, 0]])).toThrow(/upgrade this server/);
+  it("is rejected if a block has an unknown kind", () => {
+    const values = [...GOLDEN_SNAPSHOT, ["alarms", fromHex("00")]];
+    expect(() => new StoreFixture().restore(values)).toThrow(/unknown kind/);
   });
 
   it("splits many leases and versions into small values", () => {
@@ -220,10 +232,10 @@ describe("a snapshot", () => {
       );
     for (const key of "abcdef") fixture.put(key, key.repeat(100_000));
     const contents = fixture.store.contents();
-    const blocks = fixture.snapshot().slice(1) as Uint8Array[];
-    expect(Math.max(...blocks.map(({ length }) => length))).toBeLessThan(400_000);
+    const blocks = fixture.snapshot().slice(1) as [string, Uint8Array][];
+    expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(400_000);
     fixture.reload();
-    expect(fixture.store.leases()).toEqual(contents.leases);
+    expect(fixture.store.contents().leases).toEqual(contents.leases);
     expect(fixture.list()).toEqual(
       "abcdef".split("").map((key) => `${key}=${key.repeat(100_000)}`),
     );

@@ -1,18 +1,12 @@
-/** Tests the automatic compaction of an upgraded store, at a thousandth of the real sizes. */
+/** Tests the automatic compaction of a store, at a thousandth of the real sizes. */
 
 import { describe, expect, it } from "vitest";
 import { HistoryRetention } from "../../../../src/etcd/store/history-retention.ts";
 import { SIZE_LIMITS } from "../../../../src/protocol/kv/limits.ts";
 import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
 
-const LIMITS = { defaultQuotaBytes: 512_000, maxHistoryBytes: 16_000, legacyRetainedBytes: 8_000 };
+const LIMITS = { defaultQuotaBytes: 512_000, maxHistoryBytes: 16_000 };
 const YEAR_MS = 365 * 86_400_000;
-
-function upgraded(): StoreFixture {
-  const fixture = new StoreFixture(LIMITS);
-  fixture.apply({ type: "upgrade" });
-  return fixture;
-}
 
 /** Overwrites a key with versions of `size` bytes, and returns the number of retained revisions. */
 function overwrite(fixture: StoreFixture, count: number, intervalMs: number, size = 101): number {
@@ -23,13 +17,13 @@ function overwrite(fixture: StoreFixture, count: number, intervalMs: number, siz
   return fixture.store.revision - Math.max(1, fixture.store.compactRevision);
 }
 
-describe("the history of an upgraded store", () => {
+describe("the history of a store", () => {
   it.each([
     ["runs evenly", 0],
     ["jumps forward by a year", YEAR_MS],
     ["jumps back by a year", -YEAR_MS],
   ])("covers ten to twelve minutes if the clock %s", (_, jumpMs) => {
-    const fixture = upgraded();
+    const fixture = new StoreFixture(LIMITS);
     overwrite(fixture, 800, 1_000);
     fixture.timeMs += jumpMs;
     const seconds = Array.from({ length: 800 }, () => overwrite(fixture, 1, 1_000));
@@ -38,7 +32,7 @@ describe("the history of an upgraded store", () => {
   });
 
   it("is the same on a replica that starts from snapshots", () => {
-    const [running, restarted] = [upgraded(), upgraded()];
+    const [running, restarted] = [new StoreFixture(LIMITS), new StoreFixture(LIMITS)];
     for (let round = 0; round < 30; round++) {
       restarted.reload();
       expect(overwrite(restarted, 13, 3_000)).toBe(overwrite(running, 13, 3_000));
@@ -46,18 +40,16 @@ describe("the history of an upgraded store", () => {
     expect(running.store.compactRevision).toBeGreaterThan(0);
   });
 
-  it("is never shorter than in release 1.1.0, however old it is", () => {
-    const [before, after] = [new StoreFixture(LIMITS), upgraded()];
-    for (let round = 0; round < 600; round++) {
-      const size = round % 97 === 0 ? 5_000 : 101;
-      expect(overwrite(after, 1, YEAR_MS, size)).toBeGreaterThanOrEqual(
-        overwrite(before, 1, YEAR_MS, size),
-      );
-    }
+  it("is compacted only beyond 16 kB, however old it is", () => {
+    const fixture = new StoreFixture(LIMITS);
+    // Each version counts 100 bytes and its one-byte key.
+    expect(overwrite(fixture, 158, YEAR_MS)).toBe(158);
+    const retained = Array.from({ length: 300 }, () => overwrite(fixture, 1, YEAR_MS));
+    expect([Math.min(...retained), Math.max(...retained)]).toEqual([159, 162]);
   });
 
   it("stays within a quarter of the quota, and follows a lower quota in small steps", () => {
-    const fixture = upgraded();
+    const fixture = new StoreFixture(LIMITS);
     // The newest revision is retained in addition to the budget.
     expect(overwrite(fixture, 300, 1, 1_000)).toBe(129);
     fixture.apply({ type: "setQuota", quotaBytes: 100_000 });
@@ -66,7 +58,7 @@ describe("the history of an upgraded store", () => {
   });
 
   it("stays near the budget if each write supersedes far more than one step frees", () => {
-    const fixture = upgraded();
+    const fixture = new StoreFixture(LIMITS);
     fixture.put("large", ".".repeat(100_000));
     overwrite(fixture, 300, 1, 1_000);
     for (let count = 0; count < 40; count++) fixture.put("large", "", { ignoreValue: true });

@@ -1,4 +1,4 @@
-/** Tests the upgrade of a store, its quota, and commands in two parts. */
+/** Tests the quota of a store, and commands in two parts. */
 
 import { describe, expect, it } from "vitest";
 import { MAX_PENDING_PARTS, PART_TIMEOUT_MS } from "../../../../src/etcd/store/pending-parts.ts";
@@ -6,22 +6,16 @@ import { encodeCommand, type StoreCommand } from "../../../../src/protocol/kv/co
 import { putRequest, StoreFixture } from "../../../support/etcd/store-fixture.ts";
 
 describe("the quota", () => {
-  it("changes only at the upgrade command, so that an old log replays as before", () => {
-    const fixture = new StoreFixture({ legacyQuotaBytes: 100 });
-    fixture.reload();
-    expect(fixture.put("a")).toBe("noSpace");
-    fixture.apply({ type: "upgrade" });
-    fixture.put("b");
-    expect([fixture.list(), fixture.store.quotaBytes]).toEqual([["b="], 512e6]);
+  it("is 512 MB in a new store", () => {
+    expect(new StoreFixture().store.quotaBytes).toBe(512e6);
   });
 
-  it("cannot fall below the data, and survives a snapshot and a repeated upgrade", () => {
+  it("cannot fall below the data, and survives a snapshot", () => {
     const fixture = new StoreFixture();
     fixture.put("a");
     fixture.apply({ type: "setQuota", quotaBytes: 101 });
     expect(fixture.apply({ type: "setQuota", quotaBytes: 100 })).toBe("noSpace");
     fixture.reload();
-    fixture.apply({ type: "upgrade" });
     expect([fixture.store.quotaBytes, fixture.put("b")]).toEqual([101, "noSpace"]);
   });
 });

@@ -11,9 +11,8 @@ import { StoreModel } from "../../../support/etcd/store-model.ts";
 /** Limits that a few commands reach. */
 const SMALL_LIMITS = {
   ...SIZE_LIMITS,
-  legacyQuotaBytes: 900,
+  defaultQuotaBytes: 900,
   maxHistoryBytes: 1_000,
-  legacyRetainedBytes: 500,
 };
 const randomLimits = fc.constantFrom(SMALL_LIMITS, SIZE_LIMITS);
 const randomSteps = fc.array(fc.tuple(randomCommand, randomRange), { maxLength: 60, size: "max" });

@@ -12,7 +12,6 @@ let fixture: StoreFixture;
 
 beforeEach(() => {
   fixture = new StoreFixture();
-  fixture.apply({ type: "upgrade" });
 });
 
 function compactAndReload(): void {
@@ -64,9 +63,7 @@ describe("compactedEvents", () => {
     compactAndReload();
     expect(keys.filter((key, i) => eventsOf(revisions[i]!, key) !== null)).toEqual([]);
     expect([eventsOf(1, "b/", "b0"), eventsOf(3, "a/1-held")]).toEqual([[], []]);
-    expect(fixture.store.contents().upgraded!.deletedRanges.ranges.length).toBeLessThan(
-      MAX_DELETED_RANGES,
-    );
+    expect(fixture.store.contents().deletedRanges.ranges.length).toBeLessThan(MAX_DELETED_RANGES);
   });
 
   it("forgets no key of one large deletion", () => {

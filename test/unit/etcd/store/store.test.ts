@@ -130,11 +130,10 @@ describe("the keys that a transaction may read", () => {
     expect(read(16) === "tooManyOperations").toBe(true);
   });
 
-  it("grow with the size of an upgraded store, but not with its unused quota", () => {
+  it("grow with the size of the store, but not with its unused quota", () => {
     const fixture = largeStore();
     const isRejected = (count: number) =>
       fixture.txn(times(count, op.range("b", "z"))) === "tooManyOperations";
-    fixture.apply({ type: "upgrade" });
     expect(isRejected(16)).toBe(true);
     for (let key = 0; key < 50; key++) fixture.put(`z${key}`, "v".repeat(1e6));
     expect([isRejected(18), isRejected(19)]).toEqual([false, true]);
@@ -190,19 +189,8 @@ describe("a compaction", () => {
     expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
   });
 
-  it("reduces the history from over 16 MB to at most 8 MB at the next write", () => {
-    const fixture = new StoreFixture();
-    // Each version counts exactly 1 MB.
-    const value = bytes("v".repeat(1_000_000 - 101));
-    for (let i = 0; i < 18; i++) fixture.put("a", "", { value });
-    fixture.delete("missing");
-    expect(fixture.store).toMatchObject({ historyBytes: 17_000_000, compactRevision: -1 });
-    fixture.put("b");
-    expect(fixture.store).toMatchObject({ historyBytes: 8_000_000, compactRevision: 11 });
-  });
-
   it("lets an up-to-date watch see all of a deletion that exceeds the history", () => {
-    const fixture = new StoreFixture({ maxHistoryBytes: 400, legacyRetainedBytes: 200 });
+    const fixture = new StoreFixture({ maxHistoryBytes: 400, historyShare: 0 });
     for (const key of "abcde") fixture.put(key, "v");
     const { revision } = fixture.delete("a", "z").header;
     const events = [...fixture.change.events];
@@ -222,7 +210,7 @@ describe("a compaction", () => {
 
 describe("a full store", () => {
   it("rejects only the commands that would make it grow", () => {
-    const fixture = new StoreFixture();
+    const fixture = new StoreFixture({ defaultQuotaBytes: 48_000_000 });
     const value = bytes("v".repeat(1_000_000 - 102));
     for (let i = 10; i < 58; i++) succeeded(fixture.put(String(i), "", { value }));
     expect(fixture.store.dataBytes).toBe(48_000_000);
