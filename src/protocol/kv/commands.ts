@@ -43,7 +43,7 @@ export type StoreCommand =
   | { readonly type: "revoke"; readonly id: LeaseId }
   /** Revokes a lease if it exists and still has this `renewalIndex`, and otherwise does nothing. */
   | { readonly type: "expire"; readonly id: LeaseId; readonly renewalIndex: LogIndex }
-  /** Records that leases could be renewed for `elapsedMs` after `sinceIndex`, which is positive. */
+  /** Records that leases could be renewed for `elapsedMs` after `sinceIndex`. */
   | { readonly type: "checkpoint"; readonly sinceIndex: LogIndex; readonly elapsedMs: number }
   /** Adds a server to the member list, or replaces the registration that has the same ID. */
   | { readonly type: "register"; readonly member: MemberRegistration }
@@ -87,23 +87,23 @@ const CODE = {
   put: 1,
   deleteRange: 2,
   txn: 3,
-  /** Occurs only inside a transaction. */
-  range: 4,
-  compact: 5,
-  grant: 6,
-  renew: 7,
-  revoke: 8,
-  expire: 9,
-  /** An expiry with a negative index. That matches no lease, so release 1.1.0 ignores it. */
+  compact: 4,
+  grant: 5,
+  renew: 6,
+  revoke: 7,
+  expire: 8,
   checkpoint: 9,
-  setClusterId: 10,
-  setQuota: 12,
-  firstPart: 13,
-  lastPart: 14,
-  register: 16,
-  unregister: 17,
-  import: 20,
+  register: 10,
+  unregister: 11,
+  setClusterId: 12,
+  setQuota: 13,
+  import: 14,
+  firstPart: 15,
+  lastPart: 16,
 } as const;
+
+/** The codes of the operations inside a transaction. */
+const OPERATION_CODE = { put: 1, deleteRange: 2, txn: 3, range: 4 } as const;
 
 /** The codes of the commands that a node accepts only from a client with the cluster key. */
 const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota, CODE.import]);
@@ -243,8 +243,8 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       writer.integer(command.renewalIndex);
       break;
     case "checkpoint":
-      writer.leaseId(BigInt(command.elapsedMs));
-      writer.integer(-command.sinceIndex);
+      writer.integer(command.sinceIndex);
+      writer.integer(command.elapsedMs);
       break;
     case "register":
       writeRegistration(writer, command.member);
@@ -336,12 +336,10 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "renew", id: reader.leaseId() };
     case CODE.revoke:
       return { type: "revoke", id: reader.leaseId() };
-    case CODE.expire: {
-      const id = reader.leaseId();
-      const index = reader.integer();
-      if (index < 0) return { type: "checkpoint", sinceIndex: -index, elapsedMs: Number(id) };
-      return { type: "expire", id, renewalIndex: index };
-    }
+    case CODE.expire:
+      return { type: "expire", id: reader.leaseId(), renewalIndex: reader.unsigned() };
+    case CODE.checkpoint:
+      return { type: "checkpoint", sinceIndex: reader.unsigned(), elapsedMs: reader.unsigned() };
     case CODE.register:
       return { type: "register", member: readRegistration(reader) };
     case CODE.unregister:
@@ -378,16 +376,16 @@ function readTxn(reader: BinaryReader): TxnRequest {
 
 function writeOperation(writer: BinaryWriter, operation: RequestOp): void {
   if (operation.requestRange) {
-    writer.integer(CODE.range);
+    writer.integer(OPERATION_CODE.range);
     RANGE.write(writer, operation.requestRange);
   } else if (operation.requestPut) {
-    writer.integer(CODE.put);
+    writer.integer(OPERATION_CODE.put);
     PUT.write(writer, operation.requestPut);
   } else if (operation.requestDeleteRange) {
-    writer.integer(CODE.deleteRange);
+    writer.integer(OPERATION_CODE.deleteRange);
     DELETE_RANGE.write(writer, operation.requestDeleteRange);
   } else {
-    writer.integer(CODE.txn);
+    writer.integer(OPERATION_CODE.txn);
     writeTxn(writer, operation.requestTxn!);
   }
 }
@@ -395,13 +393,13 @@ function writeOperation(writer: BinaryWriter, operation: RequestOp): void {
 function readOperation(reader: BinaryReader): RequestOp {
   const code = reader.integer();
   switch (code) {
-    case CODE.range:
+    case OPERATION_CODE.range:
       return { requestRange: RANGE.read(reader) };
-    case CODE.put:
+    case OPERATION_CODE.put:
       return { requestPut: PUT.read(reader) };
-    case CODE.deleteRange:
+    case OPERATION_CODE.deleteRange:
       return { requestDeleteRange: DELETE_RANGE.read(reader) };
-    case CODE.txn:
+    case OPERATION_CODE.txn:
       return { requestTxn: readTxn(reader) };
     default:
       throw new RangeError(`the operation code ${code} is unknown`);

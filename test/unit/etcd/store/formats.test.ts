@@ -65,7 +65,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["03 00 01 04 8102 0161 00", inTxn([op.range("a", "", { keysOnly: true })])],
   ["03 00 01 04 8104 0161 00", inTxn([op.range("a", "", { countOnly: true })])],
   [
-    "14 bf01 02 07 03 09 41 0176",
+    "0e bf01 02 07 03 09 41 0176",
     {
       type: "import",
       request: {
@@ -79,14 +79,14 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
       },
     },
   ],
-  ["05 a80f", { type: "compact", revision: 1_000 }],
-  ["06 0102 41", { type: "grant", id: 2n ** 32n + 2n, ttl: -1 }],
-  ["07 41 bfffffff1f", { type: "renew", id: -1n }],
-  ["08 0007", { type: "revoke", id: 7n }],
-  ["09 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
-  ["09 00a80f c001", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
+  ["04 a80f", { type: "compact", revision: 1_000 }],
+  ["05 0102 41", { type: "grant", id: 2n ** 32n + 2n, ttl: -1 }],
+  ["06 41 bfffffff1f", { type: "renew", id: -1n }],
+  ["07 0007", { type: "revoke", id: 7n }],
+  ["08 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
+  ["09 8001 a80f", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
   [
-    "10 0007 01 0175 016e 0176 016c 00",
+    "0a 0007 01 0175 016e 0176 016c 00",
     {
       type: "register",
       member: {
@@ -99,11 +99,11 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
       },
     },
   ],
-  ["11 09", { type: "unregister", registrationIndex: 9 }],
-  ["0a 026964", { type: "setClusterId", clusterId: "id" }],
-  ["0c a80f", { type: "setQuota", quotaBytes: 1_000 }],
-  ["0d 0007 0161", { type: "firstPart", digest: 7n, bytes: bytes("a") }],
-  ["0e 0007 0162", { type: "lastPart", digest: 7n, bytes: bytes("b") }],
+  ["0b 09", { type: "unregister", registrationIndex: 9 }],
+  ["0c 026964", { type: "setClusterId", clusterId: "id" }],
+  ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
+  ["0f 0007 0161", { type: "firstPart", digest: 7n, bytes: bytes("a") }],
+  ["10 0007 0162", { type: "lastPart", digest: 7n, bytes: bytes("b") }],
 ];
 
 const GOLDEN_SNAPSHOT = [
@@ -161,8 +161,9 @@ describe("a command", () => {
     ["an unknown code", fromHex("3f")],
     ["an unknown operation", fromHex("03 00 01 05 00 00")],
     ["an unknown field", fromHex("02 09 0161")],
-    ["extra bytes", fromHex("05 01 00")],
-    ["a truncated integer", fromHex("05 81")],
+    ["a negative index", fromHex("08 0007 41")],
+    ["extra bytes", fromHex("04 01 00")],
+    ["a truncated integer", fromHex("04 81")],
     ["another type than a byte array", [5, 1] as unknown as Uint8Array],
     ["a truncated key", fromHex("01 01 02 61")],
   ])("stops the replica if it has %s", (_, command) => {
