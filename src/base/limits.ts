@@ -11,8 +11,11 @@ export const MAX_MEMBERS = 16;
 /** The smallest datagram size limit that a node can be configured with, in bytes. */
 export const MIN_MTU_BYTES = 576;
 
-/** The maximum size of one log entry, in bytes. */
-export const MAX_ENTRY_BYTES = 1_048_576;
+/**
+ * The maximum size of one log entry, in bytes: 2 MiB. It leaves room for the largest request of the
+ * key-value store, which has 1.5 MiB.
+ */
+export const MAX_ENTRY_BYTES = 2_097_152;
 
 /** The maximum number of entries in one append request, which is stored as one record. */
 export const MAX_ENTRIES_PER_RECORD = 16_384;

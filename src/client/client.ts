@@ -167,7 +167,7 @@ export class RaftClient extends AdminClient {
    * Concurrent calls are appended in call order, provided that none of them fails. Calls that set
    * `requestId` or `ifLast` are not ordered relative to other calls.
    *
-   * @param entries - Up to 16,384 entries of about 1 MiB in total. Strings are encoded as UTF-8.
+   * @param entries - Up to 16,384 entries of about 2 MiB in total. Strings are encoded as UTF-8.
    * @throws {RaftError} If `isRetryable` is true, this call appended nothing, so retry it
    *   unchanged. After `OUTCOME_UNKNOWN`, retry only with the error's `requestId`. A retry does not
    *   help after `LAST_INDEX_MISMATCH`, `LEASE_LOST`, `REQUEST_ID_REUSED` or `REQUEST_ID_EXPIRED`.

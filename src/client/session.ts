@@ -99,7 +99,7 @@ export class Session {
    * The calls of one session are appended in call order, provided that none of them fails. Calls
    * that set `requestId` or `ifLast` are not ordered relative to other calls.
    *
-   * @param entries - Up to 16,384 entries, about 1 MiB in total.
+   * @param entries - Up to 16,384 entries, about 2 MiB in total.
    * @returns The index of the first entry, the number of entries and their term, once they are
    *   committed.
    * @throws {RaftError} As `RaftClient.send` does, and with the code `CLOSED` if the session is

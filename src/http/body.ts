@@ -165,7 +165,7 @@ async function readChunkedBody(
 function tooLargeProblem(): Problem {
   return new Problem(
     413,
-    "Nothing was appended, because the request is too large. One entry can be at most 1 MiB, and one request can contain at most 16,384 entries of about 1 MiB in total. Split the data into several requests.",
+    "Nothing was appended, because the request is too large. One entry can be at most 2 MiB, and one request can contain at most 16,384 entries of about 2 MiB in total. Split the data into several requests.",
   );
 }
 

@@ -26,7 +26,7 @@ import { peerInfoSchema } from "./hello.ts";
 export const MAX_DATAGRAM_BYTES = 65_507;
 
 /**
- * The size limit of a frame. It is large enough for a record with a 1 MiB entry, a segment header,
+ * The size limit of a frame. It is large enough for a record with a 2 MiB entry, a segment header,
  * or a large response.
  */
 export const MAX_FRAME_BYTES = 4_259_840;

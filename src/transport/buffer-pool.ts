@@ -20,9 +20,9 @@ import { buggify } from "../base/buggify.ts";
 
 /**
  * The sizes of pooled buffers: one for a LAN datagram, one for the largest datagram, and several
- * for large frames.
+ * for large frames. The last one holds a frame with the largest record.
  */
-const BUFFER_SIZES = [2_048, 65_536, 131_072, 262_144, 524_288, 1_048_576, 2_097_152];
+const BUFFER_SIZES = [2_048, 65_536, 131_072, 262_144, 524_288, 1_048_576, 2_097_152, 2_228_224];
 /**
  * The maximum total size of the free buffers in each size class. One event loop iteration may send
  * this much before the socket releases the first buffer.

@@ -16,7 +16,7 @@ import {
 import { buildWithPatches } from "../support/e2e/patched-build.ts";
 import { boundSocket } from "../support/sockets.ts";
 
-const MAX_ENTRY_BYTES = 1_048_576;
+const MAX_ENTRY_BYTES = 2_097_152;
 
 describe("an invalid command line", () => {
   it.each<[string, RegExp]>([
@@ -232,7 +232,7 @@ describe("a command on a single-node cluster", () => {
     );
   });
 
-  it("appends an input line of exactly 1 MiB, but fails at a line that is one byte longer", async () => {
+  it("appends an input line of exactly 2 MiB, but fails at a line that is one byte longer", async () => {
     const entry = "y".repeat(MAX_ENTRY_BYTES);
     const stdin = `${entry}\n${entry}z\nafter\n`;
     const stderr = await expectFailure(
@@ -244,7 +244,7 @@ describe("a command on a single-node cluster", () => {
         stdin,
       },
     );
-    expect(stderr).toMatch(/of 1048576 bytes\n +The first input line was appended at index \d+\./);
+    expect(stderr).toMatch(/of 2097152 bytes\n +The first input line was appended at index \d+\./);
     expect(await fixture.mustRun(["log", "--raw", "-n", "1"])).toBe(`${entry}\n`);
   });
 

@@ -206,7 +206,7 @@ describe("the HTTP gateway with slow, broken or hostile clients", () => {
     const timer = setInterval(() => body.writableLength < 1e6 && body.write(chunk), 1);
     expect(await readResponse(body)).toMatch(/^(HTTP\/1.1 413 |$)/);
     clearInterval(timer);
-    const detail = expect.stringMatching(/1 MiB/);
+    const detail = expect.stringMatching(/2 MiB/);
     expect(await post("x".repeat(3_000_000))).toEqual({ status: 413, detail });
     expect(await (await fetch(`${logUrl}?from=${index}`)).text()).toMatch(/^\{.*"before"\}\n$/);
   });

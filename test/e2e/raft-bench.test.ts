@@ -109,7 +109,7 @@ describe("raft bench", () => {
     [
       "--entry-size 15 --seconds 0",
       2,
-      /"15" for --entry-size: .* from 16 to 1048576[^]*"0" for --seconds: .* from 0\.1 to/,
+      /"15" for --entry-size: .* from 16 to 2097152[^]*"0" for --seconds: .* from 0\.1 to/,
     ],
     ["--outstanding 10 --rate 5", 2, /--outstanding and --rate/],
     [

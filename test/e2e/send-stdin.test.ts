@@ -9,7 +9,7 @@ import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/asserti
 import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
-const MEBIBYTE = 1_048_576;
+const MAX_ENTRY_BYTES = 2_097_152;
 
 describe("raft send - (one entry per line of standard input)", () => {
   it("appends 100,000 lines in order and reports their indexes", async () => {
@@ -86,7 +86,7 @@ describe("raft send --file", () => {
   it("appends a binary file of the maximum size as one entry", async () => {
     const fixture = await startCluster(3);
     const path = join(fixture.directory, "work", "a file");
-    const bytes = Buffer.alloc(MEBIBYTE).map((_, i) => i * 7 + (i >> 8));
+    const bytes = Buffer.alloc(MAX_ENTRY_BYTES).map((_, i) => i * 7 + (i >> 8));
     writeFileSync(path, bytes);
     await fixture.mustRun(["send", "--file", "a file"]);
     const [entry] = parseLog(await fixture.mustRun(["log", "--json"]));
@@ -96,10 +96,10 @@ describe("raft send --file", () => {
   it("fails with a specific message if the file is too large, empty, missing or not a regular file", async () => {
     const fixture = createFixture();
     const work = join(fixture.directory, "work");
-    writeFileSync(join(work, "large"), Buffer.alloc(MEBIBYTE + 1, "line\n"));
+    writeFileSync(join(work, "large"), Buffer.alloc(MAX_ENTRY_BYTES + 1, "line\n"));
     writeFileSync(join(work, "empty"), "");
     const cases = [
-      ["large", /cannot read the file: \S+large: the file exceeds the limit of 1048576 bytes\n$/],
+      ["large", /cannot read the file: \S+large: the file exceeds the limit of 2097152 bytes\n$/],
       ["empty", /"empty" is empty, so there is nothing to append\n$/],
       ["nowhere", /the file "nowhere" does not exist\n$/],
       [".", /cannot read the file: \S+: not a regular file\n$/],

@@ -146,14 +146,14 @@ describe("StateMachineReplica.propose", () => {
   it.each([
     ["a function", { run: () => 1 }, "command.run is a function"],
     ["an instance of a class", [new URL("http://a")], "command[0] is an instance of URL"],
-    ["more than 1 MiB", "x".repeat(1 << 20), "the limit is 1048552 bytes"],
+    ["more than 2 MiB", "x".repeat(2 << 20), "the limit is 2097128 bytes"],
   ])("rejects a command with %s, and appends nothing", async (_, command, text) => {
     const { replica } = await fixture.replicate();
     const error = await fixture.failure(replica.propose(command as string));
     expect(error.code).toBe("INVALID_ARGUMENT");
     expect(error.message).toContain(text);
     expect(lastIndex()).toBe(replica.id);
-    expect(await fixture.propose(replica, "x".repeat(1_048_500))).toEqual([1]);
+    expect(await fixture.propose(replica, "x".repeat(2_097_100))).toEqual([1]);
   });
 });
 

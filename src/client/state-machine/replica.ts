@@ -188,7 +188,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * Concurrent calls are applied in call order, provided that none of them fails. If the result
    * refers to a part of the state, later commands may change it, so let `apply` return a copy.
    *
-   * @param command - Plain data that is at most about 1 MiB when encoded.
+   * @param command - Plain data that is at most about 2 MiB when encoded.
    * @throws {RaftError} If `isRetryable` is true, the command was not applied and never will be, so
    *   it is safe to propose it again. After `OUTCOME_UNKNOWN`, it is applied at most once, possibly
    *   later. `INVALID_ARGUMENT` if the command is too large or not plain data, or if `validate`

@@ -25,7 +25,7 @@
  *                         then measured, each until all of its events have arrived.
  *     --growth            Measure 3, 5 and 9 nodes, 1,000 watchers and a million keys in turn,
  *                         by default with 64 puts in flight and 3 rounds (etcd only)
- *     --size B            Size of an entry or value, 16 to 1048576 bytes (default: 100). At most
+ *     --size B            Size of an entry or value, 16 to 2097152 bytes (default: 100). At most
  *                         64 MiB may be in flight, which limits --outstanding and --clients.
  *     --runs N            Number of rounds in which the systems take turns (default: 5)
  *     --seconds S         Duration of each turn (default: 0.5)

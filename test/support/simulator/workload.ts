@@ -3,6 +3,7 @@
  * production client library, and record every call and response in a history.
  */
 
+import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
 import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
@@ -173,7 +174,7 @@ export class Workload {
     const sizeRoll = random();
     const bytes =
       sizeRoll < 0.0005
-        ? 1_048_576
+        ? MAX_ENTRY_BYTES
         : sizeRoll < 0.02
           ? between(random, 1_000, 65_536)
           : between(random, 1, 200);

@@ -202,7 +202,7 @@ describe("RaftClient.send", () => {
 
     it("rejects an oversized entry and an empty list of entries", async () => {
       const { cluster, client } = await createClient(1, null);
-      expect((await expectFailure(cluster, client.send(new Uint8Array(1_048_577)))).code).toBe(
+      expect((await expectFailure(cluster, client.send(new Uint8Array(2_097_153)))).code).toBe(
         "INVALID_ARGUMENT",
       );
       expect((await expectFailure(cluster, client.send([]))).code).toBe("INVALID_ARGUMENT");

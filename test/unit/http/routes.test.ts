@@ -61,7 +61,7 @@ describe("POST /log", () => {
     ["an unknown query parameter", "a", {}, "?iflast=3", 400],
     ["a negative if-last index", "a", {}, "?if-last=-1", 400],
     ["a lock name but no fencing token", "a", {}, "?lock=vip", 400],
-    ["an entry that is too large", "a".repeat(1_048_577), {}, "", 413],
+    ["an entry that is too large", "a".repeat(2_097_153), {}, "", 413],
     ["too many entries", "\n".repeat(16_385), NDJSON, "", 413],
     ["a repeated query parameter", "a", {}, "?if-last=0&if-last=7", 400],
     [

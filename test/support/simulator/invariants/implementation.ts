@@ -114,7 +114,7 @@ const WINDOW_ELECTIONS = 4;
 const BURST_DATAGRAMS = 2_000;
 /**
  * The datagram rate allowed per connection while entries are replicated. Four small datagrams per
- * millisecond are 4.8 MB/s. A 1 MiB entry goes to every peer at such a rate, and lost chunks are
+ * millisecond are 4.8 MB/s. A 2 MiB entry goes to every peer at such a rate, and lost chunks are
  * sent again.
  */
 const BUSY_DATAGRAMS_PER_MS = 4;

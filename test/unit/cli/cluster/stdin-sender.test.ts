@@ -282,12 +282,12 @@ describe("StdinSender (`raft send -`) after a failure", () => {
 
   it("appends all lines before an oversized line, and then reports the oversized line", async () => {
     const { session, sent } = fakeSession();
-    const { context } = contextOf(["a\nb\n", "x".repeat(1_048_577), "\nd\n"]);
+    const { context } = contextOf(["a\nb\n", "x".repeat(2_097_153), "\nd\n"]);
     const running = sendInput(session, QUIET, context, undefined);
     await expect(running).rejects.toMatchObject({
       exitCode: 2,
       message:
-        "input line 3 exceeds the maximum entry size of 1048576 bytes\nThe first 2 input lines were appended at indexes 1 to 2. Line 3 and later lines were not appended, so it is safe to send them again.",
+        "input line 3 exceeds the maximum entry size of 2097152 bytes\nThe first 2 input lines were appended at indexes 1 to 2. Line 3 and later lines were not appended, so it is safe to send them again.",
     });
     expect(sent.flatMap(({ entries }) => entries)).toEqual(["a", "b"]);
   });

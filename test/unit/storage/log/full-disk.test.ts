@@ -4,6 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
+import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
 import { encode } from "../../../../src/base/schema.ts";
 import { encodeRetention } from "../../../../src/protocol/control-command.ts";
 import { leaseChange } from "../../../../src/protocol/leases.ts";
@@ -207,6 +208,19 @@ describe("the disk usage of a log", () => {
       log.markCommitted(log.lastIndex);
       for (let tick = 0; tick < 10; tick++) log.tick((nowMs += 10));
       expect(disk.usedBytes() / MIB).toBeLessThan(9 + (entries / MIB) * (4 / 3));
+    }
+  });
+
+  it("wastes half of each segment on the largest entries, but only while the log is short", async () => {
+    const { disk, log } = createLogFixture(LOG_LIMITS);
+    const largest = "x".repeat(MAX_ENTRY_BYTES);
+    let nowMs = 0;
+    for (let entries = 0; entries < 120 * MIB; entries += largest.length) {
+      await appendAndFlush(log, 1, [largest]);
+      log.markCommitted(log.lastIndex);
+      for (let tick = 0; tick < 10; tick++) log.tick((nowMs += 10));
+      const [early, late] = [Math.min(entries / MIB, 64), Math.max(0, entries / MIB - 64)];
+      expect(disk.usedBytes() / MIB).toBeLessThan(17 + early * 2 + late * (4 / 3));
     }
   });
 });
