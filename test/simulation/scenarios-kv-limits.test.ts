@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from "vitest";
 import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
-import { MAX_PENDING_PARTS } from "../../src/etcd/store/pending-parts.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import { toClientKey } from "../../src/transport/key.ts";
@@ -30,42 +29,22 @@ describe("a write of 1.5 MiB", () => {
     expect((await watch.receive(1))[0] === `2 a=${LARGE}`).toBe(true);
   });
 
-  /** Starts a large put, and runs until the leader has appended only its first part. */
-  async function startPut({ sim, kv, etcd }: SimulatedKvFixture) {
+  it("takes one entry, and is applied once if the leader dies after appending it", async () => {
+    const { sim, kv, program, etcd } = await SimulatedKvFixture.start();
     await sim.wait(kv.put("other", ""));
     const { lastIndex } = etcd;
-    const put = kv.put("a", LARGE, { timeoutMs: 30_000 });
-    await sim.until("the first part is appended", () => etcd.lastIndex === lastIndex + 1);
-    return { put };
-  }
+    await sim.wait(kv.put("other", LARGE));
+    expect(etcd.lastIndex).toBe(lastIndex + 1);
 
-  it("is applied once if the leader dies between its parts", async () => {
-    const fixture = await SimulatedKvFixture.start();
-    const { sim, kv, program } = fixture;
-    const { put } = await startPut(fixture);
+    const put = kv.put("a", LARGE, { timeoutMs: 30_000 });
+    await sim.until("the put is appended", () => etcd.lastIndex === lastIndex + 2);
     const leader = sim.scenario.leader()!;
     sim.scenario.cluster.network.cut(program.simClient.host, leader.host);
     await sim.runFor(50);
     leader.kill();
-    expect(await sim.wait(put)).toEqual({ revision: 3 });
+    expect(await sim.wait(put)).toEqual({ revision: 4 });
     const entry = (await sim.wait(kv.get("a")))!;
     expect([entry.version, entry.value === LARGE]).toEqual([1, true]);
-  });
-
-  it("fails as safe to retry if the store has dropped its first part", async () => {
-    const fixture = await SimulatedKvFixture.start();
-    const { sim, kv, program } = fixture;
-    const { cluster } = sim.scenario;
-    const other = await sim.wait(replicateStore(await sim.connect()));
-    const { put } = await startPut(fixture);
-    cluster.partition([program.simClient], [...cluster.machines.values()]);
-    const part = encodeCommand({ type: "firstPart", digest: 1n, bytes: Uint8Array.of(1) });
-    await sim.wait(
-      Promise.all(Array.from({ length: MAX_PENDING_PARTS }, () => other.propose(part))),
-    );
-    cluster.partition([program.simClient], [...cluster.machines.values()], "heal");
-    expect(await sim.failure(put)).toMatchObject({ code: "BUSY", isRetryable: true });
-    expect(await sim.wait(kv.get("a"))).toBeNull();
   });
 });
 

@@ -20,9 +20,6 @@ const REFUSALS: ReadonlySet<RaftErrorCode> = new Set([
   "TOO_LARGE",
 ]);
 
-/** The summary of the only `BUSY` error that proves that a committed write had no effect. */
-const PART_MISSING = "a large write was not applied, because its two parts did not arrive in time";
-
 /** Returns the error that a store service has reported. */
 export function replyError({ name, revision, oldestRevision }: StoreReply<"error">): RaftError {
   switch (name) {
@@ -43,8 +40,6 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
       return storeReplacedError();
     case "tooManyOperations":
       return transactionTooLargeError();
-    case "tooManyRequests":
-      return new RaftError("BUSY", PART_MISSING, { advice: SAFE_TO_RETRY });
     case "noSpace":
       return new RaftError("STORE_FULL", "the key-value store is full", {
         advice:
@@ -156,8 +151,7 @@ export function appendFailedError(cause: RaftError): RaftError {
 
 /** Returns the error for a command that is committed at `index`, but has no successful result. */
 export function resultFailedError(index: LogIndex, cause: RaftError): RaftError {
-  // Any other `BUSY` is about the query for the result, and says nothing about the command.
-  if (REFUSALS.has(cause.code) || cause.summary === PART_MISSING) return cause;
+  if (REFUSALS.has(cause.code)) return cause;
   const summary = `outcome unknown: the write was committed at index ${index}, but its result did not arrive\n${asParagraph(cause.summary)}`;
   const advice =
     "The write is applied once, unless the store refuses it. Read the key to find out.";

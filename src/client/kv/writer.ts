@@ -6,7 +6,6 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { appendInParts } from "../../protocol/command-parts.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { encodePrefixed, FIRST_VERSION, RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { isRaftError } from "../errors.ts";
@@ -132,15 +131,12 @@ export class StoreWriter {
     replyType: "result" | "lease",
     limits: CallLimits,
   ): Promise<StoreReply> {
-    const append = (entry: Uint8Array) => {
-      const counter = this.#nextCounter++;
-      const prefix = { id: storeId, senderId: this.#senderId, version: FIRST_VERSION, counter };
-      const payload = encodePrefixed(prefix, encodeValue("command", entry));
-      return session.send(payload, this.#remaining(limits));
-    };
+    const counter = this.#nextCounter++;
+    const prefix = { id: storeId, senderId: this.#senderId, version: FIRST_VERSION, counter };
+    const payload = encodePrefixed(prefix, encodeValue("command", command));
     let index: LogIndex | null = null;
     try {
-      ({ index } = await appendInParts(command, append));
+      ({ index } = await session.send(payload, this.#remaining(limits)));
       const query = { type: "result", storeId, index, skip: 0 } as const;
       const { reply } = (await results.send(query, replyType, limits))!;
       if (reply.type === "lease" || isComplete(reply)) return reply;

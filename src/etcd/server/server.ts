@@ -63,7 +63,6 @@ import {
   SIZE_LIMITS,
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
-import { appendInParts } from "../../protocol/command-parts.ts";
 import { STEP_KEYS } from "../store/range.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import {
@@ -516,7 +515,7 @@ export class EtcdServer implements EtcdApi {
     this.#pendingCalls++;
     this.#pendingBytes += length;
     try {
-      return await appendInParts(encoded, (entry) => this.#propose<Type>(entry, call));
+      return await this.#propose<Type>(encoded, call);
     } finally {
       this.#pendingCalls--;
       this.#pendingBytes -= length;

@@ -38,7 +38,6 @@ import {
   OVERHEAD_BYTES,
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
-import { type PendingPart, PendingParts } from "./pending-parts.ts";
 import { compactedEvents } from "./quiet-range.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
 import type { RevisionEvents } from "./writes.ts";
@@ -62,7 +61,6 @@ export interface StoreMetadata {
   readonly quotaBytes: number;
   readonly history: HistoryRetentionState;
   readonly imports: ImportTrackerState;
-  readonly parts: readonly PendingPart[];
 }
 
 /** Everything that is needed to rebuild a `Store`. */
@@ -110,7 +108,6 @@ export class Store {
   #keys: KeySpace;
   readonly #leases = new LeaseRegistry();
   readonly #history: HistoryRetention;
-  readonly #parts: PendingParts;
   #members: readonly StoreMember[];
   #clusterId: string | null;
   #checkpointIndex: LogIndex;
@@ -133,7 +130,6 @@ export class Store {
     this.#checkpointIndex = metadata?.checkpointIndex ?? 0;
     this.#quotaBytes = metadata?.quotaBytes ?? limits.defaultQuotaBytes;
     this.#history = new HistoryRetention(limits, metadata?.history);
-    this.#parts = new PendingParts(metadata?.parts);
     for (const { age, ...lease } of loaded?.leases ?? []) this.#leases.set(lease, age);
   }
 
@@ -278,7 +274,6 @@ export class Store {
       quotaBytes: this.quotaBytes,
       history: this.#history.state,
       imports: this.#imports.state,
-      parts: this.#parts.list,
     };
   }
 
@@ -294,7 +289,6 @@ export class Store {
     this.#renewedLease = null;
     this.#removedLeaseId = null;
     const result = this.#execute(command, context);
-    this.#parts.expire(context.timeMs);
     assert(
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
@@ -384,13 +378,6 @@ export class Store {
           );
         this.#clusterId = command.clusterId;
         return { header: this.#header() };
-      case "firstPart":
-        this.#parts.add({ digest: command.digest, bytes: command.bytes, timeMs: context.timeMs });
-        return { header: this.#header() };
-      case "lastPart": {
-        const whole = this.#parts.join(command.digest, command.bytes);
-        return typeof whole === "string" ? whole : this.#execute(whole, context);
-      }
       case "setQuota":
         if (command.quotaBytes < this.dataBytes) return "noSpace";
         this.#quotaBytes = command.quotaBytes;

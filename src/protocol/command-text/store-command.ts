@@ -69,10 +69,6 @@ function formatDecoded(command: StoreCommand): string {
       return `unregister the etcd server of index ${command.registrationIndex}`;
     case "setClusterId":
       return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
-    case "firstPart":
-      return "first part of a large write";
-    case "lastPart":
-      return "last part of a large write";
     case "setQuota":
       return `set the store's quota to ${command.quotaBytes} bytes`;
   }

@@ -51,10 +51,6 @@ export type StoreCommand =
   | { readonly type: "unregister"; readonly registrationIndex: LogIndex }
   /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
   | { readonly type: "setClusterId"; readonly clusterId: string }
-  /** Holds the start of a large put, deletion or transaction until its last part arrives. */
-  | { readonly type: "firstPart"; readonly digest: bigint; readonly bytes: Uint8Array }
-  /** Appends `bytes` to a first part with the same digest, and executes the resulting command. */
-  | { readonly type: "lastPart"; readonly digest: bigint; readonly bytes: Uint8Array }
   /** Changes the quota. Fails with "noSpace" if the store holds more than the new quota. */
   | { readonly type: "setQuota"; readonly quotaBytes: number };
 
@@ -74,8 +70,6 @@ export interface StoreResponses {
   readonly unregister: EmptyResponse;
   readonly setClusterId: EmptyResponse;
   readonly setQuota: EmptyResponse;
-  readonly firstPart: EmptyResponse;
-  readonly lastPart: PutResponse | DeleteRangeResponse | TxnResponse;
 }
 
 /** The result of a command: its response, or the name of an error if it has had no effect. */
@@ -98,8 +92,6 @@ const CODE = {
   setClusterId: 12,
   setQuota: 13,
   import: 14,
-  firstPart: 15,
-  lastPart: 16,
 } as const;
 
 /** The codes of the operations inside a transaction. */
@@ -255,11 +247,6 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
     case "setClusterId":
       writer.bytes(new TextEncoder().encode(command.clusterId));
       break;
-    case "firstPart":
-    case "lastPart":
-      writer.leaseId(command.digest);
-      writer.bytes(command.bytes);
-      break;
     case "setQuota":
       writer.integer(command.quotaBytes);
       break;
@@ -346,10 +333,6 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "unregister", registrationIndex: reader.integer() };
     case CODE.setClusterId:
       return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
-    case CODE.firstPart:
-      return { type: "firstPart", digest: reader.leaseId(), bytes: reader.bytes() };
-    case CODE.lastPart:
-      return { type: "lastPart", digest: reader.leaseId(), bytes: reader.bytes() };
     case CODE.setQuota:
       return { type: "setQuota", quotaBytes: reader.integer() };
     default:

@@ -30,15 +30,10 @@ export const MAX_QUOTA_BYTES = 2 ** 31;
 
 /**
  * The largest request, both as uncompressed Protocol Buffers and as a command, in bytes. It is
- * etcd's default of 1.5 MiB. The sender of a command checks this limit, and the replicas do not.
+ * etcd's default of 1.5 MiB, and fits into one log entry. The sender of a command checks this
+ * limit, and the replicas do not.
  */
 export const MAX_REQUEST_BYTES = 1_572_864;
-
-/**
- * The largest command of the key-value store that is appended as one log entry, in bytes. A larger
- * one is split across two entries.
- */
-export const MAX_UNSPLIT_BYTES = 1_000_000;
 
 /** The shortest TTL of a lease, in seconds. A shorter one is raised to this value. */
 export const MIN_LEASE_TTL_SECONDS = 2;

@@ -102,8 +102,6 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["0b 09", { type: "unregister", registrationIndex: 9 }],
   ["0c 026964", { type: "setClusterId", clusterId: "id" }],
   ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
-  ["0f 0007 0161", { type: "firstPart", digest: 7n, bytes: bytes("a") }],
-  ["10 0007 0162", { type: "lastPart", digest: 7n, bytes: bytes("b") }],
 ];
 
 const GOLDEN_SNAPSHOT = [
@@ -118,7 +116,6 @@ const GOLDEN_SNAPSHOT = [
     quotaBytes: 512_000_000,
     history: { marks: [], markedMs: 0, importedBytes: 0 },
     imports: { staged: null, committedId: null, revisionOffset: 0 },
-    parts: [],
   },
   ["leases", fromHex("0007 05 0c 03 05 09")],
   [
