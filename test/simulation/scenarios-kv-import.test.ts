@@ -8,6 +8,7 @@ import {
 } from "../../src/etcd/server/snapshot-downloads.ts";
 import type { KvClient } from "../../src/index.ts";
 import { IMPORT_STEP } from "../../src/protocol/kv/import.ts";
+import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import type { EtcdSnapshotResponse } from "../../src/protocol/kv/messages.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
@@ -37,6 +38,13 @@ describe("an import", () => {
     expect(
       stream.responses.flatMap(({ events }) => events.map((event) => event.kv.modRevision)),
     ).toEqual([2, 4]);
+  });
+
+  it("carries the largest value, although its chunk exceeds the limit of a request", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const largest = versionOf("c", "v".repeat(MAX_REQUEST_BYTES - 1), 4);
+    await sim.wait(importFile(fileOf({ versions: [...versions, largest], leases }), sim.admin.kv));
+    expect((await sim.wait(kv.get("c")))?.value.length).toBe(MAX_REQUEST_BYTES - 1);
   });
 
   it("ends the watches of the empty store if the file lacks their history", async () => {

@@ -1,6 +1,7 @@
 /** Implements `client.kv`. types.ts documents the methods. */
 
 import { sleep } from "../../os/clock.ts";
+import { encodeCommand } from "../../protocol/kv/commands.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   MAX_QUOTA_BYTES,
@@ -321,7 +322,8 @@ export class StoreClient implements KvClient {
     request: ImportRequest,
     options: KvCallOptions = {},
   ): Promise<StoreReply<"result">> {
-    const command = toCommand({ type: "import", request });
+    // A chunk with the largest value exceeds the limit of a request, but not that of an entry.
+    const command = encodeCommand({ type: "import", request });
     return (await this.#writer.write(command, "result", this.#begin(options), CREATING))!;
   }
 

@@ -18,8 +18,6 @@ import { sizeOf } from "../store/key-space.ts";
 import { ImportError } from "./errors.ts";
 import type { SnapshotFile, SnapshotSummary } from "./reader.ts";
 
-/** The maximum size of the data of one command. It fits into a log entry. */
-const CHUNK_BYTES = 512 << 10;
 /** The largest number of chunks in flight. The next ones wait until a server has applied these. */
 const MAX_BATCH_CHUNKS = 16;
 /**
@@ -123,15 +121,7 @@ export class Importer {
     let sequence = 0;
     this.#options.onProgress("send", 0);
     for (const block of encodeRecords(counted(this.#file.records()))) {
-      for (let start = 0; start < block.length; start += CHUNK_BYTES) {
-        const end = start + CHUNK_BYTES;
-        batch.push({
-          step: IMPORT_STEP.chunk,
-          sequence: sequence++,
-          data: block.subarray(start, end),
-          isPartial: end < block.length,
-        });
-      }
+      batch.push({ step: IMPORT_STEP.chunk, sequence: sequence++, data: block });
       if (batch.length < batchChunks) continue;
       const startMs = clock.monotonicMs();
       await this.#apply(batch.splice(0));

@@ -8,7 +8,6 @@ import {
   MAX_IMPORTED_REVISION,
   revisionsAfterImport,
 } from "../../protocol/kv/import.ts";
-import { NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { KeySpace } from "./key-space.ts";
 import { StagedImport, type StagedImportState } from "./staged-import.ts";
 
@@ -83,7 +82,7 @@ export class ImportTracker {
     const staged = this.#staged;
     if (id === this.#committedId) return true;
     if (staged?.state.id !== id) return step === IMPORT_STEP.begin && this.#begin(request, keys);
-    const { chunkCount, partialBlock, revision } = staged.state;
+    const { chunkCount, revision } = staged.state;
     if (step === IMPORT_STEP.begin) return true;
     if (step === IMPORT_STEP.chunk) {
       if (sequence !== chunkCount) return sequence < chunkCount;
@@ -91,8 +90,7 @@ export class ImportTracker {
     }
     this.#staged = null;
     if (step !== IMPORT_STEP.commit) return step === IMPORT_STEP.cancel;
-    if (sequence !== chunkCount || partialBlock.length > 0 || staged.dataBytes > freeBytes)
-      return false;
+    if (sequence !== chunkCount || staged.dataBytes > freeBytes) return false;
     this.#committedId = id;
     this.#revisionOffset = Math.max(this.#revisionOffset, revision - index);
     return staged;
@@ -106,7 +104,7 @@ export class ImportTracker {
     const { id, revision, compactRevision } = request;
     if (keys.size > 0 || Math.max(revision, compactRevision) > MAX_IMPORTED_REVISION) return false;
     const revisions = revisionsAfterImport(request, keys.revision);
-    this.#staged = new StagedImport({ ...revisions, id, chunkCount: 0, partialBlock: NO_BYTES });
+    this.#staged = new StagedImport({ ...revisions, id, chunkCount: 0 });
     return true;
   }
 }

@@ -10,21 +10,16 @@ import {
   isValidVersion,
   type RevisionRange,
 } from "../../protocol/kv/import.ts";
-import { NO_BYTES, toKeyString } from "../../protocol/kv/keys.ts";
+import { toKeyString } from "../../protocol/kv/keys.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
 import { KeySpace } from "./key-space.ts";
-
-/** The limit on a block that arrives in several chunks. It has room for the largest value. */
-const MAX_BLOCK_BYTES = 4 << 20;
 
 /** The state of an import, apart from its records. Snapshots store the fields by name. */
 export interface StagedImportState extends RevisionRange {
   readonly id: number;
   /** The number of chunks that have been added. */
   readonly chunkCount: number;
-  /** The start of a block that the next chunk continues. */
-  readonly partialBlock: Uint8Array;
 }
 
 /** An import that has begun. It checks every record, because a bad one must not stop a server. */
@@ -56,20 +51,12 @@ export class StagedImport {
   }
 
   /** Adds the next chunk. Returns false if it is invalid; the import must then be discarded. */
-  addChunk({ data, isPartial }: ImportRequest): boolean {
-    const { chunkCount, partialBlock } = this.#state;
-    const block = new Uint8Array(partialBlock.length + data.length);
-    block.set(partialBlock);
-    block.set(data, partialBlock.length);
-    this.#state = {
-      ...this.#state,
-      chunkCount: chunkCount + 1,
-      partialBlock: isPartial ? block : NO_BYTES,
-    };
-    return isPartial ? block.length <= MAX_BLOCK_BYTES : this.addBlock(block);
+  addChunk({ data }: ImportRequest): boolean {
+    this.#state = { ...this.#state, chunkCount: this.#state.chunkCount + 1 };
+    return this.addBlock(data);
   }
 
-  /** Adds the records of a whole block. Returns false if it is invalid. */
+  /** Adds the records of a block. Returns false if it is invalid. */
   addBlock(block: Uint8Array): boolean {
     return decodeRecords(block)?.every((record) => this.#add(record)) ?? false;
   }

@@ -12,7 +12,10 @@ export const IMPORT_STEP = { begin: 1, chunk: 2, commit: 3, cancel: 4 } as const
 /** The highest revision of an import. It leaves safe integers for the jump after a restore. */
 export const MAX_IMPORTED_REVISION = 2 ** 52;
 
-/** The size at which a block of records ends. Its last record may exceed it. */
+/**
+ * The size at which a block of records ends. Its last record may exceed it by the size of the
+ * largest request, and the block still fits into one log entry.
+ */
 const BLOCK_BYTES = 256 << 10;
 const RECORD_TYPE = { lease: 0, version: 1 } as const;
 
@@ -30,10 +33,8 @@ export interface ImportRequest extends RevisionRange {
   readonly id: number;
   /** The number of chunks before this step. */
   readonly sequence: number;
-  /** In a chunk, a block from `encodeRecords`, or a part of one. */
+  /** In a chunk, a block from `encodeRecords`. */
   readonly data: Uint8Array;
-  /** True if the block continues in the next chunk. */
-  readonly isPartial: boolean;
 }
 
 /** The request in which no field is set. The order of its fields is part of the log format. */
@@ -44,7 +45,6 @@ export const EMPTY_IMPORT: ImportRequest = {
   revision: 0,
   compactRevision: 0,
   data: NO_BYTES,
-  isPartial: false,
 };
 
 /** A lease, with its granted TTL in seconds. */

@@ -65,7 +65,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["03 00 01 04 8102 0161 00", inTxn([op.range("a", "", { keysOnly: true })])],
   ["03 00 01 04 8104 0161 00", inTxn([op.range("a", "", { countOnly: true })])],
   [
-    "0e bf01 02 07 03 09 41 0176",
+    "0e 3f 02 07 03 09 41 0176",
     {
       type: "import",
       request: {
@@ -75,7 +75,6 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
         revision: 9,
         compactRevision: -1,
         data: bytes("v"),
-        isPartial: true,
       },
     },
   ],

@@ -2,6 +2,9 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
+import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
+import { encodeCommand } from "../../../../src/protocol/kv/commands.ts";
 import {
   EMPTY_IMPORT,
   encodeRecords,
@@ -10,6 +13,7 @@ import {
   type ImportRequest,
 } from "../../../../src/protocol/kv/import.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
+import { PREFIX_BYTES } from "../../../../src/protocol/state-machines.ts";
 import {
   clientOf,
   fileOf,
@@ -61,14 +65,19 @@ describe("an import", () => {
     await fc.assert(property, { numRuns: 60 });
   });
 
-  it("joins the largest value from several chunks, across restarts", async () => {
+  it("fits the largest value into one entry, even at the end of a full block", async () => {
     const fixture = new StoreFixture();
-    const value = "v".repeat(MAX_REQUEST_BYTES - 2);
-    await importFile(
-      fileOf({ versions: manyVersions(2, value.length) }),
-      unreliableClientOf(fixture),
-    );
-    expect(fixture.list()).toEqual([`k0=${value}`, `k1=${value}`]);
+    const lengths = [(256 << 10) - 20, MAX_REQUEST_BYTES - 1];
+    const versions = lengths.map((length, at) => versionOf(`${at}`, "v".repeat(length), 2 + at));
+    let largestBytes = 0;
+    const client = clientOf(fixture, (request) => {
+      const content = encodeValue("command", encodeCommand({ type: "import", request }));
+      largestBytes = Math.max(largestBytes, PREFIX_BYTES + content.length);
+    });
+    await importFile(fileOf({ versions }), client);
+    expect(fixture.list().map(({ length }) => length - 2)).toEqual(lengths);
+    expect(largestBytes).toBeGreaterThan(lengths[0]! + lengths[1]!);
+    expect(largestBytes).toBeLessThanOrEqual(MAX_ENTRY_BYTES);
   });
 
   it("has records whose bytes never change, because they stay in logs", () => {
@@ -110,7 +119,6 @@ describe("an import", () => {
 
   it.each<[string, Partial<ImportRequest>]>([
     ["is missing", { ...chunk(A), sequence: 1 }],
-    ["ends inside a block", { ...chunk(A), isPartial: true }],
     ["cannot be decoded", { ...chunk(A), data: Uint8Array.of(1, 9) }],
     ["is out of order", chunk(versionOf("b", "", 3), A)],
     ["has a future revision", chunk(versionOf("b", "", 4))],
