@@ -3,8 +3,7 @@
  * yields the encoder, the validating decoder and the TypeScript type.
  *
  * In MessagePack, fields and choices are identified by position, so their names can change but
- * their order cannot. In JSON they are identified by name. To rename one that is used in JSON, keep
- * its old name in the encoding with {@link jsonKey} or {@link jsonValues}.
+ * their order cannot. In JSON they are identified by name, so a new name changes the format.
  *
  * Decoding treats all input as untrusted. It returns either a valid value or the reason to drop the
  * entire input, and it never throws.
@@ -58,7 +57,7 @@ export function decode<T>(schema: Schema<T>, bytes: Uint8Array): T | string {
 
 /**
  * Converts a value to the form that `JSON.stringify` must receive. Never pass the value itself to
- * `JSON.stringify`, because its property names may differ from its JSON keys.
+ * `JSON.stringify`, because it may have properties that are not part of the schema.
  */
 export function toJsonValue<T>(schema: Schema<T>, value: T): unknown {
   return schema.writeJson === undefined ? value : schema.writeJson(value);
@@ -164,25 +163,6 @@ export function choice<const O extends readonly string[]>(...options: O): Schema
   };
 }
 
-/**
- * Gives some options of a {@link choice} a different string in JSON than in TypeScript.
- *
- * @param jsonNames - The JSON string for each such option. The decoder accepts only that string.
- */
-export function jsonValues<T extends string>(
-  schema: Schema<T>,
-  jsonNames: Readonly<Partial<Record<NoInfer<T>, string>>>,
-): Schema<T> {
-  const jsonByOption = new Map<unknown, unknown>(Object.entries(jsonNames));
-  const optionByJson = new Map([...jsonByOption].map(([option, name]) => [name, option]));
-  return {
-    write: (value) => schema.write(value),
-    writeJson: (value) => jsonByOption.get(value) ?? value,
-    read: (input) =>
-      schema.read(optionByJson.get(input) ?? (jsonByOption.has(input) ? undefined : input)),
-  };
-}
-
 /** Creates the schema for a value that is either null or described by `schema`. */
 export function nullable<T>(schema: Schema<T>): Schema<T | null> {
   return {
@@ -236,15 +216,13 @@ export function list<T>(item: Schema<T>, maxItems: number): Schema<readonly T[]>
   };
 }
 
-/** Makes a JSON field optional, so that input from an older release without it is valid. */
-export function withDefault<T>(schema: Schema<T>, defaultValue: T): Schema<T> {
-  return { ...schema, read: (input) => (input === undefined ? defaultValue : schema.read(input)) };
+/** Makes a field optional in JSON. The key is omitted if the value is undefined. */
+export function optional<T>(schema: Schema<T>): Schema<T | undefined> {
+  return { ...schema, read: (input) => (input === undefined ? undefined : schema.read(input)) };
 }
 
 /** The schema of one field of a {@link struct}. */
 interface Field<T> extends Schema<T> {
-  /** The key of the field in JSON. The default is the name of the TypeScript property. */
-  readonly jsonKey?: string;
   /** Whether a MessagePack array may end before this field. See {@link addedField}. */
   readonly isAdded?: boolean;
 }
@@ -252,17 +230,6 @@ interface Field<T> extends Schema<T> {
 /** The fields of a struct by property name, in the order in which MessagePack stores them. */
 type Fields = Readonly<Record<string, Field<unknown>>>;
 type Values<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
-
-/**
- * Gives a field of a {@link struct} a JSON key that differs from its property name. This must be
- * the outermost call in the definition of the field.
- *
- * @example
- * struct({ createdAtMs: jsonKey("created", nullable(uint)) });
- */
-export function jsonKey<T>(key: string, schema: Schema<T>): Field<T> {
-  return { ...schema, jsonKey: key };
-}
 
 /**
  * Defines a field that a later release added to the end of a {@link struct}. In input from an older
@@ -298,7 +265,6 @@ export interface ArraySchema<T> extends Schema<T> {
 export function struct<F extends Fields>(fields: F, isExtensible = false): ArraySchema<Values<F>> {
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
-  const jsonKeys = schemas.map((schema, i) => schema.jsonKey ?? names[i]!);
   const minLength = schemas.findLastIndex(({ isAdded }) => isAdded !== true) + 1;
   return {
     write(value) {
@@ -310,8 +276,7 @@ export function struct<F extends Fields>(fields: F, isExtensible = false): Array
       const object: Record<string, unknown> = {};
       for (const [name, fieldValue] of Object.entries(value)) {
         const i = names.indexOf(name);
-        if (i >= 0 && fieldValue !== undefined)
-          object[jsonKeys[i]!] = toJsonValue(schemas[i]!, fieldValue);
+        if (i >= 0 && fieldValue !== undefined) object[name] = toJsonValue(schemas[i]!, fieldValue);
       }
       return object;
     },
@@ -319,7 +284,7 @@ export function struct<F extends Fields>(fields: F, isExtensible = false): Array
       if (typeof input !== "object" || input === null) return new DecodeError("not an array");
       const row: readonly unknown[] = Array.isArray(input)
         ? input
-        : jsonKeys.map((key) => (input as Readonly<Record<string, unknown>>)[key]);
+        : names.map((key) => (input as Readonly<Record<string, unknown>>)[key]);
       if (row.length < minLength || (row.length > names.length && !isExtensible))
         return new DecodeError("wrong length");
       const values: Record<string, unknown> = {};

@@ -309,12 +309,12 @@ export class DataDirectory {
    * The change is written to disk within about a second.
    */
   rememberSuccessorMember(id: NodeId, successor: SuccessorMember | null): void {
-    const known = this.#identity.successorMembers ?? [];
+    const known = this.#identity.successorMembers;
     const previous = known.find((member) => member.id === id) ?? null;
     if (JSON.stringify(previous) === JSON.stringify(successor)) return;
     const others = known.filter((member) => member !== previous);
     const all = successor === null ? others : [...others, successor].slice(-MAX_MEMBERS);
-    this.#identity = { ...this.#identity, successorMembers: all.length > 0 ? all : undefined };
+    this.#identity = { ...this.#identity, successorMembers: all };
     this.#isDirty = true;
   }
 

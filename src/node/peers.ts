@@ -143,7 +143,7 @@ export class Peers {
 
   /** Returns the node of a successor cluster that last used the ID of a member, if any. */
   successorOf(id: NodeId): SuccessorNode | undefined {
-    return this.#deps.directory.identity.successorMembers?.find(
+    return this.#deps.directory.identity.successorMembers.find(
       (successor) => successor.id === id && successor.incarnation === this.#memberIncarnation(id),
     );
   }

@@ -6,13 +6,13 @@ import type { ClusterId, BootstrapRecord } from "../base/types.ts";
 /**
  * Returns the text whose SHA-256 hash yields the cluster ID. It consists of these lines:
  *
- *     raft founding 1
+ *     raft bootstrap 1
  *     NAME
  *     ID INCARNATION      one line for each initial member, sorted by ID
- *     parent none         or: parent CLUSTER_ID [EARLIER_INDEX...] INDEX TERM CHECKSUM
+ *     predecessor none    or: predecessor CLUSTER_ID [EARLIER_INDEX...] INDEX TERM CHECKSUM
  *
- * Numbers are decimal. Every word of this text is frozen, because the cluster ID seeds the log's
- * checksums and a change would make all existing data directories unreadable.
+ * Numbers are decimal. The text is part of the disk format, because the cluster ID seeds the log's
+ * checksums.
  */
 export function canonicalBootstrapText(record: BootstrapRecord): string {
   const initialMembers = [...record.initialMembers].sort((a, b) => a.id - b.id);
@@ -28,7 +28,7 @@ export function canonicalBootstrapText(record: BootstrapRecord): string {
           predecessor.term,
           predecessor.checksum,
         ].join(" ");
-  return `raft founding 1\n${record.cluster}\n${lines}parent ${predecessorText}\n`;
+  return `raft bootstrap 1\n${record.cluster}\n${lines}predecessor ${predecessorText}\n`;
 }
 
 /** Caches computed cluster IDs, because every handshake and discovery response contains one. */

@@ -21,7 +21,6 @@ import {
   u32,
   type ValueOf,
   variants,
-  jsonValues,
 } from "../base/schema.ts";
 import { decodeLeases, encodeLeases } from "./leases.ts";
 import {
@@ -48,50 +47,39 @@ export type LeaderHint = ValueOf<typeof leaderHint>;
  * The reasons for which a node rejects a request. For an append, every code except "unknown"
  * guarantees that this attempt appended nothing, although an earlier attempt may have.
  */
-export const rejectionCode = jsonValues(
-  choice(
-    "not leader",
-    "no leader",
-    "not bootstrapped",
-    "not member",
-    "busy",
-    "transferring",
-    /** An earlier append of the same session is missing from the log. */
-    "out of order",
-    /**
-     * The cluster no longer remembers the result of this append and will not execute it again. If
-     * the response has a `number`, the entries are in the log at an unknown index. Otherwise an
-     * earlier attempt may or may not have appended them.
-     */
-    "session expired",
-    "last index mismatch",
-    "too large",
-    "disk full",
-    /** The node appended or forwarded the request, but cannot determine whether it committed. */
-    "unknown",
-    "configuration changed",
-    /** The request names a boot ID, term or policy that is no longer current. */
-    "outdated",
-    "forbidden",
-    "corrupt",
-    "trimmed",
-    "bad request",
-    "stopping",
-    /**
-     * The append's fencing token no longer holds its lock, and never will again. `text` names the
-     * new holder, if any, and `number` is the time of the change on the leader's wall clock.
-     */
-    "lock lost",
-  ),
-  // These strings are frozen, because they are the keys of the rejection counters that a node sends
-  // as JSON to its HTTP gateway process, which may be of a later release.
-  {
-    "not bootstrapped": "not founded",
-    "out of order": "expected",
-    "session expired": "forgotten",
-    "last index mismatch": "if last",
-    corrupt: "damaged",
-  },
+export const rejectionCode = choice(
+  "not leader",
+  "no leader",
+  "not bootstrapped",
+  "not member",
+  "busy",
+  "transferring",
+  /** An earlier append of the same session is missing from the log. */
+  "out of order",
+  /**
+   * The cluster no longer remembers the result of this append and will not execute it again. If
+   * the response has a `number`, the entries are in the log at an unknown index. Otherwise an
+   * earlier attempt may or may not have appended them.
+   */
+  "session expired",
+  "last index mismatch",
+  "too large",
+  "disk full",
+  /** The node appended or forwarded the request, but cannot determine whether it committed. */
+  "unknown",
+  "configuration changed",
+  /** The request names a boot ID, term or policy that is no longer current. */
+  "outdated",
+  "forbidden",
+  "corrupt",
+  "trimmed",
+  "bad request",
+  "stopping",
+  /**
+   * The append's fencing token no longer holds its lock, and never will again. `text` names the
+   * new holder, if any, and `number` is the time of the change on the leader's wall clock.
+   */
+  "lock lost",
 );
 /** The reason for which a node rejected a request. */
 export type RejectionCode = ValueOf<typeof rejectionCode>;

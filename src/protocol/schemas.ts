@@ -1,9 +1,4 @@
-/**
- * Schemas for the values that several messages and files contain.
- *
- * The strings in `jsonKey` calls are frozen. Identity files on disk contain them, and nodes and
- * clients of other releases exchange them in status reports.
- */
+/** Schemas for the values that several messages and files contain. */
 
 import { MAX_MEMBERS } from "../base/limits.ts";
 import {
@@ -13,7 +8,6 @@ import {
   id16,
   integer,
   ipv4,
-  jsonKey,
   list,
   nodeId,
   nullable,
@@ -51,7 +45,7 @@ export const successorCluster = struct({
   clusterId: id16,
   /** True if this cluster continues despite the successor, because it has had a leader since or
    *  because the user has run `raft resume`. */
-  resumed: jsonKey("outlived", bool),
+  resumed: bool,
 });
 
 /** The schema of `Predecessor`, the log from which a cluster was restored or recovered. */
@@ -59,13 +53,13 @@ export const predecessor = struct({
   clusterId: id16,
   index: uint,
   term: uint,
-  checksum: jsonKey("chain", u32),
-  earlierIndexes: jsonKey("earlier", list(uint, MAX_EARLIER_INDEXES)),
+  checksum: u32,
+  earlierIndexes: list(uint, MAX_EARLIER_INDEXES),
 });
 
 /** The schema of `BootstrapRecord`, which defines a new cluster and its initial members. */
 export const bootstrapRecord = struct({
   cluster: clusterName,
-  initialMembers: jsonKey("founders", list(struct(memberFields), MAX_MEMBERS)),
-  predecessor: jsonKey("parent", nullable(predecessor)),
+  initialMembers: list(struct(memberFields), MAX_MEMBERS),
+  predecessor: nullable(predecessor),
 });

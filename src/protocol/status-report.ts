@@ -1,9 +1,8 @@
 /**
  * Defines the status report, in which a node describes itself and its peers for `raft status`.
  *
- * The report is sent as JSON between processes of different releases, so all its keys and choice
- * values are frozen. If a property has been renamed, `jsonKey` or `jsonValues` holds the original
- * string. A new field needs `withDefault`, because older nodes do not send it.
+ * The report is sent as JSON, also between processes of different releases during a rolling
+ * upgrade. A field that a later release adds must therefore be `optional`.
  */
 
 import type { Histogram } from "../base/histogram.ts";
@@ -20,21 +19,13 @@ import {
   nodeId,
   rawText,
   struct,
-  withDefault,
+  optional,
   text,
   type ValueOf,
-  jsonKey,
-  jsonValues,
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
-import type { ElectionTimeoutStatus } from "../raft/status.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
-import {
-  MAX_STATE_MACHINES,
-  stateMachineName,
-  type StateMachineStatus,
-  stateMachineStatus,
-} from "./state-machines.ts";
+import { MAX_STATE_MACHINES, stateMachineName, stateMachineStatus } from "./state-machines.ts";
 
 const MAX_PEERS = 1_024;
 const MAX_SERVICES = 16;
@@ -69,7 +60,7 @@ const peerReport = struct({
   /** The time since the last datagram from the peer. Null if none has been received. */
   lastContactMs: nullable(finiteNumber),
   /** The wall-clock time of the last datagram from the peer. Null if none has been received. */
-  lastContactWallMs: jsonKey("lastHeardWallMs", nullable(finiteNumber)),
+  lastContactWallMs: nullable(finiteNumber),
   /** True if the peer announced its shutdown and has sent nothing since. */
   stopped: bool,
   /** The peer's data directory. Null if the peer uses the default directory or it is unknown. */
@@ -80,7 +71,7 @@ const peerReport = struct({
   /** True if the peer is in the cluster's configuration, and false if it is a non-member. */
   member: bool,
   /** Set if the last process with this node ID belonged to a restored or recovered cluster. */
-  successor: withDefault<SuccessorNode | undefined>(successorNode, undefined),
+  successor: optional(successorNode),
 });
 /** The part of a status report that describes one peer of the reporting node. */
 export type PeerReport = ValueOf<typeof peerReport>;
@@ -110,21 +101,10 @@ const diskUsage = struct({
   /** The estimated time until the growing log fills the disk. Null if there is no estimate. */
   fullInMs: nullable(finiteNumber),
   /** The wall-clock end of the last check of the log for corruption. Null if none has ended. */
-  scrubbedMs: withDefault(nullable(finiteNumber), null),
+  scrubbedMs: nullable(finiteNumber),
   /** The effect of state machines on the disk space. Undefined if there is no state machine. */
-  stateMachines: withDefault<ValueOf<typeof stateMachineSpace> | undefined>(
-    stateMachineSpace,
-    undefined,
-  ),
+  stateMachines: optional(stateMachineSpace),
 });
-const UNKNOWN_DISK_USAGE = {
-  freeBytes: 0,
-  diskBytes: 0,
-  logBytes: 0,
-  fullInMs: null,
-  scrubbedMs: null,
-  stateMachines: undefined,
-};
 /** The value of a report's `retention` field if no retention policy has been set. */
 export const NO_RETENTION_POLICY = { index: 0, policy: { bytes: null, ageMs: null } };
 
@@ -150,8 +130,8 @@ const health = struct({
    * leader fills in this list.
    */
   stalledPeers: list(struct({ id: nodeId, stalledMs: finiteNumber }), MAX_MEMBERS),
-  /** The format version of the node's log. Undefined for release 1.0.0. */
-  format: withDefault<number | undefined>(uint, undefined),
+  /** The format version of the node's log. */
+  format: uint,
 });
 /** The part of a status report that lists problems that reduce the cluster's fault tolerance. */
 export type NodeHealth = ValueOf<typeof health>;
@@ -223,16 +203,16 @@ export const nodeReport = struct({
   auth: choice("open", "key"),
   clusterId: nullable(id16),
   /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
-  createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
+  createdAtMs: nullable(finiteNumber),
   /**
    * The log from which the cluster was restored or recovered, which locates the skipped indexes.
    */
-  predecessor: jsonKey("parent", withDefault(nullable(predecessor), null)),
+  predecessor: nullable(predecessor),
   /**
    * The number of voters in the cluster from which this one was restored or recovered. It is 0 if
    * that is unknown.
    */
-  predecessorVoters: jsonKey("parentVoters", withDefault(uint, 0)),
+  predecessorVoters: uint,
   id: nodeId,
   incarnation: id16,
   bootId: id16,
@@ -241,7 +221,7 @@ export const nodeReport = struct({
    * The state is "waiting" before bootstrap, and "non-member" if the cluster's configuration does
    * not include this node.
    */
-  state: jsonValues(choice("waiting", "non-member", "member"), { "non-member": "outside" }),
+  state: choice("waiting", "non-member", "member"),
   role: choice("follower", "pre-candidate", "candidate", "leader"),
   term: uint,
   votedFor: nullable(nodeId),
@@ -254,38 +234,31 @@ export const nodeReport = struct({
   /**
    * The term of the last entry. With `lastIndex`, it shows which log is more up to date (§5.4.1).
    */
-  lastTerm: withDefault(uint, 0),
+  lastTerm: uint,
   commitIndex: uint,
   /**
    * The retention policy, and the index of the entry that set it. The index is 0 if none is set.
    */
-  retention: jsonKey(
-    "keep",
-    withDefault(
-      struct({ index: uint, policy: jsonKey("rule", retentionPolicy) }),
-      NO_RETENTION_POLICY,
-    ),
-  ),
+  retention: struct({ index: uint, policy: retentionPolicy }),
   /** The default size limit of a log with only state machines. Undefined unless it applies. */
-  defaultLimitBytes: withDefault<number | undefined>(uint, undefined),
+  defaultLimitBytes: optional(uint),
   configuration: nullable(configuration),
   /** The IDs of the nodes that bootstrap the cluster. */
-  initialVoters: jsonKey("founders", list(nodeId, MAX_MEMBERS)),
+  initialVoters: list(nodeId, MAX_MEMBERS),
   /** The recent duration of a disk sync on this node. */
   syncMs: nullable(finiteNumber),
   /** The longest time for which the node's event loop has stalled while it had work to do. */
   longestPauseMs: finiteNumber,
-  /** The node's election timeout. Undefined for a non-member or an older release. */
-  electionTimeout: withDefault<ElectionTimeoutStatus | undefined>(
+  /** The node's election timeout. Undefined for a non-member. */
+  electionTimeout: optional(
     struct({ currentMs: finiteNumber, configuredMs: finiteNumber, reason: nullable(messageText) }),
-    undefined,
   ),
   address,
   userHost: messageText,
   uptimeMs: finiteNumber,
   executable: messageText,
   /** The reason why the node does not vote, such as a corrupt log. Null if the node can vote. */
-  votingDisabledReason: jsonKey("mute", nullable(messageText)),
+  votingDisabledReason: nullable(messageText),
   /** True if the node's disk has lost acknowledged entries, so that the member must be replaced. */
   lostData: bool,
   /** True if the data directory is on a network file system. */
@@ -293,48 +266,39 @@ export const nodeReport = struct({
   /** False if the node's disk has too little free space for new entries. */
   acceptsEntries: bool,
   /** The size of the log and the free space on the disk that holds it. */
-  disk: withDefault(diskUsage, UNKNOWN_DISK_USAGE),
+  disk: diskUsage,
   /** The node's data directory, or null if the node uses the default directory. */
   dataDir: nullable(messageText),
-  /** The absolute path of the data directory. Undefined if the node runs an older release. */
-  dataPath: withDefault<string | undefined>(messageText, undefined),
+  /** The absolute path of the data directory. */
+  dataPath: messageText,
   /** True if `raft up --local` has started the node, and otherwise undefined. */
-  isInLocalCluster: withDefault<boolean | undefined>(bool, undefined),
+  isInLocalCluster: optional(bool),
   /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
-  awaitedSuccessor: withDefault<string | undefined>(id16, undefined),
+  awaitedSuccessor: optional(id16),
   /** Messages for the user about problems that only this node can detect. */
-  warnings: jsonKey("troubles", withDefault(list(multilineText, MAX_WARNINGS), [])),
+  warnings: list(multilineText, MAX_WARNINGS),
   peers: list(peerReport, MAX_PEERS),
-  /** The problems that reduce fault tolerance. Undefined for a non-member or an older release. */
-  health: withDefault<NodeHealth | undefined>(health, undefined),
+  /** The problems that reduce fault tolerance. Undefined for a non-member. */
+  health: optional(health),
   /**
    * The state machines as of `commitIndex`, oldest first, with the size of the log that each one
-   * retains on this node. Undefined for a non-member or an older release.
+   * retains on this node. Undefined for a non-member.
    */
-  stateMachines: withDefault<readonly StateMachineStatus[] | undefined>(
-    list(stateMachineStatus, MAX_STATE_MACHINES),
-    undefined,
-  ),
+  stateMachines: optional(list(stateMachineStatus, MAX_STATE_MACHINES)),
   /**
    * The index of the last client entry up to `commitIndex`, or 0 if there is none. Undefined for a
-   * non-member, for an older release, and if corruption hides part of the log.
+   * non-member, and if corruption hides part of the log.
    */
-  lastClientIndex: withDefault<number | undefined>(uint, undefined),
+  lastClientIndex: optional(uint),
   /**
    * The number of requests that this process has committed as leader, and the sum of their times
-   * from the append to the commit. Undefined for a non-member or an older release.
+   * from the append to the commit. Undefined for a non-member.
    */
-  commitLatency: withDefault<{ readonly count: number; readonly sumMs: number } | undefined>(
-    struct({ count: uint, sumMs: finiteNumber }),
-    undefined,
-  ),
-  /** The node's services. Undefined for an older release, and for a node inside a program. */
-  services: withDefault<readonly ServiceReport[] | undefined>(
-    list(serviceReport, MAX_SERVICES),
-    undefined,
-  ),
+  commitLatency: optional(struct({ count: uint, sumMs: finiteNumber })),
+  /** The node's services. Undefined for a node inside a program. */
+  services: optional(list(serviceReport, MAX_SERVICES)),
   /** Set if the log grows without a limit, although the operator has not asked for that. */
-  retentionUnset: withDefault<RetentionUnset | undefined>(retentionUnset, undefined),
+  retentionUnset: optional(retentionUnset),
 });
 /** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;

@@ -21,7 +21,6 @@ import {
   struct,
   text,
   uint,
-  withDefault,
   type ValueOf,
 } from "../base/schema.ts";
 import type { CoreEvent, VoteDecision } from "../raft/ready.ts";
@@ -221,7 +220,7 @@ const reportFields = struct({
   firstSequence: uint,
   events: list(event, MAX_EVENTS),
   hasMore: bool,
-  isAdmin: withDefault<boolean | undefined>(bool, undefined),
+  isAdmin: bool,
 });
 
 /** The schema of `TraceReport`. It rejects a report that contains the events of another node. */

@@ -284,6 +284,6 @@ export interface TraceReport {
   readonly events: readonly NodeTraceEvent[];
   /** True if the node has further events that did not fit in this response. */
   readonly hasMore: boolean;
-  /** Whether the node accepts administrative requests from this client. Release 1.1.0 omits it. */
-  readonly isAdmin?: boolean | undefined;
+  /** Whether the node accepts administrative requests from this client. */
+  readonly isAdmin: boolean;
 }

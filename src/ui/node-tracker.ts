@@ -106,7 +106,7 @@ export class NodeTracker {
     process.nextSequence = report.firstSequence + report.events.length;
     this.#state = report.state;
     this.#lastTraceMs = nowMs;
-    this.#isAdmin = report.isAdmin ?? true;
+    this.#isAdmin = report.isAdmin;
     this.tail = report.tail;
     return this.#summary() !== before;
   }

@@ -217,7 +217,7 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     leader.start();
     await runForSeconds(3);
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
-    expect(leader.disk.exists("damaged")).toBe(false);
+    expect(leader.disk.exists("corruption")).toBe(false);
     fixture.leader()!.kill();
     await fixture.runUntil("the other two elect a leader", () => fixture.leader() !== null);
     await fixture.sendAll(["second"]);

@@ -152,8 +152,8 @@ function formatRemoval(
     );
   for (const { clusterId, reports, members } of removed) {
     for (const report of reports) {
-      const { id, address, dataPath, dataDir } = report;
-      const directory = shellQuote(dataPath ?? dataDir ?? "DATA-DIR");
+      const { id, address, dataPath } = report;
+      const directory = shellQuote(dataPath);
       // Save every node's whole log. The logs may differ even before the index of the recovery, and
       // the remaining nodes can accept entries until they are stopped too.
       const save = `${suggestions.executable} log --offline ${directory} --json > ${shortId(clusterId)}-${id}.jsonl`;

@@ -189,7 +189,7 @@ export class Recorder {
   }
 
   /** Returns the current state, the newest entries and one page of events from `fromSequence`. */
-  report(fromSequence: number): Omit<TraceReport, "node" | "bootId"> {
+  report(fromSequence: number): Omit<TraceReport, "node" | "bootId" | "isAdmin"> {
     const { core, log, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
     const state = captureState(core, nowMs, null);

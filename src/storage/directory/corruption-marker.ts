@@ -15,8 +15,8 @@ import { type Disk, toDiskError } from "../../os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { replaceFile } from "./replace-file.ts";
 
-/** The name of the marker file. It is frozen, because existing data directories may contain it. */
-export const CORRUPTION_MARKER_FILE = "damaged";
+/** The name of the marker file. */
+export const CORRUPTION_MARKER_FILE = "corruption";
 
 /** A file that stores the last index that the log had when corruption was found. */
 export class CorruptionMarker {

@@ -33,7 +33,7 @@ export function isNodeFile(name: string): boolean {
   const fixedNames = [IDENTITY_FILE, HARD_STATE_FILE, CORRUPTION_MARKER_FILE];
   return (
     fixedNames.includes(name.replace(/\.new$/, "")) ||
-    /^\d{10}\.(log|preparing|log\.healing)$/.test(name)
+    /^\d{10}\.(log|preparing|log\.repairing)$/.test(name)
   );
 }
 

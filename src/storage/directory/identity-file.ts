@@ -18,9 +18,7 @@ import {
   rawText,
   struct,
   DecodeError,
-  withDefault,
   type ValueOf,
-  jsonKey,
 } from "../../base/schema.ts";
 import { UnsupportedFormatError } from "../../os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
@@ -58,10 +56,7 @@ const successorMember = struct({
 /** A member whose node ID was last used by a node of a restored or recovered cluster. */
 export type SuccessorMember = ValueOf<typeof successorMember>;
 
-/**
- * The schema of the identity. All its JSON keys are frozen, because existing data directories
- * contain them and older releases must be able to read the file after a downgrade.
- */
+/** The schema of the identity. The property names are the file's JSON keys. */
 export const identityFields = struct({
   cluster: clusterName,
   id: nodeId,
@@ -71,21 +66,15 @@ export const identityFields = struct({
   /** The number of times the node has started. Peers use it to detect a copied directory. */
   bootCount: uint,
   /** The definition of the cluster. Null until this node has accepted or learned one. */
-  bootstrapRecord: jsonKey("founding", nullable(bootstrapRecord)),
+  bootstrapRecord: nullable(bootstrapRecord),
   /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
-  createdAtMs: jsonKey("foundedMs", nullable(finiteNumber)),
+  createdAtMs: nullable(finiteNumber),
   /** True once this node has bootstrapped or joined a cluster. It then never bootstraps again. */
   member: bool,
   /** The clusters that are known to have been restored or recovered from this cluster's log. */
-  successors: jsonKey("children", list(successorCluster, MAX_SUCCESSOR_CLUSTERS)),
+  successors: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
   /** The members last seen in a restored or recovered cluster, for advice in `raft status`. */
-  successorMembers: jsonKey(
-    "successors",
-    withDefault<readonly SuccessorMember[] | undefined>(
-      list(successorMember, MAX_MEMBERS),
-      undefined,
-    ),
-  ),
+  successorMembers: list(successorMember, MAX_MEMBERS),
   /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
   addresses: stringMap,
   /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */

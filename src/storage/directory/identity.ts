@@ -121,7 +121,7 @@ export function freshIdentity(options: IdentityOptions): Identity {
     createdAtMs: null,
     member: false,
     successors: [],
-    successorMembers: undefined,
+    successorMembers: [],
     addresses: {},
     port: defaultPort(options.id) === DISCOVERY_PORT + options.id ? null : defaultPort(options.id),
     lastUsedMs: options.nowMs,

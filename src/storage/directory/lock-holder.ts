@@ -21,7 +21,7 @@ export const HOLDER_FILE = "lock.holder";
 
 const MAX_HOLDER_BYTES = 4_096;
 
-/** The schema of the file `lock.holder`. Its JSON keys are frozen, as other releases read it. */
+/** The schema of the file `lock.holder`. Other releases read it too. */
 export const holderFields = struct({
   user: text(MAX_HOLDER_BYTES),
   host: text(MAX_HOLDER_BYTES),

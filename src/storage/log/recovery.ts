@@ -217,7 +217,9 @@ function removeUnusedFiles(
   const unused = disk.list().filter((name) => {
     if (prepared !== null && parseSegmentName(name) === prepared.segmentNumber) return false;
     const segmentNumber = parseSegmentName(name) ?? parseHeaderCopyName(name);
-    return segmentNumber === null ? /\.(preparing|healing)$/.test(name) : !inUse.has(segmentNumber);
+    return segmentNumber === null
+      ? /\.(preparing|repairing)$/.test(name)
+      : !inUse.has(segmentNumber);
   });
   for (const name of unused) disk.remove(name);
 }

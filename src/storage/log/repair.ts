@@ -257,7 +257,7 @@ export class SegmentRepair {
     const header = decodeBriefHeader(bytes);
     // Give up if the header of the segment has become corrupt since the log was opened.
     if (typeof header === "string") return;
-    const path = `${segment.name}.healing`;
+    const path = `${segment.name}.repairing`;
     let file: DiskFile;
     try {
       file = disk.open(path, true);

@@ -403,7 +403,7 @@ export const REPORT: NodeReport = {
     stateMachines: undefined,
   },
   dataDir: "/home/ana/.local/state/raft/test/1",
-  dataPath: undefined,
+  dataPath: "/home/ana/data/1",
   awaitedSuccessor: undefined,
   stateMachines: undefined,
   lastClientIndex: undefined,

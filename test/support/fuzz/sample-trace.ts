@@ -93,6 +93,7 @@ const labels = [{ index: 8, term: 3, kind: "entry", text: "<b>zoë\n" }];
 export const TRACE_REPORT: TraceReport = {
   node: 1,
   bootId: hex16(0xbb),
+  isAdmin: true,
   nowMs: 12_000.5,
   state,
   tail: labels,

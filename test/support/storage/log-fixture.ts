@@ -54,7 +54,7 @@ export const FRESH_IDENTITY = {
   createdAtMs: null,
   member: false,
   successors: [],
-  successorMembers: undefined,
+  successorMembers: [],
   addresses: {},
   port: null,
   lastUsedMs: 0,

@@ -29,25 +29,8 @@ const REPLACEMENTS: readonly (readonly [pattern: string, replacement: string])[]
   ["for good|for ever", "permanently, indefinitely"],
 ];
 
-/** JSON keys that contain a rejected word, but that other releases read or write. */
-const FROZEN_KEYS = [
-  "founding",
-  "founders",
-  "foundedMs",
-  "not founded",
-  "a cookie that nobody asked for",
-  "a cookie of somebody else",
-  "nobody waits for that answer",
-];
-
-/**
- * Strings that are stored on disk or sent over the network, and therefore cannot change. The first
- * is hashed into the cluster ID. The others are JSON keys, and are accepted only in quotes.
- */
-const FROZEN_STRINGS = new RegExp(`raft founding 1|["\`](${FROZEN_KEYS.join("|")})\\\\?["\`]`, "g");
-
-/** Files that must quote the old words: this list, the change log and the golden bytes. */
-const EXEMPT_FILES = /\/(vocabulary\.ts|changelog\.md|golden\.txt)$/;
+/** Files that must quote the old words. The change log lists the earlier names. */
+const EXEMPT_FILES = /\/(vocabulary\.ts|changelog\.md)$/;
 
 /** The rule that rejects the words. */
 export const VOCABULARY_RULE: Rule = {
@@ -55,7 +38,6 @@ export const VOCABULARY_RULE: Rule = {
   check: forEachFile(/\.(ts|md|txt|py|sh|yml)$/, (text, path) => {
     if (EXEMPT_FILES.test(path)) return [];
     const words = `${path} ${text}`
-      .replace(FROZEN_STRINGS, "")
       .replace(/([a-z])([A-Z])/g, "$1 $2")
       .replaceAll("_", " ")
       .toLowerCase();
@@ -73,8 +55,5 @@ export const VOCABULARY_RULE: Rule = {
     { "test/unit/node/founding.test.ts": "" },
     { "README.md": "The request is under way." },
   ],
-  valid: [
-    { "src/node/a.ts": "// The recommended leader was not found in their configuration." },
-    { "src/storage/a.ts": 'const LABEL = "raft founding 1";' },
-  ],
+  valid: [{ "src/node/a.ts": "// The recommended leader was not found in their configuration." }],
 };

@@ -13,7 +13,7 @@ describe("clusterIdOf", () => {
     };
     expect(clusterIdOf(reversed)).toBe(CLUSTER_ID);
     expect(clusterIdOf({ ...BOOTSTRAP_RECORD, cluster: "g4" })).not.toBe(CLUSTER_ID);
-    expect(canonicalBootstrapText(BOOTSTRAP_RECORD).split("\n")[0]).toBe("raft founding 1");
+    expect(canonicalBootstrapText(BOOTSTRAP_RECORD).split("\n")[0]).toBe("raft bootstrap 1");
     expect(checksumSeed(CLUSTER_ID)).not.toBe(checksumSeed("0".repeat(32)));
   });
 });

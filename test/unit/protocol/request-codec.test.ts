@@ -43,20 +43,7 @@ describe("request and response codec", () => {
   });
 
   it("rejects a status report that lacks a required field or has a field of the wrong type", () => {
-    // These fields are optional, because older nodes do not send them.
-    const optionalKeys = [
-      "troubles",
-      "keep",
-      "disk",
-      "parent",
-      "parentVoters",
-      "lastTerm",
-      "health",
-      "dataPath",
-      "awaitedSuccessor",
-      "lastClientIndex",
-      "stateMachines",
-    ];
+    const optionalKeys = ["health", "awaitedSuccessor", "lastClientIndex", "stateMachines"];
     for (const name of Object.keys(REPORT_JSON)) {
       const missing = optionalKeys.includes(name) ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {
@@ -78,11 +65,6 @@ describe("request and response codec", () => {
     const received = { ...REPORT, warnings: ["two clusters:\n  one\\x1b[2J\n  other"] };
     const response = { type: "status", report: sent } as const;
     expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: received });
-  });
-
-  it("accepts an older release's status report that has no warnings field", () => {
-    const read = { type: "status", report: { ...REPORT, warnings: [] } };
-    expect(readReport({ ...REPORT_JSON, troubles: undefined })).toEqual(read);
   });
 
   it("ignores unknown fields in a status report", () => {

@@ -111,7 +111,7 @@ const identity: Identity = {
   createdAtMs: 1_700_000_000_000,
   member: true,
   successors: [{ clusterId: hex16(0xdd), resumed: false }],
-  successorMembers: undefined,
+  successorMembers: [],
   addresses: { 1: "10.0.0.7:7401" },
   port: 7_402,
   lastUsedMs: 1_700_000_000_001,
@@ -252,7 +252,7 @@ const kvs = [
 ];
 
 interface Sample {
-  /** The label of the sample in `golden.txt`. Labels are frozen, so some use older terms. */
+  /** The label of the sample in `golden.txt`. */
   readonly name: string;
   readonly value: unknown;
   readonly written: Uint8Array;
@@ -261,22 +261,8 @@ interface Sample {
   readonly isText?: true;
 }
 
-/** The labels in golden.txt of the frame types that were renamed after the file was written. */
-const FRAME_LABELS: Partial<Record<WireFrame["type"], string>> = {
-  logChecksum: "check",
-  membershipNotice: "fence",
-  repairRequest: "needRecords",
-  repairResponse: "heal",
-  shutdown: "bye",
-  resourceReport: "machine",
-  trimNotice: "first",
-  peerInfo: "introduction",
-  peerInfoAck: "introductionAck",
-};
-
 function frameSample(frame: WireFrame): Sample {
-  const name =
-    frame.type === "raft" ? `raft ${frame.message.type}` : (FRAME_LABELS[frame.type] ?? frame.type);
+  const name = frame.type === "raft" ? `raft ${frame.message.type}` : frame.type;
   const value = { timeUs: 1, echoUs: null, frames: [frame] };
   return { name, value, written: pack([1, null, encodeFrame(frame)]), read: decodeBody };
 }
@@ -307,17 +293,16 @@ function recordSample([name, payloads, expectedCommand]: (typeof records)[number
     payloads,
     command: expectedCommand,
   };
-  const label = GOLDEN_LABELS[name] ?? name;
-  return { name: `record ${label}`, value, written, read };
+  return { name: `record ${name}`, value, written, read };
 }
 
 function requestSample(request: Request): Sample {
-  const name = `request ${GOLDEN_LABELS[request.type] ?? request.type}`;
+  const name = `request ${request.type}`;
   return { name, value: request, written: encodeRequest(request), read: decodeRequest };
 }
 
 function responseSample(response: Response): Sample {
-  const name = `response ${GOLDEN_LABELS[response.type] ?? response.type}`;
+  const name = `response ${response.type}`;
   return { name, value: response, written: encodeResponse(response), read: decodeResponse };
 }
 
@@ -333,19 +318,8 @@ function repliesSample(storeId: number, replies: readonly (StoreReply | null)[])
 function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample {
   const written = encodeSegmentHeader(header);
   const value = { ...header, headerBytes: written.length };
-  return { name: "head of a segment", value, written, read: decodeSegmentHeader };
+  return { name: "segment header", value, written, read: decodeSegmentHeader };
 }
-
-/** The labels in `golden.txt` of the record kinds, requests and responses that were renamed. */
-const GOLDEN_LABELS: Readonly<Record<string, string>> = {
-  client: "user",
-  acquire: "claim",
-  offset: "position",
-  retention: "keep",
-  retained: "kept",
-  leases: "names",
-  rejected: "refused",
-};
 
 const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
@@ -357,13 +331,13 @@ const samples: readonly Sample[] = [
     .filter((response) => response !== stateMachineResponse && response.type !== "store")
     .map(responseSample),
   ...beacons.map((sample) => ({
-    name: `beacon ${sample.state.type === "nonMember" ? "outside" : sample.state.type}`,
+    name: `beacon ${sample.state.type}`,
     value: { type: "beacon", beacon: sample },
     written: encodeBeacon(sample, zeroEntropy),
     read: decodeDiscovery,
   })),
   ...[query, { ...query, method: "unicast" as const, beacon }].map((sample) => ({
-    name: "question",
+    name: "query",
     value: { type: "query", query: sample },
     written: encodeQuery(sample, zeroEntropy),
     read: decodeDiscovery,
@@ -385,7 +359,7 @@ const samples: readonly Sample[] = [
   ...records.map(recordSample),
   ...[segmentHeader, { ...segmentHeader, snapshot: null }].map(segmentHeaderSample),
   ...[batch, { ...batch, isFirst: false }].map((header) => ({
-    name: "head of a batch",
+    name: "batch header",
     value: header,
     written: encodeBatchHeader(header, 7),
     read: (input: Uint8Array) => readBatchHeader(input, 0, 7),
@@ -398,7 +372,7 @@ const samples: readonly Sample[] = [
     read: decodeSlots,
   },
   {
-    name: "file damaged",
+    name: "corruption marker",
     value: index,
     written: writtenTo(
       CORRUPTION_MARKER_FILE,

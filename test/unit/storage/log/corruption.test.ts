@@ -217,7 +217,7 @@ describe("log repair", () => {
     const disk = await createClosedLog(ENTRIES);
     let resumeWrite = (): void => {};
     const slow = withFileOverrides(disk, (file) => {
-      if (!file.path.endsWith(".healing")) return {};
+      if (!file.path.endsWith(".repairing")) return {};
       return {
         writeDurablyAsync: (...args) => void (resumeWrite = () => file.writeDurablyAsync(...args)),
       };
@@ -232,7 +232,7 @@ describe("log repair", () => {
     await drainMicrotasks();
     const remainingFiles = (): readonly string[] =>
       disk.list().filter((name) => name.startsWith(OLD_SEGMENT));
-    expect(remainingFiles()).toEqual([`${OLD_SEGMENT}.healing`]);
+    expect(remainingFiles()).toEqual([`${OLD_SEGMENT}.repairing`]);
     resumeWrite();
     await drainMicrotasks();
     expect(remainingFiles()).toEqual([]);
