@@ -574,7 +574,7 @@ export class RaftClient extends AdminClient {
     checkArgument("target.cluster", target.cluster, RULES.clusterName);
     const { cluster, auth } = target;
     const key =
-      auth === "open" ? unauthenticatedKey(cluster) : { ...this.rpc.tracker.key, cluster };
+      auth === "none" ? unauthenticatedKey(cluster) : { ...this.rpc.tracker.key, cluster };
     const { reloadKey: _, ...options } = this.#options;
     return Survey.run({ ...options, key }, this.#env, use);
   }

@@ -145,7 +145,7 @@ export function unreachableError(
     details,
     requestId: name,
     hint:
-      formatIncompatibleNode(details.diagnostics, key.auth === "open") ??
+      formatIncompatibleNode(details.diagnostics, key.auth === "none") ??
       formatOtherClusters(details),
     advice: name === null ? advice : SAME_ID_ADVICE,
   });

@@ -118,14 +118,6 @@ export function leaderJson({ id, address, term }: LeaderInfo): Record<string, un
   return { id, address: address === null ? null : formatAddress(address), term };
 }
 
-/**
- * Returns the value of the `auth` field in JSON output such as `raft status --json`: "key" if the
- * cluster requires a secret key, and otherwise "none".
- */
-export function publicAuth(auth: ClusterStatus["auth"]): "none" | "key" {
-  return auth === "open" ? "none" : auth;
-}
-
 /** Returns the object that `raft status --json` prints and `GET /cluster` responds with. */
 export function statusJson(status: ClusterStatus): Record<string, unknown> {
   // Each member lists the state machines as of its own commit index, so use the report with the
@@ -135,7 +127,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     .toSorted((a, b) => b.commitIndex - a.commitIndex);
   return {
     cluster: status.cluster,
-    auth: publicAuth(status.auth),
+    auth: status.auth,
     leader: status.leader,
     term: status.term,
     healthy: status.healthy,

@@ -211,8 +211,8 @@ export interface NodeStatus {
 export interface ClusterStatus {
   /** The name of the cluster. */
   readonly cluster: string;
-  /** "key" if the cluster requires a secret key, or "open" if it has no authentication. */
-  readonly auth: "open" | "key";
+  /** "key" if the cluster requires a secret key, or "none" if it has no authentication. */
+  readonly auth: "none" | "key";
   /** False while the cluster is still waiting for its initial members. */
   readonly bootstrapped: boolean;
   /** The ID of the leader, or null if the reachable nodes know of none. */
@@ -268,7 +268,7 @@ export interface DiscoveredCluster {
   readonly cluster: string;
   /** The cluster ID (32 hex digits), or null before bootstrap. */
   readonly clusterId: string | null;
-  readonly auth: "open" | "key";
+  readonly auth: "none" | "key";
   /**
    * Whether the cluster has the same name as the client's cluster but a different key. Also true if
    * it uses another protocol version, because keys depend on that version.

@@ -45,7 +45,7 @@ import { WIRE_VERSION } from "../transport/datagram.ts";
 const beaconSchema = struct(
   {
     cluster: clusterName,
-    auth: choice("open", "key"),
+    auth: choice("none", "key"),
     /**
      * A 32-bit hash of the cluster key, which distinguishes clusters that have the same name but
      * different keys.

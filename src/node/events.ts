@@ -42,8 +42,8 @@ export type NodeEvent =
       readonly address: Address;
       /** The machine's other IP addresses, if the node cannot tell yet which one its peers use. */
       readonly otherHosts?: readonly string[];
-      /** "key" if the cluster has a key, or "open" if it runs without authentication. */
-      readonly auth: "open" | "key";
+      /** "key" if the cluster has a key, or "none" if it runs without authentication. */
+      readonly auth: "none" | "key";
       readonly dataDir: string;
       /** A summary of the data from earlier runs, or null if the data directory is new. */
       readonly existingState: ExistingState | null;

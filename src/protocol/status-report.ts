@@ -199,8 +199,8 @@ export interface StoreRequestStats {
  */
 export const nodeReport = struct({
   cluster: messageText,
-  /** The value is "key" if the cluster has a secret key, and "open" if it is unauthenticated. */
-  auth: choice("open", "key"),
+  /** The value is "key" if the cluster has a secret key, and "none" if it is unauthenticated. */
+  auth: choice("none", "key"),
   clusterId: nullable(id16),
   /** The wall-clock time at which this node learned that the cluster was bootstrapped. */
   createdAtMs: nullable(finiteNumber),

@@ -12,10 +12,7 @@ import {
 const KEY_FILE_HEADER = "raft key 1";
 const NO_BYTES = new Uint8Array(0);
 
-/**
- * Formats a key as the text of a key file. The keyword `former`, which marks the previous key, is
- * part of the file format.
- */
+/** Formats a key as the text of a key file. */
 export function formatKeyFile({
   cluster,
   client,
@@ -27,8 +24,8 @@ export function formatKeyFile({
     node === null
       ? `client ${toHex(client)}\nnodes ${toHex(staticPublicKey)}`
       : `secret ${toHex(node.secret)}`;
-  const secret = previous?.auth === "open" ? "open" : toHex(previous?.node?.secret ?? NO_BYTES);
-  const previousLine = previous === null ? "" : `\nformer ${secret}`;
+  const secret = previous?.auth === "none" ? "none" : toHex(previous?.node?.secret ?? NO_BYTES);
+  const previousLine = previous === null ? "" : `\nprevious ${secret}`;
   return `${KEY_FILE_HEADER}\ncluster ${cluster}\n${secrets}${previousLine}\n`;
 }
 
@@ -74,13 +71,17 @@ export function parseKeyFile(
     return failure('the third line must be "secret" followed by 64 hexadecimal digits');
   const key = keyFromSecret(cluster, "key", fromHex(secret));
   if (rest.length === 1) return { ok: true, key };
-  const previousSecret = /^former (open|[0-9a-f]{64})$/i.exec(rest[1] ?? "")?.[1];
+  if (/^former\s/i.test(rest[1] ?? ""))
+    return failure(
+      'an earlier version of raft wrote the line that starts with "former", during a key rotation\nFinish the rotation with that version, or copy the file and replace "former" with "previous" ("former open" with "previous none") in the copy.',
+    );
+  const previousSecret = /^previous (none|[0-9a-f]{64})$/i.exec(rest[1] ?? "")?.[1];
   if (previousSecret === undefined || rest.length > 2)
     return failure(
-      'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
+      'only one line may follow the secret: "previous" followed by the previous key (64 hexadecimal digits, or "none")',
     );
   const previousKey =
-    previousSecret.toLowerCase() === "open"
+    previousSecret.toLowerCase() === "none"
       ? unauthenticatedKey(cluster)
       : keyFromSecret(cluster, "key", fromHex(previousSecret));
   return { ok: true, key: withPreviousKey(key, previousKey) };

@@ -11,10 +11,10 @@ export interface ClusterKey {
   /** The name of the cluster. */
   readonly cluster: string;
   /**
-   * `"key"` if the secret is random. `"open"` if the cluster is unauthenticated: the secret is then
+   * `"key"` if the secret is random. `"none"` if the cluster is unauthenticated: the secret is then
    * derived from the cluster name, which protects against corruption but not against attackers.
    */
-  readonly auth: "open" | "key";
+  readonly auth: "none" | "key";
   /**
    * The client key, which allows a process to append and read entries, and to change any lease,
    * including a lock or a consumer that another client holds.
@@ -56,7 +56,7 @@ export function validateClusterName(cluster: string): string | null {
  */
 export function unauthenticatedKey(cluster: string): ClusterKey {
   const name = new TextEncoder().encode(cluster);
-  return keyFromSecret(cluster, "open", hkdf(name, "open cluster"));
+  return keyFromSecret(cluster, "none", hkdf(name, "open cluster"));
 }
 
 /** Generates a cluster key from a new random secret. */

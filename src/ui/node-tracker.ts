@@ -23,7 +23,7 @@ const SAMPLING_NOTICE_MS = 3_000;
 /** What a client without administrative permission lacks, by the cluster's authentication. */
 const NO_ADMIN_REASONS = {
   key: "A client key cannot transfer leadership or stop a node. To do that, run raft ui with the cluster key.",
-  open: "To transfer leadership or stop a node, run raft ui on the machine of a running member, or set up a cluster key.",
+  none: "To transfer leadership or stop a node, run raft ui on the machine of a running member, or set up a cluster key.",
 };
 
 /** What is known about one process of the node. */
@@ -51,7 +51,7 @@ export class NodeTracker {
   #row: NodeStatus | null = null;
   #state: NodeState | null = null;
   #down: DownCause | null = null;
-  #auth: NodeReport["auth"] = "open";
+  #auth: NodeReport["auth"] = "none";
   #isAdmin = true;
   #lastContactMs: MonotonicMs = -Infinity;
   #lastTraceMs: MonotonicMs = -Infinity;

@@ -92,7 +92,7 @@ describe("raft etcd", () => {
     await watch.waitForLine(/blue/);
 
     await fixture.mustRun(["key", "rotate"]);
-    writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/^former .*\n/m, ""));
+    writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/^previous .*\n/m, ""));
     await fixture.node(1).stop();
     await fixture.restart(1).ready();
     await server.ready();

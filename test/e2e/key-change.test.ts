@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
 
-const PREVIOUS_KEY_LINE = /^former .*\n/m;
+const PREVIOUS_KEY_LINE = /^previous .*\n/m;
 
 describe("raft key rotate", () => {
   it("changes the cluster key through rolling restarts without failing any append", async () => {
@@ -30,7 +30,7 @@ describe("raft key rotate", () => {
         changes === 0 ? "clients without a cluster key" : "previous key remains valid",
       );
       expect(stderr).toMatch(
-        /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"former"/,
+        /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"previous"/,
       );
       expect(await fixture.mustRun(["key", "show", "--key-file", path])).toContain(
         "rotation in progress",

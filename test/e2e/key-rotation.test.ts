@@ -76,7 +76,7 @@ describe("key rotation", () => {
       await restart();
       await fixture.mustRun(["key", "client"]);
       fs.copyFileSync(join(nodeConfigDir, "client.key"), join(clientConfigDir, "raft.key"));
-      fs.writeFileSync(path, fs.readFileSync(path, "utf8").replace(/^former .*\n/m, ""));
+      fs.writeFileSync(path, fs.readFileSync(path, "utf8").replace(/^previous .*\n/m, ""));
       await restart();
       await expectWorking(phase);
     }

@@ -62,7 +62,7 @@ async function createMachine(env: Record<string, string> = {}) {
     up: (...flags: string[]) => fixture.up(1, "--size", "1", ...flags),
     key: (...args: string[]) => fixture.mustRun(["key", ...args, "--key-file", keyFile]),
     finishRotation: () =>
-      writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/former.*\n/, "")),
+      writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/previous.*\n/, "")),
     issue: async (name: string): Promise<CredentialPaths> => {
       return JSON.parse(
         await fixture.mustRun(["key", "cert", name, "--json", "--out", join(directory, name)]),

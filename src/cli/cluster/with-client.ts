@@ -46,8 +46,8 @@ export interface CommandClient {
   readonly client: RaftClient;
   readonly target: ClusterTarget;
   readonly cluster: string;
-  /** The authentication mode: "key" if a cluster key is in use, or "open" if not. */
-  readonly auth: "open" | "key";
+  /** The authentication mode: "key" if a cluster key is in use, or "none" if not. */
+  readonly auth: "none" | "key";
   /** The path of the key file, or null if the cluster is unauthenticated. */
   readonly keyPath: string | null;
   /** The builder for suggested commands, which adds the options that select this cluster. */

@@ -1,7 +1,6 @@
 /** `raft clusters` lists all clusters that respond to discovery on this network. */
 
 import { formatAddress } from "../../base/hosts.ts";
-import { publicAuth } from "../../client/json.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
@@ -68,7 +67,7 @@ export const clustersCommand: RaftCommand = {
           address: formatAddress(node.address),
         }));
         const { voters = null, lastIndex = null } = summary ?? {};
-        return { ...cluster, auth: publicAuth(cluster.auth), voters, lastIndex, nodes };
+        return { ...cluster, voters, lastIndex, nodes };
       });
       const rows = discovered.map((cluster) => {
         if (cluster.clusterId === null || !hasDuplicateName(cluster, discovered)) return cluster;
@@ -144,7 +143,7 @@ async function findConflicts(
 
 function formatAccess({ version, keyDiffers, auth }: DiscoveredCluster): string {
   if (version !== "same") return `incompatible (${version})`;
-  if (auth === "open") return "no authentication";
+  if (auth === "none") return "no authentication";
   return keyDiffers ? "different cluster key" : "key required";
 }
 

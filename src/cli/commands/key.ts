@@ -214,7 +214,7 @@ async function rotateKey(
     );
   if (previousKey.previous !== null)
     throw new CommandError(
-      `a key rotation is already in progress: ${path} contains both a new key and the previous key\nFinish that rotation first. When all nodes and clients use the new key, delete the line that starts with "former" from every copy of the file, and restart the nodes one at a time.`,
+      `a key rotation is already in progress: ${path} contains both a new key and the previous key\nFinish that rotation first. When all nodes and clients use the new key, delete the line that starts with "previous" from every copy of the file, and restart the nodes one at a time.`,
       8,
     );
   const key = generateKey(previousKey.cluster, systemEntropy);
@@ -247,7 +247,7 @@ function formatRotationSteps(
   isService: boolean,
   command: (subcommand: string) => string,
 ): string {
-  const isFirstKey = key.auth === "open";
+  const isFirstKey = key.auth === "none";
   const copy = isService
     ? formatServiceKeyAdvice(path)
     : `Copy ${path} to every machine that runs a node. Save it as the node's key file, which by default is raft.key in the same directory as the raft executable.`;
@@ -274,7 +274,7 @@ function formatRotationSteps(
       `Copy ${path} to every client machine. If a client should not administer the cluster, give it a client key instead. To create one:`,
       command("key client"),
     ) + (isFirstKey ? "" : `\n${certificates}`),
-    `Delete the line that starts with "former" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
+    `Delete the line that starts with "previous" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
   ];
   return [
     `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (${formatFingerprint(key)}).`,

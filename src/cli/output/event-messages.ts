@@ -9,7 +9,6 @@ import type {
   NodeId,
   WallMs,
 } from "../../base/types.ts";
-import { publicAuth } from "../../client/json.ts";
 import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
   formatResolution,
@@ -359,7 +358,7 @@ function describeStart(
       clusterId,
       address,
       dataDir,
-      auth: publicAuth(event.auth),
+      auth: event.auth,
       entries: existingState?.entries ?? 0,
     }),
   ];

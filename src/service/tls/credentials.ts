@@ -46,7 +46,7 @@ export class CredentialsError extends Error {
  */
 export function authoritySecrets(key: ClusterKey): readonly Uint8Array[] {
   const publicSecret = unauthenticatedKey(key.cluster).node!.secret;
-  // During the rotation to a first key, the new secret is random although `auth` is still "open".
+  // During the rotation to a first key, the new secret is random although `auth` is still "none".
   return acceptedKeys(key)
     .filter(({ auth, previous }) => auth === "key" || previous !== null)
     .flatMap(({ node }) => (node === null ? [] : [node.secret]))

@@ -69,7 +69,7 @@ export function clusterStatus(
 ): ClusterStatus {
   return {
     cluster: "raft",
-    auth: "open",
+    auth: "none",
     bootstrapped: true,
     leader: 2,
     leaderSinceMs: 7 * 60_000 + 3_000,

@@ -22,7 +22,7 @@ export function bootId(seed: number): string {
 export function beaconOf(id: number, overrides: Partial<Beacon> = {}): Beacon {
   return {
     cluster: "raft",
-    auth: "open",
+    auth: "none",
     keyTag: 7,
     clusterId: null,
     wireVersion: WIRE_VERSION,

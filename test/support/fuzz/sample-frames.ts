@@ -340,7 +340,7 @@ export const beacons: readonly Beacon[] = [
   { ...beacon, state: { type: "member", term: 4, leader: null }, clusterId: null },
   { ...beacon, state: { type: "leader", term: 4 }, isShuttingDown: true },
   { ...beacon, state: { type: "waiting", for: [1, 3] } },
-  { ...beacon, state: { type: "nonMember" }, auth: "open" },
+  { ...beacon, state: { type: "nonMember" }, auth: "none" },
 ];
 /** A client's discovery query, which contains no beacon. */
 export const query: Query = {
@@ -359,7 +359,7 @@ export const CONFIGURATION: Configuration = {
 /** The status report of the leader of a three-node cluster. */
 export const REPORT: NodeReport = {
   cluster: "test",
-  auth: "open",
+  auth: "none",
   clusterId: hex16(0xcc),
   createdAtMs: 1_700_000_000_000,
   predecessor: null,

@@ -73,7 +73,7 @@ function lookupFailure(message: RegExp): unknown {
 
 describe("resolveConnectOptions", () => {
   it('chooses the unauthenticated cluster "raft" if nothing else is configured', () => {
-    expect(createMachine().resolve().key).toMatchObject({ cluster: "raft", auth: "open" });
+    expect(createMachine().resolve().key).toMatchObject({ cluster: "raft", auth: "none" });
   });
 
   it("reads the environment variables, unless options override them", () => {

@@ -39,7 +39,7 @@ function setUp(
   connections: readonly NodeConnection[] = [],
   members: readonly { readonly id: number; readonly incarnation: string }[] | null = null,
   rememberedHost: string | null = null,
-  auth: "open" | "key" = "open",
+  auth: "none" | "key" = "none",
 ) {
   const nodeConnection: Endpoint["nodeConnection"] = (id, matches = () => true) =>
     connections.find(({ remote }) => {

@@ -92,7 +92,7 @@ describe("the identity file", () => {
 
 const REPORT: NodeReport = {
   cluster: "test",
-  auth: "open",
+  auth: "none",
   clusterId: id("c"),
   createdAtMs: 1_700_000_000_000,
   predecessor: {
@@ -180,7 +180,7 @@ const REPORT: NodeReport = {
 };
 
 const REPORT_TEXT = [
-  '{"cluster":"test","auth":"open","clusterId":"cccccccccccccccccccccccccccccccc",',
+  '{"cluster":"test","auth":"none","clusterId":"cccccccccccccccccccccccccccccccc",',
   '"createdAtMs":1700000000000,"predecessor":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",',
   '"index":12,"term":3,"checksum":4275878552,"earlierIndexes":[5]},"predecessorVoters":3,"id":1,',
   '"incarnation":"11111111111111111111111111111111",',

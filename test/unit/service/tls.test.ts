@@ -126,10 +126,10 @@ describe("the certificate authority", () => {
     expect([toClientKey(KEY_A), OPEN_KEY].flatMap(authoritySecrets)).toEqual([]);
   });
 
-  it.each(["open", "OPEN", toHex(OPEN_KEY.node!.secret)])(
-    "is not derived from a previous secret that anyone can compute (former %s)",
-    (former) => {
-      const parsed = parseKeyFile(`${formatKeyFile(KEY_A)}former ${former}\n`);
+  it.each(["none", "NONE", toHex(OPEN_KEY.node!.secret)])(
+    "is not derived from a previous secret that anyone can compute (previous %s)",
+    (previous) => {
+      const parsed = parseKeyFile(`${formatKeyFile(KEY_A)}previous ${previous}\n`);
       expect(parsed.ok && authoritySecrets(parsed.key).map(toHex)).toEqual([
         toHex(KEY_A.node!.secret),
       ]);

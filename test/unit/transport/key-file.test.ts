@@ -70,7 +70,7 @@ describe("key file", () => {
     [text.slice(0, -2), 'the third line must be "secret" followed by 64 hexadecimal digits'],
     [
       `${text}more\n`,
-      'only one line may follow the secret: "former" followed by the previous key (64 hexadecimal digits, or "open")',
+      'only one line may follow the secret: "previous" followed by the previous key (64 hexadecimal digits, or "none")',
     ],
     ["x".repeat(5_000), "the file is longer than 4096 characters, so it is not a key file"],
   ])("is rejected with an explanation if it is malformed (content: %j)", (wrong, reason) => {

@@ -11,7 +11,7 @@ describe("key derivation", () => {
     expect(formatKeyFile(unauthenticatedKey("raft"))).toBe(
       formatKeyFile(unauthenticatedKey("raft")),
     );
-    expect(unauthenticatedKey("raft").auth).toBe("open");
+    expect(unauthenticatedKey("raft").auth).toBe("none");
     for (const other of ["g4", "Raft", "raft."])
       expect(toHex(unauthenticatedKey("raft").client)).not.toBe(
         toHex(unauthenticatedKey(other).client),

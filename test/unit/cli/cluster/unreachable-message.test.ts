@@ -58,7 +58,7 @@ describe("raft status with an unreachable cluster", () => {
 const other: DiscoveredCluster = {
   cluster: "raft",
   clusterId: null,
-  auth: "open",
+  auth: "none",
   keyDiffers: false,
   version: "same",
   leader: null,

@@ -31,7 +31,7 @@ describe("createEventFormatter", () => {
       clusterId: bootstrapped.clusterId,
       predecessor: null,
       address: { host: "10.0.0.7", port: 7401 },
-      auth: "open",
+      auth: "none",
       dataDir: "/home/ana/.local/state/raft/g4/1",
       existingState: { entries: 42, createdAtMs: localTime(14, 5), lastUsedMs: localTime(15, 31) },
       unavailablePort: 7400,

@@ -90,17 +90,20 @@ describe("the options of a port on the network", () => {
   const urlOf = async (machine: Machine, line: string) =>
     (await machine.resolve(line)).settings.services[0]!.address;
 
-  it.each(["", "former open\n"])("keep --etcd-insecure only without a key (%j)", async (former) => {
-    const machine = new Machine();
-    await machine.start(`--id 1 ${INSECURE}`);
-    expect(await machine.recall("--id 1")).toBe(INSECURE);
-    await expect(machine.resolve("--id 1 --etcd 10.0.0.1:2379")).rejects.toThrow(/has no key/);
-    writeFileSync(machine.writeKey("raft.key", "raft"), former, { flag: "a" });
-    expect(await urlOf(machine, "--id 1")).toBe("https://etcd:2379");
-    expect(await urlOf(machine, "--id 1 --etcd-insecure")).toBe("http://etcd:2379");
-    const directory = await machine.start("--id 1 --etcd-insecure");
-    expect(readFileSync(optionsPath(directory), "utf8")).not.toContain("insecure");
-  });
+  it.each(["", "previous none\n"])(
+    "keep --etcd-insecure only without a key (%j)",
+    async (previous) => {
+      const machine = new Machine();
+      await machine.start(`--id 1 ${INSECURE}`);
+      expect(await machine.recall("--id 1")).toBe(INSECURE);
+      await expect(machine.resolve("--id 1 --etcd 10.0.0.1:2379")).rejects.toThrow(/has no key/);
+      writeFileSync(machine.writeKey("raft.key", "raft"), previous, { flag: "a" });
+      expect(await urlOf(machine, "--id 1")).toBe("https://etcd:2379");
+      expect(await urlOf(machine, "--id 1 --etcd-insecure")).toBe("http://etcd:2379");
+      const directory = await machine.start("--id 1 --etcd-insecure");
+      expect(readFileSync(optionsPath(directory), "utf8")).not.toContain("insecure");
+    },
+  );
 
   it("lose --etcd-insecure from a systemd unit that is older than the key", async () => {
     const machine = new Machine();
