@@ -57,11 +57,16 @@ export interface Predecessor {
   readonly term: Term;
   /** The checksum of the last inherited record. */
   readonly checksum: number;
-  /**
-   * The index at which the log ended at each earlier restore or recovery, oldest first. The list
-   * also encodes where the gaps end, so read it with `indexGaps` (protocol/successor.ts).
-   */
-  readonly earlierIndexes: readonly LogIndex[];
+  /** The last index that the cluster skips after `index`. protocol/successor.ts explains why. */
+  readonly gapEnd: LogIndex;
+  /** The gaps that earlier restores and recoveries have left in the inherited log, oldest first. */
+  readonly earlierGaps: readonly IndexGap[];
+}
+
+/** An inclusive range of indexes that a restore or recovery has skipped. */
+export interface IndexGap {
+  readonly from: LogIndex;
+  readonly to: LogIndex;
 }
 
 /** The limits beyond which the cluster deletes its oldest entries automatically. */

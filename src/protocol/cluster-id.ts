@@ -8,27 +8,25 @@ import type { ClusterId, BootstrapRecord } from "../base/types.ts";
  *
  *     raft bootstrap 1
  *     NAME
- *     ID INCARNATION      one line for each initial member, sorted by ID
- *     predecessor none    or: predecessor CLUSTER_ID [EARLIER_INDEX...] INDEX TERM CHECKSUM
+ *     ID INCARNATION                                   each initial member, sorted by ID
+ *     predecessor LOG_ID INDEX TERM CHECKSUM GAP_END   only if there is a predecessor
+ *     gap FROM TO                                      each of its earlier gaps
  *
  * Numbers are decimal. The text is part of the disk format, because the cluster ID seeds the log's
  * checksums.
  */
 export function canonicalBootstrapText(record: BootstrapRecord): string {
-  const initialMembers = [...record.initialMembers].sort((a, b) => a.id - b.id);
-  const lines = initialMembers.map((member) => `${member.id} ${member.incarnation}\n`).join("");
-  const predecessor = record.predecessor;
-  const predecessorText =
-    predecessor === null
-      ? "none"
-      : [
-          predecessor.clusterId,
-          ...predecessor.earlierIndexes,
-          predecessor.index,
-          predecessor.term,
-          predecessor.checksum,
-        ].join(" ");
-  return `raft bootstrap 1\n${record.cluster}\n${lines}predecessor ${predecessorText}\n`;
+  const { cluster, initialMembers, predecessor } = record;
+  const members = initialMembers.toSorted((a, b) => a.id - b.id);
+  const lines = ["raft bootstrap 1", cluster, ...members.map((m) => `${m.id} ${m.incarnation}`)];
+  if (predecessor !== null) {
+    const { clusterId, index, term, checksum, gapEnd, earlierGaps } = predecessor;
+    lines.push(
+      `predecessor ${clusterId} ${index} ${term} ${checksum} ${gapEnd}`,
+      ...earlierGaps.map(({ from, to }) => `gap ${from} ${to}`),
+    );
+  }
+  return `${lines.join("\n")}\n`;
 }
 
 /** Caches computed cluster IDs, because every handshake and discovery response contains one. */

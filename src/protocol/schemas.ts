@@ -19,8 +19,11 @@ import {
 /** The maximum number of successor clusters that a node remembers and announces. */
 export const MAX_SUCCESSOR_CLUSTERS = 8;
 
-/** The maximum length of `Predecessor.earlierIndexes`. A restore or recovery takes two values. */
-export const MAX_EARLIER_INDEXES = 64;
+/**
+ * The maximum length of `Predecessor.earlierGaps`, which must fit into the datagram of a hello. A
+ * further restore or recovery omits the oldest gap.
+ */
+export const MAX_EARLIER_GAPS = 28;
 
 /** An IPv4 address and a port. */
 export const address = struct({ host: ipv4, port: integer(1, 65_535) });
@@ -54,7 +57,8 @@ export const predecessor = struct({
   index: uint,
   term: uint,
   checksum: u32,
-  earlierIndexes: list(uint, MAX_EARLIER_INDEXES),
+  gapEnd: uint,
+  earlierGaps: list(struct({ from: uint, to: uint }), MAX_EARLIER_GAPS),
 });
 
 /** The schema of `BootstrapRecord`, which defines a new cluster and its initial members. */

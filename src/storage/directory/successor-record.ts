@@ -7,7 +7,6 @@ import type { BootstrapRecord, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../os/disk.ts";
 import { encodeMembers } from "../../protocol/control-command.ts";
 import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
-import { successorStartIndex } from "../../protocol/successor.ts";
 import type { LogStore } from "../log/store.ts";
 import { initialStateOf } from "./initial-state.ts";
 
@@ -40,7 +39,7 @@ export function maybeAppendSuccessorRecord(
     kind: RECORD_KIND.configuration,
     timeMs,
     clientId: NO_CLIENT,
-    firstSequence: successorStartIndex(predecessor) - 1,
+    firstSequence: predecessor.gapEnd,
   };
   log.append(encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum));
 }

@@ -5,7 +5,14 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { BootstrapRecord, Incarnation, LogIndex, NodeId, WallMs } from "../../base/types.ts";
+import type {
+  BootstrapRecord,
+  Incarnation,
+  IndexGap,
+  LogIndex,
+  NodeId,
+  WallMs,
+} from "../../base/types.ts";
 import {
   type Disk,
   type DiskError,
@@ -13,18 +20,13 @@ import {
   UnsupportedFormatError,
 } from "../../os/disk.ts";
 import { recordHeadersOf, startsSuccessorCluster } from "../../protocol/record.ts";
+import { MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
 import {
   applyStateMachineChange,
   incompleteReasonOf,
   type StateMachineRow,
 } from "../../protocol/state-machines.ts";
-import {
-  defaultGapEnd,
-  encodeIndexGaps,
-  gapEndFromClock,
-  type IndexGap,
-  indexGaps,
-} from "../../protocol/successor.ts";
+import { gapEndFromClock, gapEndWithoutClock, indexGaps } from "../../protocol/successor.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
@@ -216,9 +218,14 @@ function successorRecordFor(
 ): BootstrapRecord {
   const { lastIndex: recordEnd, term, checksum } = log.headerAt(lastIndex);
   assert(recordEnd === lastIndex, "the log ends in the middle of a record");
-  const to = gapEndFromClock(log.lastIndex, nowMs) ?? defaultGapEnd(log.lastIndex);
-  const { index, earlierIndexes } = encodeIndexGaps([...earlierGaps, { from: lastIndex + 1, to }]);
-  const predecessor = { clusterId: log.logId, index, term, checksum, earlierIndexes };
+  const predecessor = {
+    clusterId: log.logId,
+    index: lastIndex,
+    term,
+    checksum,
+    gapEnd: gapEndFromClock(log.lastIndex, nowMs) ?? gapEndWithoutClock(log.lastIndex),
+    earlierGaps: earlierGaps.slice(-MAX_EARLIER_GAPS),
+  };
   return { cluster, initialMembers: [{ id, incarnation }], predecessor };
 }
 

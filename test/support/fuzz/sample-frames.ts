@@ -69,7 +69,8 @@ export const bootstrapRecord: BootstrapRecord = {
     index: 12,
     term: 3,
     checksum: 0xfedc_ba98,
-    earlierIndexes: [5],
+    gapEnd: 1e9,
+    earlierGaps: [{ from: 6, to: 9 }],
   },
 };
 const hello: NodeHello = {

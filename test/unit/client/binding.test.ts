@@ -198,7 +198,8 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
       index: 2,
       term: 1,
       checksum: 0,
-      earlierIndexes: [],
+      gapEnd: 1e9,
+      earlierGaps: [],
     };
     const cluster = new FakeCluster(3);
     for (const node of cluster.nodes.values()) node.hello = { bootstrapRecord: originalRecord };

@@ -127,7 +127,14 @@ describe("mergeStatus", () => {
     expect(diagnoseJoining(3, leaderReportWith(35))).toBeNull();
     // The index gap between a predecessor's log and the new cluster's own entries does not count as
     // entries.
-    const predecessor = { clusterId: "", index: 57, term: 2, checksum: 0, earlierIndexes: [] };
+    const predecessor = {
+      clusterId: "",
+      index: 57,
+      term: 2,
+      checksum: 0,
+      gapEnd: 1e9,
+      earlierGaps: [],
+    };
     const successor = { ...leaderReportWith(35), predecessor, commitIndex: 1_000_000_003 };
     expect(diagnoseJoining(4, successor)).toEqual({ ...diagnostic, totalEntries: 60 });
     expect(merge(successor).nodes.find(({ id }) => id === 4)?.lag).toBe(25);
@@ -135,7 +142,7 @@ describe("mergeStatus", () => {
     // so the lag cannot take that gap into account and counts only retained entries.
     const trimmed = {
       ...successor,
-      predecessor: { ...predecessor, index: 1_000_000_009 },
+      predecessor: { ...predecessor, index: 1_000_000_009, gapEnd: 2e9 },
       firstIndex: 1_000_000_005,
       commitIndex: 2_000_000_003,
     };

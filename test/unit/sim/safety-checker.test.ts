@@ -39,7 +39,14 @@ describe("SafetyChecker", () => {
 
   it("reports a violation if a restored cluster's leader lacks a committed entry of the original cluster", () => {
     const violations: string[] = [];
-    const predecessor = { clusterId: "", index: 2, term: 1, checksum: 12, earlierIndexes: [] };
+    const predecessor = {
+      clusterId: "",
+      index: 2,
+      term: 1,
+      checksum: 12,
+      gapEnd: 1e9,
+      earlierGaps: [],
+    };
     const checker = new SafetyChecker((message) => violations.push(message), predecessor);
     checker.check(1, new FakeReplica({ ...asLeader, term: 2, checksums: [11, 12, 13] }).asReplica);
     expect(violations).toEqual([]);

@@ -16,6 +16,7 @@ import {
 } from "../../../src/protocol/request-codec.ts";
 import { requests as requestKinds } from "../../../src/protocol/requests.ts";
 import { responses as responseKinds } from "../../../src/protocol/responses.ts";
+import { MAX_EARLIER_GAPS } from "../../../src/protocol/schemas.ts";
 import {
   decodeBodyWithSchema,
   decodeBody,
@@ -40,6 +41,7 @@ describe("encoding of a node's metadata in a handshake", () => {
   it.each([
     [16, null],
     [12, "d".repeat(128)],
+    [1, "d".repeat(128)],
   ])(
     "fits into a 1,200-byte datagram even if every field has its largest value (%d initial members)",
     (count, expectedDataDir) => {
@@ -53,7 +55,8 @@ describe("encoding of a node's metadata in a handshake", () => {
         index: big,
         term: big,
         checksum: 0xffff_ffff,
-        earlierIndexes: [],
+        gapEnd: big,
+        earlierGaps: Array.from({ length: MAX_EARLIER_GAPS }, () => ({ from: big, to: big })),
       };
       const hello: NodeHello = {
         id: 999,
@@ -61,7 +64,12 @@ describe("encoding of a node's metadata in a handshake", () => {
         bootId: hex16(2),
         bootCount: big,
         clusterId: hex16(3),
-        bootstrapRecord: { cluster: "x".repeat(32), initialMembers: members, predecessor },
+        bootstrapRecord: {
+          cluster: "x".repeat(32),
+          initialMembers: members,
+          // A restored or recovered cluster has a single initial member.
+          predecessor: count === 1 ? predecessor : null,
+        },
         createdAtMs: big,
         lastIndex: big,
         hasJoined: true,

@@ -61,7 +61,8 @@ describe("resolveIdConflict", () => {
     index: 9,
     term: 1,
     checksum: 1,
-    earlierIndexes: [],
+    gapEnd: 1e9,
+    earlierGaps: [],
   };
   const addedToSuccessor = { ...member, bootstrapRecord: { ...recordOf("1h"), predecessor } };
   const recoveredFromCopy = { ...member, bootstrapRecord: { ...recordOf("2m"), predecessor } };

@@ -4,11 +4,11 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { BootstrapRecord } from "../../../../src/base/types.ts";
+import type { BootstrapRecord, IndexGap } from "../../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/bootstrap/successors.ts";
 import type { NodeHello } from "../../../../src/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../../src/protocol/cluster-id.ts";
-import { encodeIndexGaps, type IndexGap } from "../../../../src/protocol/successor.ts";
+import { indexGaps } from "../../../../src/protocol/successor.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
 
 type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;
@@ -19,11 +19,8 @@ type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;
  */
 function successorOf(record: BootstrapRecord, index: number, digit: string): BootstrapRecord {
   const initialMembers = [{ id: 3, incarnation: digit.repeat(32) }];
-  const earlierIndexes =
-    record.predecessor === null
-      ? []
-      : [...record.predecessor.earlierIndexes, record.predecessor.index];
-  const predecessor = { clusterId: logIdOf(record), index, term: 1, checksum: 1, earlierIndexes };
+  const gaps = { gapEnd: 1e9, earlierGaps: indexGaps(record.predecessor) };
+  const predecessor = { clusterId: logIdOf(record), index, term: 1, checksum: 1, ...gaps };
   return { cluster: "raft", initialMembers, predecessor };
 }
 
@@ -47,7 +44,12 @@ describe("mergeSuccessors (stops an old cluster from voting once a restored clus
   it("ignores the successor of an earlier restore of the same backup", () => {
     const withGaps = (...gaps: IndexGap[]): BootstrapRecord => ({
       ...SUCCESSOR,
-      predecessor: { ...SUCCESSOR.predecessor!, ...encodeIndexGaps(gaps) },
+      predecessor: {
+        ...SUCCESSOR.predecessor!,
+        index: gaps.at(-1)!.from - 1,
+        gapEnd: gaps.at(-1)!.to,
+        earlierGaps: gaps.slice(0, -1),
+      },
     });
     const [first, second] = [
       { from: 21, to: 4e14 },

@@ -18,10 +18,11 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../../../src/storage/directory/identity.ts";
+import { MAX_EARLIER_GAPS } from "../../../../src/protocol/schemas.ts";
 import {
   countEntriesBetween,
-  encodeIndexGaps,
   gapEndFromClock,
+  gapEndWithoutClock,
   indexGaps,
   isSuccessorOf,
   whichIsSuccessor,
@@ -339,14 +340,14 @@ describe("recover (creates a new cluster from a surviving node's log)", () => {
     const { disk, entries } = await createPredecessor();
     const first = mustRecover(disk, MEMBER_IDENTITY);
     const second = mustRecover(disk, first, "8");
-    expect(bootstrapRecordOf(second).predecessor).toMatchObject({ index: 31, earlierIndexes: [] });
+    expect(bootstrapRecordOf(second).predecessor).toMatchObject({ index: 31, earlierGaps: [] });
     const log = openLog(optionsOf(disk, second));
     await appendAndFlush(log, 2_000, ["one more"]);
     log.close();
     const third = mustRecover(disk, second, "9");
     expect(bootstrapRecordOf(third).predecessor).toMatchObject({
       index: GAP_END + 1,
-      earlierIndexes: [31],
+      earlierGaps: [{ from: 32, to: GAP_END }],
     });
     const again = openLog(optionsOf(disk, third));
     expect(again.lastIndex).toBe(2 * GAP_END);
@@ -357,7 +358,10 @@ describe("recover (creates a new cluster from a surviving node's log)", () => {
     again.close();
     expect(inspectDisk(disk)?.entries).toBe(32);
     const copied = runToCompletion(restore(openOffline(disk), new FakeDisk(), NEW_MEMBER));
-    expect(bootstrapRecordOf(copied).predecessor?.earlierIndexes).toEqual([31, GAP_END + 1]);
+    expect(bootstrapRecordOf(copied).predecessor?.earlierGaps).toEqual([
+      { from: 32, to: GAP_END },
+      { from: GAP_END + 2, to: 2 * GAP_END },
+    ]);
 
     const [one, two, three] = [first, second, third].map(bootstrapRecordOf);
     expect([one, two, three].map((record) => isSuccessorOf(record!, BOOTSTRAP_RECORD))).toEqual([
@@ -399,7 +403,7 @@ describe("the gap before a successor's entries", () => {
     expect(await appendOne(disk, recovered)).toBe(END + seconds * 4e6 + 1);
   });
 
-  it("stays known through later successors, beside a gap that release 1.1.0 would leave", async () => {
+  it("stays known through later successors, beside a gap that was chosen without a clock", async () => {
     const [{ disk }, target] = [await createPredecessor(), new FakeDisk()];
     const first = mustRecover(disk, MEMBER_IDENTITY);
     await appendOne(disk, first);
@@ -419,13 +423,16 @@ describe("the gap before a successor's entries", () => {
     expect(inspectDisk(target)?.entries).toBe(34);
   });
 
-  it("is forgotten as a whole if the bootstrap record has too many gaps", () => {
-    const gaps = Array.from({ length: 40 }, (_, i) => ({
-      from: END + i * 4_000 + 9,
-      to: END + (i + 1) * 4_000,
-    }));
-    const predecessor = { clusterId: "", term: 0, checksum: 0, ...encodeIndexGaps(gaps) };
-    expect(indexGaps(predecessor)).toEqual(gaps.slice(-32));
+  it("is forgotten if the bootstrap record has too many newer gaps", async () => {
+    const { disk } = await createPredecessor();
+    let identity: Identity = MEMBER_IDENTITY;
+    for (let i = 0; i < MAX_EARLIER_GAPS + 2; i++) {
+      identity = mustRecover(disk, identity, "7", NOW_MS + i);
+      await appendOne(disk, identity);
+    }
+    const gaps = indexGaps(bootstrapRecordOf(identity).predecessor);
+    expect(gaps).toHaveLength(MAX_EARLIER_GAPS + 1);
+    expect(gaps[0]).toEqual({ from: END + 2, to: END + 4_000 });
   });
 
   it("comes from the clock only between the end of the log and 2^53", () => {
@@ -434,8 +441,14 @@ describe("the gap before a successor's entries", () => {
     expect(gapEndFromClock(1, Date.UTC(2090, 0))).toBeNull();
     const to = gapEndFromClock(1, Date.UTC(2090, 0) - 1)!;
     expect(to).toBeLessThan(2 ** 53 - 1e14);
-    expect(encodeIndexGaps([{ from: 2, to }]).earlierIndexes[0]).toBeLessThan(2 ** 53);
   });
+
+  it.each([1, 499_999_999, 999_999_999, END + 7])(
+    "is long after index %i without a clock",
+    (last) => {
+      expect(gapEndWithoutClock(last) - last).toBeGreaterThanOrEqual(5e8);
+    },
+  );
 });
 
 describe("countEntriesBetween", () => {
@@ -450,7 +463,12 @@ describe("countEntriesBetween", () => {
     "excludes the log indexes that a restore skipped (after index %i up to %i: %i entries)",
     (after, to, entries) => {
       const fields = { clusterId: "", term: 0, checksum: 0 };
-      const twice = { ...fields, index: GAP_END + 1, earlierIndexes: [31] };
+      const twice = {
+        ...fields,
+        index: GAP_END + 1,
+        gapEnd: 2 * GAP_END,
+        earlierGaps: [{ from: 32, to: GAP_END }],
+      };
       expect(countEntriesBetween(twice, after, to)).toBe(entries);
     },
   );
