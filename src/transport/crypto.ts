@@ -14,7 +14,10 @@ export const KEY_BYTES = 32;
 /** The size of a MAC and of a cookie. */
 export const MAC_BYTES = 16;
 
-/** The salt of every key derivation. It is part of the wire format and must not change. */
+/**
+ * The salt of every key derivation. It must not change, and does not follow `WIRE_VERSION`, because
+ * client key files and certificates are derived with it.
+ */
 const HKDF_SALT = "raft wire 3";
 
 /**

@@ -158,12 +158,14 @@ describe("the raft executable", () => {
     const [oldNode, newNode] = [fixture.up(1), newer.up(2)];
     await oldNode.waitForLine(/127\.0\.0\.1 runs a newer version of raft/);
     await newNode.waitForLine(/127\.0\.0\.1 runs an older version of raft/);
+    await newNode.waitForLine(/help changelog/);
+    expect(await newer.mustRun(["clusters"])).toContain("incompatible (older)");
     await oldNode.kill();
     await expectFailure(
       fixture,
       ["status"],
       3,
-      /Copy the newer raft executable from \S+ to this machine/,
+      /runs a newer version of raft[^]*use the same executable as it does/,
     );
   });
 

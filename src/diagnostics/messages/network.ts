@@ -125,13 +125,17 @@ const MAX_LISTED_CLUSTERS = 3;
 
 /** The function that formats the message of each network diagnostic. */
 export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
-  "version mismatch": ({ host, version }, { machine }) => {
-    const [from, to] = version === "older" ? [machine, host] : [host, machine];
-    return lines(
+  "version mismatch": ({ host, version }, { suggestions }) =>
+    lines(
       `the node at ${host} runs ${version === "older" ? "an older" : "a newer"} version of raft with an incompatible network protocol`,
-      `Copy the newer raft executable from ${from} to ${to}, and use it instead of the older one.`,
-    );
-  },
+      "The two versions cannot be in one cluster, or serve each other's clients. To use the cluster of that node, use the same executable as it does.",
+      version === "older"
+        ? advice(
+            "Do not just replace its executable. To move its data to this version, see:",
+            `${suggestions.executable} help changelog`,
+          )
+        : "Before you replace the executable of a node that has data, read the change log of the newer version.",
+    ),
 
   "key mismatch": ({ host, cause }, { self, cluster, suggestions, machine }) => {
     const node = `the node at ${host}`;
