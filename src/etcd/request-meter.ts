@@ -16,10 +16,16 @@ const RESULT_LABELS = new Map(
 /** Records the end of a request, given the status of its failure, or null if it has succeeded. */
 export type RecordResult = (failure: GrpcStatus | null) => void;
 
+/** The statistics of one method while they are being counted. */
+interface MethodCounters extends Pick<StoreRequestStats, "api" | "method"> {
+  readonly results: Map<string, number>;
+  readonly latency: Histogram;
+}
+
 /** The statistics of one process. All transports share it, and it outlives their servers. */
 export class RequestMeter {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #stats = new Map<string, StoreRequestStats>();
+  readonly #stats = new Map<string, MethodCounters>();
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -27,7 +33,10 @@ export class RequestMeter {
 
   /** Returns the statistics of each method that a client has called. */
   stats(): StoreRequestStats[] {
-    return [...this.#stats.values()];
+    return Array.from(this.#stats.values(), (stats) => ({
+      ...stats,
+      results: Array.from(stats.results, ([result, count]) => ({ result, count })),
+    }));
   }
 
   /**
@@ -43,10 +52,10 @@ export class RequestMeter {
       const result = failure === null ? "ok" : RESULT_LABELS.get(failure)!;
       let stats = this.#stats.get(key);
       if (stats === undefined) {
-        stats = { api, method, results: {}, latency: new Histogram(LATENCY_BOUNDS_MS) };
+        stats = { api, method, results: new Map(), latency: new Histogram(LATENCY_BOUNDS_MS) };
         this.#stats.set(key, stats);
       }
-      stats.results[result] = (stats.results[result] ?? 0) + 1;
+      stats.results.set(result, (stats.results.get(result) ?? 0) + 1);
       stats.latency.add(this.#clock.monotonicMs() - startedMs);
     };
   }

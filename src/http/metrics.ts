@@ -265,8 +265,7 @@ function addStoreMetrics(
     registers: [builder.registry],
   });
   for (const { api, method, results } of storeRequests)
-    for (const [result, count] of Object.entries(results))
-      requests.inc({ api, method, result }, count);
+    for (const { result, count } of results) requests.inc({ api, method, result }, count);
   builder.histogram(
     "store_request_duration_seconds",
     "The time that this node takes to complete a request to the store.",

@@ -5,7 +5,6 @@
  * upgrade. A field that a later release adds must therefore be `optional`.
  */
 
-import type { Histogram } from "../base/histogram.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
 import {
   choice,
@@ -29,6 +28,8 @@ import { MAX_STATE_MACHINES, stateMachineName, stateMachineStatus } from "./stat
 
 const MAX_PEERS = 1_024;
 const MAX_SERVICES = 16;
+/** The limit on the results and on the latency buckets in the statistics of one method. */
+const MAX_LABEL_VALUES = 64;
 /** The maximum number of warnings in one status report. */
 export const MAX_WARNINGS = 8;
 /** The maximum length of a text field in a request, a response or a status report. */
@@ -36,11 +37,15 @@ export const MAX_TEXT_CHARACTERS = 4_096;
 /** The schema for one line of text that is safe to print on a terminal. */
 export const messageText = text(MAX_TEXT_CHARACTERS);
 /** The schema for text that keeps its line breaks, but has all other control characters escaped. */
-const multilineText = transform(
-  rawText(MAX_TEXT_CHARACTERS),
-  (value) => value.split("\n").map(printable).join("\n"),
-  (value) => value.slice(0, MAX_TEXT_CHARACTERS),
+const multilineText = transform(rawText(MAX_TEXT_CHARACTERS), toReportText, (value) =>
+  value.slice(0, MAX_TEXT_CHARACTERS),
 );
+
+/** Escapes the control characters of a text, except line breaks, and cuts it to fit into a report. */
+export function toReportText(value: string): string {
+  const lines = value.slice(0, MAX_TEXT_CHARACTERS).split("\n");
+  return lines.map(printable).join("\n").slice(0, MAX_TEXT_CHARACTERS);
+}
 
 const successorNode = struct({
   clusterId: id16,
@@ -166,32 +171,43 @@ const storeUsage = struct({
 /** The size of the key-value store, according to one node's replica of it. */
 export type StoreUsage = ValueOf<typeof storeUsage>;
 
-const serviceReport = struct({
-  kind: choice("store", "http", "ui"),
+/** The fields of a service's report that the service supplies itself. */
+export const serviceStatusFields = {
   /** The URL of the service's TCP port, or null if it has none. */
   address: nullable(messageText),
   /** A service is "loading" while it reads the store, and "waiting" while it finds no quorum. */
   state: choice("starting", "loading", "waiting", "serving", "down"),
-  /** The number of times that the node has restarted the service. */
-  restarts: uint,
   /** A message that says why the service is down, with the remedy on further lines, or null. */
   problem: nullable(multilineText),
   /** Null unless the service has loaded the key-value store. */
   store: nullable(storeUsage),
+};
+
+const serviceReport = struct({
+  kind: choice("store", "http", "ui"),
+  ...serviceStatusFields,
+  /** The number of times that the node has restarted the service. */
+  restarts: uint,
 });
 /** The state of a service, which is a process that a node runs for its clients. */
 export type ServiceReport = ValueOf<typeof serviceReport>;
 
-/** The requests of one method that a store service has completed. Only the metrics show them. */
-export interface StoreRequestStats {
+/** The schema of {@link StoreRequestStats}. */
+export const storeRequestStats = struct({
   /** "etcd" for the etcd port, and "native" for `raft kv` and `client.kv`. */
-  readonly api: "etcd" | "native";
-  readonly method: string;
+  api: choice("etcd", "native"),
+  method: messageText,
   /** The number of requests by result, which is "ok" or the kind of failure. */
-  readonly results: Record<string, number>;
-  /** The time from each request to its response, in milliseconds. */
-  readonly latency: Histogram;
-}
+  results: list(struct({ result: messageText, count: uint }), MAX_LABEL_VALUES),
+  /** The time from each request to its response, in milliseconds, as in a `Histogram`. */
+  latency: struct({
+    bounds: list(finiteNumber, MAX_LABEL_VALUES),
+    counts: list(uint, MAX_LABEL_VALUES),
+    sum: finiteNumber,
+  }),
+});
+/** The requests of one method that a store service has completed. Only the metrics show them. */
+export type StoreRequestStats = ValueOf<typeof storeRequestStats>;
 
 /**
  * The schema of a status report. The decoder ignores unknown keys, so it can read the report of a

@@ -1,6 +1,7 @@
 /** Runs a service in this process, by itself or as a child of `raft up`. */
 
 import { once } from "node:events";
+import { assert } from "../base/assert.ts";
 import type { ClusterId, Incarnation, NodeId } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { dieWithParent } from "../os/posix/process-tree.ts";
@@ -63,10 +64,15 @@ export class ParentLink implements ParentInfo {
     this.incarnation = incarnation;
     this.clusterId = clusterId;
     this.#clock = clock;
-    this.#pipe = new Pipe<ServiceMethods, ParentMethods>(process.stdin, process.stdout, {
-      probe: () => this.#service?.status() ?? null,
-      call: (body, readIndex) => this.#service?.call?.(body, readIndex) ?? null,
-    });
+    this.#pipe = new Pipe<ServiceMethods, ParentMethods>(
+      process.stdin,
+      process.stdout,
+      {
+        probe: () => this.#service?.status() ?? null,
+        call: (body, readIndex) => this.#service?.call?.(body, readIndex) ?? null,
+      },
+      (reason) => assert(false, `the parent has sent an invalid message: ${reason}`),
+    );
     this.closed = this.#pipe.closed;
   }
 

@@ -4,7 +4,7 @@ import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import type { LogIndex } from "../base/types.ts";
 import { messageOf } from "../base/text.ts";
 import { type Clock, sleep } from "../os/clock.ts";
-import type { ServiceReport } from "../protocol/status-report.ts";
+import { type ServiceReport, toReportText } from "../protocol/status-report.ts";
 import { type ProcessListener, ServiceProcess } from "./process.ts";
 import type { ServiceStatus } from "./service.ts";
 
@@ -77,7 +77,7 @@ export class ServiceHost {
     const { kind, address } = this.#options;
     const problem = this.#problem;
     const state = problem === null ? "starting" : "down";
-    const absent: ServiceStatus = { address, state, problem, store: null };
+    const absent: ServiceStatus = { address, state, problem, store: null, requests: [] };
     const { requests: _, ...status } = this.#process?.status ?? absent;
     const report = { kind, ...status, restarts: this.#restarts };
     // A process that starts or loads is expected to be busy, and its state already shows that.
@@ -99,7 +99,7 @@ export class ServiceHost {
 
   /** Returns the statistics of the current process as of its last probe, if it keeps any. */
   requests(): ServiceStatus["requests"] {
-    return this.#process?.status?.requests;
+    return this.#process?.status?.requests ?? [];
   }
 
   /** Lets the service respond to its pending requests, and resolves when it has exited. */
@@ -136,7 +136,7 @@ export class ServiceHost {
       const startedMs = clock.monotonicMs();
       const outcome = await this.#runProcess();
       if (signal.aborted) return;
-      this.#problem = this.#options.explainExit(outcome);
+      this.#problem = toReportText(this.#options.explainExit(outcome));
       this.#restarts++;
       this.#firstAttempt.abort();
       const wasStable = clock.monotonicMs() - startedMs > maxDelayMs;

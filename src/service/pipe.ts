@@ -2,6 +2,9 @@
  * Carries requests in both directions between `raft up` and one of its services, over the service's
  * standard input and output. A message is a length of four bytes and a structured clone. The format
  * may change freely, because both processes are the same build.
+ *
+ * A pipe checks only the framing and the name of the method. `ServiceProcess` validates the values
+ * that a service sends.
  */
 
 import type { Readable, Writable } from "node:stream";
@@ -12,6 +15,13 @@ import type { ServiceStatus } from "./service.ts";
 const LENGTH_BYTES = 4;
 /** The size of the unwritten messages at which a relayed request gets null as its response. */
 const MAX_UNSENT_BYTES = 64 << 20;
+/**
+ * The size of the largest message that a pipe accepts. It is far above the largest relayed request,
+ * and far below the length that the first four bytes of stray text would give.
+ */
+const MAX_MESSAGE_BYTES = 32 << 20;
+/** The limit on the ID, the method and the arguments of one message together. */
+const MAX_MESSAGE_VALUES = 16;
 
 /** The requests that a service handles. */
 export type ServiceMethods = {
@@ -58,18 +68,30 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   readonly closed: Promise<void>;
   readonly #output: Writable;
   readonly #methods: Local;
+  readonly #onInvalid: (reason: string) => void;
   readonly #pending = new Map<number, (value: never) => void>();
   #nextId = 0;
   #unsentBytes = 0;
   #isClosed = false;
+  #hasInvalidInput = false;
   /** The received bytes that do not form a complete message yet. */
   #chunks: Buffer[] = [];
   #missingBytes = LENGTH_BYTES;
 
-  /** @param methods - The handlers for the requests of the other process. They must not throw. */
-  constructor(input: Readable, output: Writable, methods: Local) {
+  /**
+   * @param methods - The handlers for the requests of the other process. They must not throw.
+   * @param onInvalid - Called once if the input is not a sequence of messages. The pipe then ignores
+   *   all further input.
+   */
+  constructor(
+    input: Readable,
+    output: Writable,
+    methods: Local,
+    onInvalid: (reason: string) => void,
+  ) {
     this.#output = output;
     this.#methods = methods;
+    this.#onInvalid = onInvalid;
     // A write fails if the other process has exited, which also ends the input.
     output.on("error", () => undefined);
     input.on("data", (chunk: Buffer) => this.#handleChunk(chunk));
@@ -110,6 +132,7 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   }
 
   #handleChunk(chunk: Buffer): void {
+    if (this.#hasInvalidInput) return;
     this.#chunks.push(chunk);
     this.#missingBytes -= chunk.length;
     if (this.#missingBytes > 0) return;
@@ -117,13 +140,39 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     const messages: Message[] = [];
     for (;;) {
       const end = LENGTH_BYTES + (bytes.length < LENGTH_BYTES ? 0 : bytes.readUInt32LE());
+      if (end > MAX_MESSAGE_BYTES) return this.#handleInvalidInput("it is too long");
       this.#missingBytes = end - bytes.length;
       if (this.#missingBytes > 0) break;
-      messages.push(deserialize(bytes.subarray(LENGTH_BYTES, end)) as Message);
+      const message = this.#decode(bytes.subarray(LENGTH_BYTES, end));
+      if (typeof message === "string") return this.#handleInvalidInput(message);
+      messages.push(message);
       bytes = bytes.subarray(end);
     }
     this.#chunks = [bytes];
     for (const message of messages) void this.#handleMessage(message);
+  }
+
+  /** Returns a message, or the reason why the bytes are not a message. */
+  #decode(bytes: Buffer): Message | string {
+    let message: unknown;
+    try {
+      message = deserialize(bytes);
+    } catch {
+      return "it cannot be decoded";
+    }
+    if (!Array.isArray(message) || message.length > MAX_MESSAGE_VALUES)
+      return "it is neither a request nor a response";
+    const [id, method]: unknown[] = message;
+    const isKnown =
+      method === null || (typeof method === "string" && Object.hasOwn(this.#methods, method));
+    if (typeof id !== "number" || !isKnown) return "its ID or its method is unknown";
+    return message as unknown as Message;
+  }
+
+  #handleInvalidInput(reason: string): void {
+    this.#hasInvalidInput = true;
+    this.#chunks = [];
+    this.#onInvalid(reason);
   }
 
   async #handleMessage([id, method, ...values]: Message): Promise<void> {

@@ -1,13 +1,22 @@
-/** Watches one process of a service from its start to its exit, and relays requests to it. */
+/**
+ * Watches one process of a service from its start to its exit, and relays requests to it.
+ *
+ * This file is the boundary between a node and its service. A service works on data that clients
+ * have chosen, so everything that it sends is validated here. An invalid message ends the service,
+ * and never the node.
+ */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
-import { createInterface } from "node:readline";
+import type { Readable } from "node:stream";
+import { splitLines } from "../base/lines.ts";
+import { bytes, DecodeError, nodeId, nullable, type Schema } from "../base/schema.ts";
 import type { LogIndex } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { processActivity } from "../os/process.ts";
+import { MAX_STORE_BODY_BYTES } from "../protocol/requests.ts";
 import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
-import type { ServiceStatus } from "./service.ts";
+import { type ServiceStatus, serviceStatus } from "./service.ts";
 
 /**
  * The time after which a stopping service is killed. A service needs up to 1.25 s to finish its
@@ -21,6 +30,10 @@ export const MAX_PENDING_CALLS = 16_384;
  * response yet.
  */
 export const MAX_PENDING_BYTES = 32 << 20;
+/** The length at which a line of a service's log is cut off. */
+export const MAX_LOG_LINE_BYTES = 65_536;
+
+const callResponse = nullable(bytes(MAX_STORE_BODY_BYTES));
 
 /** The callbacks of a {@link ServiceProcess}. */
 export interface ProcessListener {
@@ -44,8 +57,8 @@ export class ServiceProcess {
   readonly #pipe: Pipe<ParentMethods, ServiceMethods>;
   readonly #detector = new HangDetector();
   #status: ServiceStatus | null = null;
-  /** The evidence on which the process was killed as hung, or null. */
-  #hang: string | null = null;
+  /** The evidence on which the process was killed as hung or faulty, or null. */
+  #fault: string | null = null;
   #hasExited = false;
   #isProbePending = false;
   #pendingCalls = 0;
@@ -58,20 +71,29 @@ export class ServiceProcess {
     this.exited = new Promise<string>((resolve) => {
       child.on("error", (error) => resolve(`failed to start: ${error.message}`));
       child.on("close", (code, signal) => {
-        if (this.#hang !== null) resolve(`was killed, because it ${this.#hang}`);
+        if (this.#fault !== null) resolve(`was killed, because it ${this.#fault}`);
         else resolve(signal === null ? `exited with code ${code}` : `was killed by ${signal}`);
       });
     }).finally(() => (this.#hasExited = true));
-    createInterface({ input: child.stderr }).on("line", listener.onLogLine);
-    this.#pipe = new Pipe<ParentMethods, ServiceMethods>(child.stdout, child.stdin, {
+    forEachLine(child.stderr, listener.onLogLine);
+    const { localCluster } = listener;
+    const methods: ParentMethods = {
       status: (status) => this.#handleStatus(status),
       progress: () => this.#detector.handleProgress(),
       clusterKey: listener.clusterKey,
       describeNode: listener.describeNode,
-      listNodes: () => listener.localCluster?.listNodes() ?? [],
-      announceStop: (id) => listener.localCluster?.announceStop(id),
-      restartNode: async (id) => listener.localCluster?.restartNode(id) ?? "it is not a local node",
-    });
+      listNodes: () => localCluster?.listNodes() ?? [],
+      announceStop: (id) => {
+        if (this.#validate(nodeId, id) !== null) localCluster?.announceStop(id);
+      },
+      restartNode: async (id) =>
+        this.#validate(nodeId, id) === null || localCluster === undefined
+          ? "it is not a local node"
+          : localCluster.restartNode(id),
+    };
+    this.#pipe = new Pipe(child.stdout, child.stdin, methods, (reason) =>
+      this.#handleInvalidMessage(reason),
+    );
     this.#probe();
   }
 
@@ -99,7 +121,7 @@ export class ServiceProcess {
     const response = await this.#pipe.request("call", body, readIndex);
     this.#pendingCalls--;
     this.#pendingBytes -= length;
-    return response;
+    return this.#validate(callResponse, response);
   }
 
   /** Lets the service respond to its pending requests, and resolves when the process has exited. */
@@ -115,8 +137,8 @@ export class ServiceProcess {
     if (this.#hasExited || pid === undefined) return;
     afterPendingIo(this.#clock, PROBE_INTERVAL_MS, () => this.#probe());
     if (this.#isProbePending) {
-      this.#hang ??= this.#detector.handleMissedProbe(processActivity(pid));
-      if (this.#hang !== null) this.#child.kill("SIGKILL");
+      this.#fault ??= this.#detector.handleMissedProbe(processActivity(pid));
+      if (this.#fault !== null) this.#child.kill("SIGKILL");
       return;
     }
     this.#isProbePending = true;
@@ -127,8 +149,39 @@ export class ServiceProcess {
     });
   }
 
-  #handleStatus(status: ServiceStatus): void {
+  #handleStatus(reported: unknown): void {
+    const status = this.#validate(serviceStatus, reported);
+    if (status === null) return;
     if (this.#status === null) this.#listener.onStarted();
     this.#status = status;
   }
+
+  /** Returns a value that the service has sent. If it is invalid, kills the service instead. */
+  #validate<T>(schema: Pick<Schema<T>, "read">, input: unknown): T | null {
+    const value = schema.read(input);
+    if (!(value instanceof DecodeError)) return value;
+    this.#handleInvalidMessage(value.reason);
+    return null;
+  }
+
+  #handleInvalidMessage(reason: string): void {
+    this.#fault ??= `sent its node an invalid message (${reason})`;
+    this.#child.kill("SIGKILL");
+  }
+}
+
+/** Calls `onLine` for each line of a stream, and retains at most `MAX_LOG_LINE_BYTES` of a line. */
+function forEachLine(stream: Readable, onLine: (line: string) => void): void {
+  const decoder = new TextDecoder();
+  const report = (line: Uint8Array): void =>
+    onLine(decoder.decode(line.subarray(0, MAX_LOG_LINE_BYTES)));
+  let unfinished: Uint8Array = new Uint8Array(0);
+  stream.on("data", (chunk: Buffer) => {
+    const { lines, rest } = splitLines(Buffer.concat([unfinished, chunk]));
+    unfinished = rest.subarray(0, MAX_LOG_LINE_BYTES);
+    for (const line of lines) report(line);
+  });
+  stream.on("end", () => {
+    if (unfinished.length > 0) report(unfinished);
+  });
 }

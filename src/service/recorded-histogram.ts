@@ -6,7 +6,7 @@ import type { Histogram } from "../base/histogram.ts";
 /** The labels and the values of one series of a histogram. */
 export type HistogramSeries = readonly [
   labels: Readonly<Record<string, string>>,
-  milliseconds: Histogram,
+  milliseconds: Pick<Histogram, "bounds" | "sum"> & { readonly counts: readonly number[] },
 ];
 
 /**

@@ -1,13 +1,25 @@
 /** Defines the interface that the store, the HTTP gateway and the server of the page implement. */
 
+import { list, rawText, struct, transform, type ValueOf, nullable } from "../base/schema.ts";
 import type { LogIndex } from "../base/types.ts";
-import type { ServiceReport, StoreRequestStats } from "../protocol/status-report.ts";
+import { serviceStatusFields, storeRequestStats, toReportText } from "../protocol/status-report.ts";
 
-/** The part of its report that a service knows itself. */
-export interface ServiceStatus extends Omit<ServiceReport, "kind" | "restarts"> {
+/** The limit on the methods for which a service reports statistics. The store has about 40. */
+const MAX_METHODS = 256;
+
+/** The schema for a text that may quote a path or an error, and so has no limit of its own. */
+const anyText = nullable(transform(rawText(Infinity), toReportText, (text) => text));
+
+/** The schema with which a node validates the status of its service. */
+export const serviceStatus = struct({
+  ...serviceStatusFields,
+  address: anyText,
+  problem: anyText,
   /** The requests that the store has completed, for the metrics of the node's HTTP gateway. */
-  readonly requests?: readonly StoreRequestStats[];
-}
+  requests: list(storeRequestStats, MAX_METHODS),
+});
+/** The part of its report that a service knows itself. */
+export type ServiceStatus = ValueOf<typeof serviceStatus>;
 
 /** A running service. `runService` gives it its life cycle. */
 export interface Service {
@@ -27,5 +39,5 @@ export interface Service {
 
 /** Returns the status of a service that needs nothing but its open port, given its URL. */
 export function servingAt(address: string): ServiceStatus {
-  return { address, state: "serving", problem: null, store: null };
+  return { address, state: "serving", problem: null, store: null, requests: [] };
 }

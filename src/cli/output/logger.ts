@@ -117,6 +117,9 @@ export function dropLinesIfBlocked(options: LoggerOptions, context: CommandConte
   });
 }
 
+/** The latest time that a log line can have, which is the end of the year 9999. */
+const MAX_TIME_MS = Date.UTC(10_000, 0);
+
 /** Parses a line from the standard error of a child process. A line that the child's logger did not
  *  write, such as a crash report of the runtime, becomes a `process.output` event. */
 export function parseChildLine(line: string): LogMessage {
@@ -129,10 +132,13 @@ export function parseChildLine(line: string): LogMessage {
       ...fields
     } = JSON.parse(line) as Record<string, unknown>;
     const timeMs = Date.parse(String(time));
-    if (isEventName(event) && typeof message === "string" && Number.isFinite(timeMs))
+    const isValidTime = timeMs >= 0 && timeMs <= MAX_TIME_MS;
+    // Formatting the line must not fail later, where the error would stop this process.
+    JSON.stringify(fields);
+    if (isEventName(event) && typeof message === "string" && isValidTime)
       return { event, message, fields, timeMs };
   } catch {
-    // The line is not a JSON object.
+    // The line is not a JSON object, or is nested too deeply.
   }
   return { event: "process.output", message: line };
 }

@@ -83,7 +83,7 @@ function addRequestMetrics(registry: Registry, requests: readonly StoreRequestSt
   });
   const unary = requests.filter(({ api, method }) => api === "etcd" && UNARY_LABELS.has(method));
   for (const { method, results } of unary)
-    for (const [result, count] of Object.entries(results))
+    for (const { result, count } of results)
       handled.inc({ grpc_code: formatCode(result), ...UNARY_LABELS.get(method) }, count);
   const series = unary.map(({ method, latency }) => [UNARY_LABELS.get(method)!, latency] as const);
   const help = "The duration of unary calls.";

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { type Clock, systemClock } from "../../../src/os/clock.ts";
 import { isSuspended } from "../../../src/os/process.ts";
+import { MAX_TEXT_CHARACTERS } from "../../../src/protocol/status-report.ts";
 import {
   HangDetector,
   MAX_IDLE_PROBES,
@@ -13,7 +14,11 @@ import {
   UNRESPONSIVE_PROBES,
 } from "../../../src/service/hang-detector.ts";
 import { type HostOptions, ServiceHost } from "../../../src/service/host.ts";
-import { MAX_PENDING_BYTES, MAX_PENDING_CALLS } from "../../../src/service/process.ts";
+import {
+  MAX_LOG_LINE_BYTES,
+  MAX_PENDING_BYTES,
+  MAX_PENDING_CALLS,
+} from "../../../src/service/process.ts";
 import { noProcReason } from "../../bench/process-use.ts";
 import { until } from "../../support/e2e/wait.ts";
 
@@ -143,6 +148,53 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
     isNeeded = true;
     await serving();
     expect(host.report()).toMatchObject({ state: "serving", restarts: 0 });
+  });
+
+  it.each([
+    "a quota that is a bigint",
+    "a negative size",
+    "an unknown state",
+    "a problem that is not text",
+    "statistics without a histogram",
+    "no status",
+    "a node ID that is text",
+    "an unknown method",
+    "a message that is not a list",
+    "a message that cannot be decoded",
+    "stray text",
+    "a response that is text",
+    "a response that no frame can hold",
+  ])("restarts a service that sends %s, and passes nothing of it on", async (misbehavior) => {
+    const { host, call, tick, serving } = await start();
+    const response = call(misbehavior);
+    await until("the process was killed", () => host.report()?.restarts === 1);
+    expect(await response).toBeNull();
+    expect(host.report()).toMatchObject({
+      state: "down",
+      problem: expect.stringContaining("was killed, because it sent its node an invalid message"),
+      store: null,
+    });
+    tick();
+    await serving();
+  });
+
+  it("cuts a problem to the length that a status report allows", async () => {
+    const { host, call, serving } = await start({ explainExit: () => "x".repeat(1e6) });
+    await serving();
+    await call("long problem");
+    expect(host.report()?.problem).toHaveLength(MAX_TEXT_CHARACTERS);
+    expect(host.report()?.problem).not.toContain("\u001b");
+    await call("exit");
+    await until("the exit is reported", () => host.report()?.state === "down");
+    expect(host.report()?.problem).toHaveLength(MAX_TEXT_CHARACTERS);
+  });
+
+  it("cuts off a long line of the service's log", async () => {
+    const lengths: number[] = [];
+    const { call } = await start({ onLogLine: ({ length }) => lengths.push(length) });
+    await call("long line");
+    await until("both lines have arrived", () => lengths.length === 2);
+    expect(lengths).toEqual([MAX_LOG_LINE_BYTES, "next".length]);
   });
 
   it("reports a program that cannot be started", async () => {

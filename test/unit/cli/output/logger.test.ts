@@ -101,6 +101,14 @@ describe("logger", () => {
     (message) => expect(parseChildLine(message)).toEqual({ event: "process.output", message }),
   );
 
+  it.each([
+    ["the last possible time", '"time":"+275760-09-13T00:00:00Z"'],
+    ["deeply nested fields", `"time":"2026","a":${"[".repeat(100_000)}${"]".repeat(100_000)}`],
+  ])("treats a child's line with %s as plain text, because formatting it can fail", (_, fields) => {
+    const line = `{"event":"node.ready","message":"",${fields}}`;
+    expect(parseChildLine(line).event).toBe("process.output");
+  });
+
   it("writes the warning about dropped log lines as JSON if the log format is JSON", () => {
     const context = fakeCommandContext(fakeHost(), [], []);
     let notice = "";
