@@ -3,6 +3,22 @@
  * logs and backups, so a change to the format needs a new number. README.md describes the format.
  */
 
+import {
+  DecodeError,
+  finiteNumber,
+  integer,
+  list,
+  nullable,
+  rawText,
+  type Schema,
+  struct,
+  uint,
+} from "../../base/schema.ts";
+import { isValidLease } from "../../protocol/kv/import.ts";
+import { MAX_MEMBERS } from "../../protocol/kv/members.ts";
+import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
+import { EMPTY_REVISION } from "../../protocol/kv/queries.ts";
+import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
 import type { AgedLease } from "./lease-registry.ts";
 import type { SnapshotLoader } from "../../index.ts";
@@ -20,6 +36,46 @@ const BLOCK_BYTES = 256 * 1_024;
 interface SnapshotHeader extends StoreMetadata {
   readonly format: number;
 }
+
+const anyText = rawText(Infinity);
+const anyInteger = integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+/** The schema for a compaction revision, which is -1 before the first compaction. */
+const compactRevision = integer(-1, Number.MAX_SAFE_INTEGER);
+const memberId: Schema<bigint> = {
+  write: () => null,
+  read: (input) => (typeof input === "bigint" ? input : new DecodeError("not a bigint")),
+};
+
+/** Checks the types in a header. The library encodes the header, so nothing writes this schema. */
+const storeMetadata: Schema<StoreMetadata> = struct({
+  revision: integer(EMPTY_REVISION, Number.MAX_SAFE_INTEGER),
+  compactRevision,
+  clusterId: nullable(anyText),
+  checkpointIndex: uint,
+  deletedRanges: struct({
+    since: compactRevision,
+    ranges: list(struct({ start: anyText, end: anyText, revision: uint }), MAX_DELETED_RANGES),
+  }),
+  members: list(
+    struct({
+      id: memberId,
+      name: anyText,
+      version: anyText,
+      loopbackId: anyText,
+      incarnation: nullable(anyText),
+      clientUrls: list(anyText, Infinity),
+      index: uint,
+    }),
+    MAX_MEMBERS,
+  ),
+  quotaBytes: uint,
+  history: struct({ marks: list(uint, Infinity), markedMs: finiteNumber, importedBytes: uint }),
+  imports: struct({
+    staged: nullable(struct({ id: anyInteger, chunkCount: uint, revision: uint, compactRevision })),
+    committedId: nullable(anyInteger),
+    revisionOffset: uint,
+  }),
+});
 
 /** A value after the header. It has whole records of one kind. */
 type SnapshotBlock = readonly [kind: "leases" | "versions" | "import", records: Uint8Array];
@@ -45,46 +101,54 @@ export class StoreLoader implements SnapshotLoader<Store> {
     this.#limits = limits;
   }
 
-  /** @throws {Error} If the value is not a part of a snapshot that this release knows. */
+  /** @throws {Error} If the value is not a valid part of a snapshot. The message is the reason. */
   add(value: unknown): void {
     if (this.#loaded === null) this.#loaded = loadHeader(value);
-    else loadBlock(this.#loaded, value as SnapshotBlock);
+    else loadBlock(this.#loaded, value);
   }
 
   finish(): Store {
-    if (this.#loaded === null) throw new Error("The snapshot of the key-value store is empty.");
+    if (this.#loaded === null) throw new Error("it is empty");
     return new Store(this.#limits, this.#loaded);
   }
 }
 
 function loadHeader(value: unknown): LoadedContents {
-  const header = value as SnapshotHeader | null | undefined;
-  if (header?.format !== FORMAT)
-    throw new Error(
-      "Cannot load the snapshot of the key-value store: its format is unknown. " +
-        "If a newer release of raft wrote the snapshot, upgrade this server.",
-    );
-  const { revision, compactRevision } = header;
-  const keys = new KeySpace({ revision, compactRevision, versions: [] });
-  return { metadata: header, leases: [], keys, imports: new ImportTracker(header.imports) };
+  if ((value as Partial<SnapshotHeader> | null | undefined)?.format !== FORMAT)
+    throw new Error("its format is unknown");
+  const metadata = storeMetadata.read(value);
+  if (metadata instanceof DecodeError)
+    throw new Error(`its header is invalid (${metadata.reason})`);
+  if (metadata.compactRevision > metadata.revision)
+    throw new Error("it is compacted beyond its revision");
+  const keys = new KeySpace({ ...metadata, versions: [] });
+  return { metadata, leases: [], keys, imports: new ImportTracker(metadata.imports) };
 }
 
-function loadBlock({ leases, keys, imports }: LoadedContents, block: SnapshotBlock): void {
-  const [kind, records] = block;
+function loadBlock({ metadata, leases, keys, imports }: LoadedContents, block: unknown): void {
+  const [kind, records]: unknown[] = Array.isArray(block) ? block : [];
+  if (!(records instanceof Uint8Array)) throw new Error("a block is not a byte array");
   const reader = new BinaryReader(records);
   switch (kind) {
     case "leases":
       while (!reader.isAtEnd) leases.push(readLease(reader));
       break;
     case "versions":
-      while (!reader.isAtEnd) keys.load(reader.keyValue());
+      while (!reader.isAtEnd) keys.load(readVersion(reader, metadata.revision));
       break;
     case "import":
       imports.restoreBlock(records);
       break;
     default:
-      throw new Error("The snapshot of the key-value store has a block of an unknown kind.");
+      throw new Error("a block has an unknown kind");
   }
+}
+
+function readVersion(reader: BinaryReader, storeRevision: Revision): KeyValue {
+  const kv = reader.keyValue();
+  if (kv.key.length === 0 || kv.version < 0 || kv.modRevision > storeRevision)
+    throw new Error("a version of a key is invalid");
+  return kv;
 }
 
 function* encodeBlocks<Item>(
@@ -110,10 +174,12 @@ function writeLease(writer: BinaryWriter, { id, ttl, renewalIndex, age }: AgedLe
 }
 
 function readLease(reader: BinaryReader): AgedLease {
-  return {
+  const lease = {
     id: reader.leaseId(),
     ttl: reader.integer(),
     renewalIndex: reader.integer(),
     age: { ageMs: reader.integer(), outageMs: reader.integer(), recordedAtMs: reader.integer() },
   };
+  if (!isValidLease(lease)) throw new Error("a lease is invalid");
+  return lease;
 }

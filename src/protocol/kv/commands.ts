@@ -257,22 +257,14 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
 /**
  * Decodes the result of `encodeCommand`. Each byte array in the command has its own memory.
  *
- * @throws {Error} If the value is not a command that this release knows.
+ * @throws {Error} If the value is not a command. The message is the reason.
  */
 export function decodeCommand(encoded: Uint8Array): StoreCommand {
-  try {
-    if (!(encoded instanceof Uint8Array)) throw new TypeError("it is not a byte array");
-    const reader = new BinaryReader(encoded);
-    const command = readCommand(reader);
-    if (!reader.isAtEnd) throw new RangeError("it has extra bytes");
-    return command;
-  } catch (cause) {
-    throw new Error(
-      `Cannot decode a command of the key-value store: ${(cause as Error).message}. ` +
-        "If a newer release of raft wrote the command, upgrade this server.",
-      { cause },
-    );
-  }
+  if (!(encoded instanceof Uint8Array)) throw new TypeError("it is not a byte array");
+  const reader = new BinaryReader(encoded);
+  const command = readCommand(reader);
+  if (!reader.isAtEnd) throw new RangeError("it has extra bytes");
+  return command;
 }
 
 /** Reports whether untrusted bytes may be a command that needs the cluster key. */

@@ -165,7 +165,7 @@ describe("a command", () => {
   ])("stops the replica if it has %s", (_, command) => {
     const { definition, store } = new StoreFixture();
     const apply = () => definition.apply(store, command, { index: 1, timeMs: 0 });
-    expect(apply).toThrow(/Cannot decode a command.*upgrade this server/);
+    expect(apply).toThrow(/unknown|negative|extra bytes|truncated|not a byte array/);
   });
 
   it("is no larger than a request that consists of tiny operations", () => {
@@ -219,6 +219,30 @@ describe("a snapshot", () => {
     const values = [...GOLDEN_SNAPSHOT, ["alarms", fromHex("00")]];
     expect(() => new StoreFixture().restore(values)).toThrow(/unknown kind/);
   });
+
+  it.each([
+    ["a quota that is a bigint", { quotaBytes: 2n ** 70n }],
+    ["a revision that is text", { revision: "5" }],
+    ["a compaction in the future", { compactRevision: 99 }],
+    ["a key from the future", { revision: 4 }],
+    ["members that are not a list", { members: null }],
+    ["a member without URLs", { members: [{ id: 1n }] }],
+    ["no history marks", { history: {} }],
+    ["deleted ranges that are numbers", { deletedRanges: { since: 0, ranges: [1] } }],
+    ["no state of the imports", { imports: undefined }],
+  ])("is rejected if it has %s", (_, fields) => {
+    const [header, ...blocks] = GOLDEN_SNAPSHOT;
+    const values = [{ ...header, ...fields }, ...blocks];
+    expect(() => new StoreFixture().restore(values)).toThrow(/invalid|beyond its revision/);
+  });
+
+  it.each([[7], [["versions", "text"]], [["leases", fromHex("00 00 05 01 00 00 00")]]])(
+    "is rejected if it has the block %j",
+    (block) => {
+      const values = [...GOLDEN_SNAPSHOT, block];
+      expect(() => new StoreFixture().restore(values)).toThrow(/not a byte array|is invalid/);
+    },
+  );
 
   it("splits many leases and versions into small values", () => {
     const fixture = new StoreFixture();
