@@ -163,7 +163,9 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     stateMachines:
       newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
     retentionUnset: retentionUnsetOf(status),
-    services: listServices(status.reports).map(({ store: _store, ...service }) => service),
+    services: listServices(status.reports).map(
+      ({ store: _store, stoppedAt: _stoppedAt, ...service }) => service,
+    ),
     store: storeJson(status),
   };
 }

@@ -21,9 +21,15 @@ export function diagnoseClusterServices(
   reports: readonly NodeReport[],
 ): readonly ServiceDiagnostic[] {
   const members = memberReports(reports).toSorted((a, b) => a.id - b.id);
+  // One diagnostic covers all services that have stopped at an entry, and has the remedy.
+  const otherServices = members.map((member) => ({
+    ...member,
+    services: member.services?.filter(({ stoppedAt }) => stoppedAt === null),
+  }));
   return [
     ...diagnoseUnavailableStore(members),
-    ...members.flatMap(diagnoseServices),
+    ...diagnoseStoppedStore(members),
+    ...otherServices.flatMap(diagnoseServices),
     ...diagnoseStoreSize(clusterStoreUsage(reports)),
     ...diagnoseStoreMemory(members, clusterStoreUsage(reports)),
   ];
@@ -62,4 +68,24 @@ function diagnoseUnavailableStore(members: readonly NodeReport[]): readonly Serv
     services.some(({ kind, state }) => kind === "store" && state === "down"),
   );
   return [{ type: "store unavailable", cause: areAllDown ? "down" : "loading" }];
+}
+
+/** Returns a diagnostic for the earliest entry at which a store service has stopped, if any. */
+function diagnoseStoppedStore(members: readonly NodeReport[]): readonly ServiceDiagnostic[] {
+  const services = listServices(members).filter(({ kind }) => kind === "store");
+  const stopped = services.flatMap(({ node, problem, stoppedAt }) =>
+    stoppedAt === null ? [] : { node, problem, ...stoppedAt },
+  );
+  const [first] = stopped.toSorted((a, b) => a.index - b.index);
+  if (first === undefined) return [];
+  return [
+    {
+      type: "store stopped",
+      ids: [...new Set(stopped.map(({ node }) => node))],
+      problem: first.problem?.split("\n", 1)[0] ?? "",
+      restoreIndex: first.restoreIndex,
+      restoreId: members[0]?.initialVoters[0] ?? first.node,
+      isStillServed: services.some(({ state }) => state === "serving"),
+    },
+  ];
 }

@@ -9,7 +9,14 @@
  */
 
 import type { LogIndex } from "../base/types.ts";
-import { isClusterReplaced, isRaftError, type RaftClient, RaftError } from "../index.ts";
+import {
+  isClusterReplaced,
+  isRaftError,
+  type RaftClient,
+  RaftError,
+  type RaftErrorCode,
+  type ReplicateOptions,
+} from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { memoryLimitBytes } from "../os/memory.ts";
 import { localHosts } from "../os/host.ts";
@@ -35,6 +42,16 @@ const MAX_RETRY_DELAY_MS = 5_000;
 const LISTEN_RETRY_INTERVAL_MS = 1_000;
 /** The interval at which the service checks whether a deleted store has been created again. */
 const CREATION_CHECK_INTERVAL_MS = 500;
+
+/** A command or a snapshot at which a replica of the store has stopped. */
+type UnusableEntry = Parameters<NonNullable<ReplicateOptions["onUnusableEntry"]>>[0];
+
+/** The codes with which a replica reports an {@link UnusableEntry}. */
+const UNUSABLE_ENTRY_CODES: ReadonlySet<RaftErrorCode> = new Set([
+  "APPLY_FAILED",
+  "SNAPSHOT_FAILED",
+  "STATE_MACHINE_INCOMPLETE",
+]);
 
 const DELETED_PROBLEM =
   "the key-value store was deleted\nTo create a new, empty store, write a key with 'raft kv put'.";
@@ -111,6 +128,8 @@ export class StoreService implements Service {
   #server: EtcdServer | null = null;
   /** The reason why there is no server. */
   #absence: Pick<ServiceStatus, "state" | "problem"> = { state: "starting", problem: null };
+  /** The entry at which the last replica stopped or failed to start, or null. */
+  #unusableEntry: UnusableEntry | null = null;
   /** The code of the last failed start that was reported since a server last ran. */
   #reportedCode: string | null = null;
 
@@ -145,6 +164,7 @@ export class StoreService implements Service {
       store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
       address: this.clientUrls()[0] ?? null,
       requests: this.#meter.stats(),
+      stoppedAt: this.#unusableEntry,
     };
     const problem = this.#listenError?.message ?? this.#options.tls?.problem ?? null;
     if (problem !== null) return { ...common, state: "down", problem };
@@ -289,7 +309,9 @@ export class StoreService implements Service {
       onProgress,
       meter: this.#meter,
       onSnapshotError: (error) => onEvent({ type: "snapshot failed", error }),
+      onUnusableEntry: (entry) => (this.#unusableEntry = entry),
     });
+    this.#unusableEntry = null;
     this.#server = server;
     this.#absence = { state: "loading", problem: null };
     this.#reportedCode = null;
@@ -298,14 +320,17 @@ export class StoreService implements Service {
     return server;
   }
 
-  async #handleFailure(error: RaftError): Promise<void> {
+  async #handleFailure(cause: RaftError): Promise<void> {
+    if (!UNUSABLE_ENTRY_CODES.has(cause.code)) this.#unusableEntry = null;
+    const entry = this.#unusableEntry;
+    const error = entry === null ? cause : unusableEntryError(entry, cause);
     const server = this.#server;
     this.#server = null;
     this.#gate.shut();
     // Make clients connect again, because their watches and revisions belong to the old replica.
     if (server !== null) this.#listener?.closeConnections();
     if (isDeletion(error)) this.#handleDeletion();
-    else if (server === null) this.#handleFailedStart(error);
+    else if (server === null || entry !== null) this.#handleFailedStart(error);
     else this.#options.onEvent({ type: "replica stopped", error });
     await server?.close();
   }
@@ -321,6 +346,7 @@ export class StoreService implements Service {
 
   #handleDeletion(): void {
     const { endpoint, onEvent } = this.#options;
+    this.#unusableEntry = null;
     // A service without a port has no clients left, and its node is about to stop it.
     if (endpoint === null) return;
     const isNew = this.#absence.problem !== DELETED_PROBLEM;
@@ -344,6 +370,15 @@ export class StoreService implements Service {
       void promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
     });
   }
+}
+
+/** Replaces the library's message, whose advice is for the author of a state machine. */
+function unusableEntryError({ kind, index, reason }: UnusableEntry, cause: RaftError): RaftError {
+  const action = kind === "command" ? "apply the command" : "load the snapshot";
+  const summary = `the key-value store cannot ${action} at index ${index}: ${reason}`;
+  const options = { advice: "'raft status' shows how to recover.", cause };
+  if (kind === "snapshot") return new RaftError("SNAPSHOT_FAILED", summary, options);
+  return new RaftError("APPLY_FAILED", summary, { ...options, details: { index, command: null } });
 }
 
 function isDeletion(error: RaftError): boolean {

@@ -181,6 +181,15 @@ export const serviceStatusFields = {
   problem: nullable(multilineText),
   /** Null unless the service has loaded the key-value store. */
   store: nullable(storeUsage),
+  /** Set if the store service is down because it cannot use a command or a snapshot in the log. */
+  stoppedAt: nullable(
+    struct({
+      /** The index of the command, or of the snapshot record. */
+      index: uint,
+      /** The highest value of `raft restore --to` that leaves that entry out. */
+      restoreIndex: uint,
+    }),
+  ),
 };
 
 const serviceReport = struct({

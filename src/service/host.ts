@@ -77,7 +77,14 @@ export class ServiceHost {
     const { kind, address } = this.#options;
     const problem = this.#problem;
     const state = problem === null ? "starting" : "down";
-    const absent: ServiceStatus = { address, state, problem, store: null, requests: [] };
+    const absent: ServiceStatus = {
+      address,
+      state,
+      problem,
+      store: null,
+      stoppedAt: null,
+      requests: [],
+    };
     const { requests: _, ...status } = this.#process?.status ?? absent;
     const report = { kind, ...status, restarts: this.#restarts };
     // A process that starts or loads is expected to be busy, and its state already shows that.

@@ -39,5 +39,5 @@ export interface Service {
 
 /** Returns the status of a service that needs nothing but its open port, given its URL. */
 export function servingAt(address: string): ServiceStatus {
-  return { address, state: "serving", problem: null, store: null, requests: [] };
+  return { address, state: "serving", problem: null, store: null, stoppedAt: null, requests: [] };
 }

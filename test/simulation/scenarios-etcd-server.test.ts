@@ -328,13 +328,13 @@ describe("another program that uses the name of the store", () => {
     expect(etcd.lastIndex).toBe(lastIndex);
   });
 
-  it("stops the server with an unknown byte array, which may be a newer command", async () => {
+  it("stops the server with an unknown command, if it has the cluster key", async () => {
     await wait((await intrude()).propose(Uint8Array.of(63)));
     expect((await etcd.sim.failure(server.api.stopped)).summary).toContain("code 63 is unknown");
   });
 
   it("is named as the cause if its snapshot is in the log", async () => {
     await wait((await intrude()).snapshot());
-    await expect(etcd.startServer()).rejects.toThrow("Another program has replaced the snapshot");
+    await expect(etcd.startServer()).rejects.toThrow("another program has written it");
   });
 });

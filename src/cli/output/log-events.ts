@@ -204,6 +204,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "service down": ["service.down", "diagnostic.cleared"],
   "store loading": ["store.loading", null],
   "store unavailable": ["service.down", "diagnostic.cleared"],
+  "store stopped": ["service.down", "diagnostic.cleared"],
   "store filling": ["store.filling", null],
   "store memory low": ["store.memory_low", null],
   "store full": ["store.full", "diagnostic.cleared"],

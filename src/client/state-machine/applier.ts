@@ -12,6 +12,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { isPromise } from "../../base/realm.ts";
+import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
 import {
@@ -41,7 +42,7 @@ import {
 } from "./errors.ts";
 import { decodeValue } from "./plain-data.ts";
 import { SnapshotReader } from "./snapshot-format.ts";
-import { type StateMachine, versionOf } from "./types.ts";
+import { type StateMachine, type UnusableEntry, versionOf } from "./types.ts";
 
 /** The callbacks through which an `Applier` reports its progress. */
 export interface ApplierListener<Result> {
@@ -51,6 +52,8 @@ export interface ApplierListener<Result> {
   readonly onFailed: (prefix: PayloadPrefix, error: Error) => void;
   /** Called for each chunk of this state machine that follows the loaded snapshot. */
   readonly onChunk: (attemptId: number) => void;
+  /** Called before `handleRecord` throws an error for a command or a snapshot. */
+  readonly onUnusableEntry?: ((entry: UnusableEntry) => void) | undefined;
 }
 
 /** A committed command, whose content lies in `bytes` between the offsets `start` and `end`. */
@@ -60,6 +63,8 @@ interface EncodedCommand {
   readonly start: number;
   readonly end: number;
   readonly index: LogIndex;
+  /** The index of the first entry in the command's record. */
+  readonly recordIndex: LogIndex;
   readonly timeMs: WallMs;
 }
 
@@ -143,14 +148,14 @@ export class Applier<State extends object, Command, Result> {
   }
 
   #handlePayloads(header: RecordHeader, bytes: Uint8Array, offset: number): void {
-    const { kind, timeMs } = header;
+    const { kind, timeMs, firstIndex: recordIndex } = header;
     let index = header.firstIndex - 1;
     forEachPayload(bytes, offset, (from, end) => {
       const prefix = readPrefix(bytes, from, end);
       if (++index <= this.appliedIndex || prefix?.id !== this.row.id) return;
       const start = from + PREFIX_BYTES;
       if (kind === RECORD_KIND.chunk) return this.#handleChunk(prefix, bytes.subarray(start, end));
-      const command = { prefix, bytes, start, end, index, timeMs };
+      const command = { prefix, bytes, start, end, index, recordIndex, timeMs };
       if (this.#state !== null) this.#apply(command);
       else this.#deferred.push(withOwnBytes(command));
     });
@@ -194,12 +199,22 @@ export class Applier<State extends object, Command, Result> {
       );
     const reader = this.#reader ?? new SnapshotReader(this.#definition, change.version);
     this.#reader = null;
-    const { bytes } = reader;
-    if (bytes !== snapshot.bytes)
-      throw incompleteError(name, `the log has ${bytes} of the snapshot's ${snapshot.bytes} bytes`);
+    const reportUnusable = (reason: string): void =>
+      this.#listener.onUnusableEntry?.({
+        kind: "snapshot",
+        index: firstIndex,
+        restoreIndex: firstIndex - 1,
+        reason,
+      });
+    if (reader.bytes !== snapshot.bytes) {
+      const reason = `the log has ${reader.bytes} of the snapshot's ${snapshot.bytes} bytes`;
+      reportUnusable(reason);
+      throw incompleteError(name, reason);
+    }
     try {
       this.#state = this.#decodeState(reader, change.version);
     } catch (error) {
+      reportUnusable(messageOf(error));
       throw restoreFailedError(name, error);
     }
     this.#version = change.version;
@@ -213,11 +228,13 @@ export class Applier<State extends object, Command, Result> {
   #decodeState(reader: SnapshotReader<State>, version: number): State {
     const definition = this.#definition;
     const state = checkState("restore()", reader.finish());
+    if (definition.isState?.(state) === false)
+      throw new TypeError("another program has written it");
     if (definition.migrate === undefined || version === versionOf(definition)) return state;
     return checkState("migrate()", definition.migrate(state, version));
   }
 
-  #apply({ prefix, bytes, start, end, index, timeMs }: EncodedCommand): void {
+  #apply({ prefix, bytes, start, end, index, recordIndex, timeMs }: EncodedCommand): void {
     // The proposer of such a command stops at the upgrade record, and reports it as not applied.
     if (Math.max(prefix.version, FIRST_VERSION) < this.#version) return;
     let result: Result;
@@ -237,6 +254,12 @@ export class Applier<State extends object, Command, Result> {
       const error = isDecoded
         ? applyFailedError(this.row.name, index, decodeValue(bytes, start, end), cause)
         : decodeFailedError(this.row.name, index, cause);
+      this.#listener.onUnusableEntry?.({
+        kind: "command",
+        index,
+        restoreIndex: recordIndex - 1,
+        reason: messageOf(cause),
+      });
       this.#listener.onFailed(prefix, error);
       throw error;
     }
@@ -256,16 +279,9 @@ function tableChangeOf(
 }
 
 /** Returns a command that stays valid after the buffer of its page has been reused. */
-function withOwnBytes({
-  prefix,
-  bytes,
-  start,
-  end,
-  index,
-  timeMs,
-}: EncodedCommand): EncodedCommand {
-  const content = new Uint8Array(bytes.subarray(start, end));
-  return { prefix, bytes: content, start: 0, end: content.length, index, timeMs };
+function withOwnBytes(command: EncodedCommand): EncodedCommand {
+  const bytes = new Uint8Array(command.bytes.subarray(command.start, command.end));
+  return { ...command, bytes, start: 0, end: bytes.length };
 }
 
 /**

@@ -125,6 +125,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       },
       onFailed: (prefix, error) => proposals.handleFailed(prefix, error),
       onChunk: (attemptId) => this.#snapshots.handleChunk(attemptId),
+      onUnusableEntry: options.onUnusableEntry,
     });
     this.#proposals = proposals;
     this.#applier = applier;

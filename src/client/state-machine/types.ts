@@ -122,6 +122,27 @@ export interface StateMachine<State extends object, Command, Result> {
    * });
    */
   migrate?(state: object, version: number): State;
+  /**
+   * Reports whether a loaded snapshot is a state of this definition. The key-value store defines it,
+   * because the snapshot of a whole state does not pass through `createLoader`.
+   *
+   * @internal
+   */
+  isState?(value: object): boolean;
+}
+
+/**
+ * A committed command or snapshot that no replica of a definition can use.
+ *
+ * @internal
+ */
+export interface UnusableEntry {
+  readonly kind: "command" | "snapshot";
+  /** The index of the command, or of the snapshot record. */
+  readonly index: LogIndex;
+  /** The last index before the entry's record. `raft restore --to` cannot split a record. */
+  readonly restoreIndex: LogIndex;
+  readonly reason: string;
 }
 
 /** Builds a state from the values of a snapshot. Both methods must be synchronous. */
@@ -186,6 +207,12 @@ export interface ReplicateOptions {
    * @internal
    */
   readonly canLag?: () => boolean;
+  /**
+   * Called before the replica stops, or fails to start, because of an entry in the log.
+   *
+   * @internal
+   */
+  readonly onUnusableEntry?: (entry: UnusableEntry) => void;
 }
 
 /** The options of `StateMachineReplica.propose`. */
@@ -241,6 +268,7 @@ export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> 
   createLoader: SYNCHRONOUS_FUNCTION,
   estimateBytes: SYNCHRONOUS_FUNCTION,
   migrate: SYNCHRONOUS_FUNCTION,
+  isState: SYNCHRONOUS_FUNCTION,
 };
 
 /** The validation rules for `ProposeOptions`. */
@@ -256,6 +284,7 @@ export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
   allowReserved: RULES.boolean,
   mustExist: RULES.boolean,
   canLag: RULES.function,
+  onUnusableEntry: RULES.function,
 };
 
 /** The validation rules for `StateReadOptions`. */

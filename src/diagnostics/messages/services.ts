@@ -1,7 +1,7 @@
 /** Diagnostics for the services of a node, and for the size of the key-value store. */
 
 import { formatNodes } from "../../base/lists.ts";
-import type { NodeId } from "../../base/types.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
 import { MAX_QUOTA_BYTES } from "../../protocol/kv/limits.ts";
 import type { ServiceReport, StoreUsage } from "../../protocol/status-report.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
@@ -13,6 +13,7 @@ export type ServiceDiagnostic =
   | ServiceDownDiagnostic
   | StoreLoadingDiagnostic
   | StoreUnavailableDiagnostic
+  | StoreStoppedDiagnostic
   | StoreMemoryDiagnostic
   | StoreSizeDiagnostic<"store filling">
   | StoreSizeDiagnostic<"store full">;
@@ -34,6 +35,21 @@ export interface StoreUnavailableDiagnostic {
   readonly type: "store unavailable";
   /** "embedded" means that all reachable members run inside programs, and so have no services. */
   readonly cause: "loading" | "down" | "embedded";
+}
+
+/** Reports store services that cannot get past a command or a snapshot in the log. */
+export interface StoreStoppedDiagnostic {
+  readonly type: "store stopped";
+  /** The nodes whose services have stopped, in ascending order. */
+  readonly ids: readonly NodeId[];
+  /** One line that names the entry, its index and the defect. */
+  readonly problem: string;
+  /** The highest value of `raft restore --to` that leaves the entry out. */
+  readonly restoreIndex: LogIndex;
+  /** The node ID to restore as. It must be that of an initial member. */
+  readonly restoreId: NodeId;
+  /** True if another service still has the store, and so can write a snapshot that follows it. */
+  readonly isStillServed: boolean;
 }
 
 /** Reports a key-value store that is close to its quota, or so close that it refuses writes. */
@@ -77,6 +93,22 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
 
   "store unavailable": ({ cause }) =>
     lines("no node can serve the key-value store", UNAVAILABLE_CAUSES[cause]),
+
+  "store stopped": ({ ids, problem, restoreIndex, restoreId, isStillServed }, { suggestions }) =>
+    lines(
+      `the store service has stopped on ${formatNodes(ids)}`,
+      asParagraph(problem),
+      isStillServed &&
+        advice(
+          "Another node still serves the store. Do not restart it. Let it write a new snapshot, from which the stopped services then start:",
+          suggestions.command("kv defrag"),
+        ),
+      advice(
+        `${isStillServed ? "Only if that fails, return" : "Return"} the cluster to index ${restoreIndex}, which loses all later entries. Follow "Undo a bad write" in 'raft help operations', with these commands:`,
+        suggestions.command("backup DIR"),
+        suggestions.command(`restore DIR --id ${restoreId} --to ${restoreIndex}`),
+      ),
+    ),
 
   "store memory low": (
     { ids, memoryBytes, neededBytes, quotaBytes, suggestedQuotaBytes },

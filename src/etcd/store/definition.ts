@@ -6,9 +6,6 @@ import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
 import { encodeSnapshot, StoreLoader } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
-const FOREIGN_SNAPSHOT_TEXT =
-  "Another program has replaced the snapshot of the key-value store. Restore a backup up to an index before that snapshot, or delete the store.";
-
 /** The definition of the state machine. Its commands are the results of `encodeCommand`. */
 export interface StoreDefinition extends StateMachine<Store, Uint8Array, StoreResult> {
   snapshot(store: Store): Generator;
@@ -32,7 +29,6 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
   return {
     initial: () => new Store(limits),
     apply(store, command, context) {
-      if (!(store instanceof Store)) throw new Error(FOREIGN_SNAPSHOT_TEXT);
       const { result, change } = store.apply(decodeCommand(command), context);
       onApplied?.(change, context.index, result);
       return result;
@@ -40,5 +36,6 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
     snapshot: (store) => encodeSnapshot(store.contents()),
     estimateBytes: (store) => store.totalBytes,
     createLoader: () => new StoreLoader(limits),
+    isState: (value) => value instanceof Store,
   };
 }

@@ -28,6 +28,7 @@ const running = (service: Partial<ServiceReport> = {}): Fields => ({
       state: "serving",
       restarts: 0,
       problem: null,
+      stoppedAt: null,
       store: USAGE,
       ...service,
     },
@@ -82,6 +83,13 @@ describe("the status of a cluster with services", () => {
   });
 
   const down = { type: "service down" };
+  const stopped = { type: "store stopped", problem: "index 9", restoreIndex: 7 };
+  const STOPPED = running({
+    state: "down",
+    store: null,
+    problem: "index 9\nThe remedy.",
+    stoppedAt: { index: 9, restoreIndex: 7 },
+  });
   const unavailable = (cause: string) => ({ type: "store unavailable", cause });
   it.each<[string, Fields, Fields, object[]]>([
     ["the store refuses writes", FULL, FULL, [{ type: "store full" }]],
@@ -107,6 +115,13 @@ describe("the status of a cluster with services", () => {
     ],
     ["all services are loading", LOADING, LOADING, [unavailable("loading")]],
     ["all services are down", DOWN, DOWN, [unavailable("down"), down, down, down]],
+    [
+      "all services have stopped at an entry",
+      STOPPED,
+      STOPPED,
+      [unavailable("down"), { ...stopped, ids: [1, 2, 3], isStillServed: false }],
+    ],
+    ["one service has stopped", STOPPED, SERVING, [{ ...stopped, ids: [1], isStillServed: true }]],
     ["no node can run services", {}, {}, [unavailable("embedded")]],
   ])("is not healthy if %s", (_, first, others, diagnostics) => {
     const status = merge(reportsOf(first, others));

@@ -172,6 +172,22 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "store unavailable", cause: "down" },
   { type: "store unavailable", cause: "embedded" },
   {
+    type: "store stopped",
+    ids: [1, 2, 3],
+    problem: "the key-value store cannot apply the command at index 4711: an integer is truncated",
+    restoreIndex: 4_710,
+    restoreId: 1,
+    isStillServed: false,
+  },
+  {
+    type: "store stopped",
+    ids: [3],
+    problem: "the key-value store cannot load the snapshot at index 4711: its format is unknown",
+    restoreIndex: 4_710,
+    restoreId: 1,
+    isStillServed: true,
+  },
+  {
     type: "store memory low",
     ids: [2],
     memoryBytes: 1e9,

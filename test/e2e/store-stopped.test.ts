@@ -1,0 +1,79 @@
+/** Tests what an operator sees and can do if an entry in the log stops the key-value store. */
+
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
+import { encodeSnapshot } from "../../src/etcd/store/snapshot.ts";
+import type { Store } from "../../src/etcd/store/store.ts";
+import { encodeCommand } from "../../src/protocol/kv/commands.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+
+const POLL = { timeout: 60_000, interval: 300 };
+const AS_STORE = { allowReserved: true };
+
+/** Starts a cluster with one key. The fixture's clients have administrative permission. */
+async function start(size: number) {
+  const fixture = createFixture();
+  const { server } = await startEtcdCluster(fixture, size);
+  const client = await fixture.client({ timeoutMs: 60_000 });
+  await client.kv.put("color", "blue");
+  /** Waits until the output of `raft status --check`, as one line, matches. */
+  const waitForStatus = async (pattern: RegExp): Promise<string> => {
+    let text = "";
+    const check = async (): Promise<string> => {
+      const { code, stdout } = await fixture.run(["status", "--check"]);
+      return (text = `${code} ${stdout.replace(/\s+/g, " ")}`);
+    };
+    await expect.poll(check, POLL).toMatch(pattern);
+    return text;
+  };
+  return { fixture, server, client, waitForStatus };
+}
+
+describe("raft status", () => {
+  it("names a command that has stopped the store, and a restore that brings the keys back", async () => {
+    const { fixture, client, waitForStatus } = await start(1);
+    const ignoring = { initial: () => ({}), apply: (_: object, _command: Uint8Array) => null };
+    const replica = await client.replicate("etcd", ignoring, AS_STORE);
+    const before = await client.send("before");
+    // Both commands enter one record, which a restore cannot split.
+    const valid = encodeCommand({ type: "renew", id: 1n });
+    await Promise.all([replica.propose(valid), replica.propose(Uint8Array.of(1))]);
+
+    const text = await waitForStatus(/^6 .*has stopped on node 1/);
+    expect(text).toContain(`cannot apply the command at index ${before.index + 2}: `);
+    expect(text).toMatch(new RegExp(`raft restore DIR --id 1 --to ${before.index}\\b`));
+    expect(text).not.toMatch(/upgrade|apply\(\)|defrag/);
+    await fixture.node(1).waitForLine(/cannot apply the command at index/);
+
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["wipe", "1", "--yes"]);
+    await fixture.mustRun(["restore", backup, "--id", "1", "--to", String(before.index)]);
+    await fixture.up(1).ready();
+    expect(await fixture.mustRun(["kv", "get", "color", "--timeout", "60s"])).toBe("blue\n");
+    await waitForStatus(/^0 .*healthy/);
+  });
+
+  it("names a snapshot that cannot be loaded, and the command that replaces it", async () => {
+    const { fixture, server, client, waitForStatus } = await start(3);
+    const snapshot = (store: Store) =>
+      encodeSnapshot({ ...store.contents(), quotaBytes: (2n ** 70n) as unknown as number });
+    const forger = { ...createStoreDefinition(), snapshot };
+    await (await client.replicate("etcd", forger, AS_STORE)).snapshot();
+    const [row] = await client.stateMachines();
+    const { recordIndex } = row!.snapshot!;
+
+    await server(2).kill();
+    const text = await waitForStatus(/^6 .*has stopped on node 2/);
+    expect(text).toContain(`cannot load the snapshot at index ${recordIndex}: `);
+    expect(text).toMatch(new RegExp(`raft kv defrag.* --to ${recordIndex - 1}\\b`));
+
+    await fixture.mustRun(["kv", "defrag"]);
+    await waitForStatus(/^0 .*healthy/);
+    const range = await server(2).post("kv/range", { key: btoa("color") });
+    expect(range).toMatchObject({ kvs: [{ value: btoa("blue") }] });
+  });
+});
