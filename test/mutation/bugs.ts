@@ -376,8 +376,8 @@ export const BUGS: readonly Bug[] = [
     name: "native-committed-write-refused",
     description: "A committed write whose result does not arrive is reported as safe to retry.",
     file: "src/client/kv/errors.ts",
-    find: "if (REFUSALS.has(cause.code) ||",
-    replace: "if (REFUSALS.has(cause.code) || cause.isRetryable ||",
+    find: "if (REFUSALS.has(cause.code))",
+    replace: "if (REFUSALS.has(cause.code) || cause.isRetryable)",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
@@ -432,8 +432,8 @@ export const BUGS: readonly Bug[] = [
     name: "snapshot-detaches-leased-keys",
     description: "A server that starts from a snapshot keeps the keys of a lease that has expired.",
     file: "src/etcd/store/snapshot.ts",
-    find: "writer.keyValue(kv);",
-    replace: "writer.keyValue({ ...kv, lease: 0n });",
+    find: "writer.keyValue(kv)",
+    replace: "writer.keyValue({ ...kv, lease: 0n })",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
