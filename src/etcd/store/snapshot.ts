@@ -80,7 +80,7 @@ const storeMetadata: Schema<StoreMetadata> = struct({
 /** A value after the header. It has whole records of one kind. */
 type SnapshotBlock = readonly [kind: "leases" | "versions" | "import", records: Uint8Array];
 
-/** Yields the values of a snapshot: a header, and blocks of leases, versions and imported records. */
+/** Yields the values of a snapshot: a header, and then the blocks. */
 export function* encodeSnapshot(
   contents: StoreContents,
 ): Generator<SnapshotHeader | SnapshotBlock> {

@@ -119,7 +119,7 @@ export class Store {
   /** The lease that the current command has removed. */
   #removedLeaseId: LeaseId | null = null;
 
-  /** @param loaded - The contents of a snapshot, which the store takes over. By default, it is empty. */
+  /** @param loaded - The contents of a snapshot. Without them, the store is empty. */
   constructor(limits: SizeLimits, loaded?: LoadedContents) {
     const metadata = loaded?.metadata;
     this.#keys = loaded?.keys ?? new KeySpace();

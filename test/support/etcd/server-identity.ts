@@ -6,7 +6,7 @@ import type { ServerIdentity } from "../../../src/etcd/server/membership.ts";
 export function identityOn(host: string, ...urls: string[]): ServerIdentity {
   return {
     name: host,
-    version: "1.2.0",
+    version: "2.0.0",
     loopbackId: host,
     incarnation: null,
     clientUrls: () => urls,

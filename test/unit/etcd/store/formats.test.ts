@@ -208,7 +208,7 @@ describe("a snapshot", () => {
     expect(fixture.snapshot()).toEqual(GOLDEN_SNAPSHOT);
   });
 
-  it.each([[{ ...GOLDEN_SNAPSHOT[0], format: 2 }], [[1, null, 1, -1, 0]], [null]])(
+  it.each([[{ format: 2 }], [[1, null, 1, -1, 0]], [null]])(
     "is rejected if its header %# has an unknown format",
     (header) => {
       expect(() => new StoreFixture().restore([header])).toThrow(/its format is unknown/);

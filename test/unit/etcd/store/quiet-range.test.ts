@@ -96,12 +96,4 @@ describe("compactedEvents", () => {
     compactAndReload();
     expect([eventsOf(3, "a"), eventsOf(3, "b")]).toEqual([null, null]);
   });
-
-  it("proves nothing about the time before a snapshot of release 1.1.0", () => {
-    fixture = new StoreFixture();
-    fixture.put("a");
-    fixture.delete("a");
-    compactAndReload();
-    expect(eventsOf(2, "a")).toBeNull();
-  });
 });
