@@ -56,7 +56,6 @@ const RESPONSE_TYPES = {
   append: "appended",
   lockedAppend: "appended",
   read: "records",
-  readAllKinds: "records",
   readIndex: "readIndex",
   status: "status",
   leader: "leader",
@@ -76,9 +75,6 @@ const RESPONSE_TYPES = {
   stateMachineAppend: "appended",
   trace: "trace",
   store: "store",
-  // A `caller` message, which names the user behind a request, is sent outside of any call. Only
-  // nodes of older versions respond to it.
-  caller: "rejected",
 } as const satisfies Record<Request["type"], Response["type"]>;
 
 type ResponsesByRequestType = {

@@ -112,7 +112,7 @@ export class RaftClient extends AdminClient {
     this.#defaultSession = this.session();
     this.#pointReads = new PointReads(rpc.clock, (indexes) => this.#readEntries(indexes));
     const limits = env.snapshotLimits ?? SNAPSHOT_LIMITS;
-    this.#replicas = new ReplicaSet(this.#sessions, () => this.status(), limits);
+    this.#replicas = new ReplicaSet(this.#sessions, limits);
   }
 
   /**
@@ -203,7 +203,7 @@ export class RaftClient extends AdminClient {
    * console.log((await client.kv.get("color"))?.value);
    */
   get kv(): KvClient {
-    return (this.#kv ??= new StoreClient(this.#sessions, () => this.status()));
+    return (this.#kv ??= new StoreClient(this.#sessions));
   }
 
   /**
@@ -217,9 +217,7 @@ export class RaftClient extends AdminClient {
    *
    * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit. The
    *   name "etcd" is reserved for the key-value store.
-   * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release before 1.1.0 (1.2.0 for a
-   *   version above 1), or `BUSY` if a member that is down postpones the upgrade.
-   *   `STATE_MACHINE_UPGRADED` if the definition's version is too low. `TOO_MANY_STATE_MACHINES`,
+   * @throws {RaftError} `STATE_MACHINE_UPGRADED` if the definition's version is too low. `TOO_MANY_STATE_MACHINES`,
    *   `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` or `migrate` throws, or
    *   `APPLY_FAILED` if `apply` throws.
    *
@@ -240,8 +238,6 @@ export class RaftClient extends AdminClient {
 
   /**
    * Lists the state machines of the cluster, oldest first. The read is linearizable.
-   *
-   * @throws {RaftError} `UPGRADE_REQUIRED` if the leader runs a release before 1.1.0.
    *
    * @example
    * const stateMachines = await client.stateMachines();
@@ -277,7 +273,7 @@ export class RaftClient extends AdminClient {
   #tableAccess(options: CallOptions): TableAccess {
     checkOptions(options, CALL_OPTION_RULES);
     const timeoutMs = this.deadlineMs(options) - this.nowMs;
-    return { rpc: this.rpc, status: () => this.status(), timeoutMs };
+    return { rpc: this.rpc, timeoutMs };
   }
 
   /**

@@ -24,15 +24,9 @@ import { isError } from "../base/realm.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
-import { supportsFormat } from "../protocol/format.ts";
 import { MAX_DATAGRAM_BYTES, type Frame } from "../protocol/frames.ts";
-import { callerFrame, decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
-import {
-  isAdminRequest,
-  READ_ALL_KINDS_SINCE,
-  type ReadRequest,
-  type Request,
-} from "../protocol/requests.ts";
+import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
+import { isAdminRequest, type ReadRequest, type Request } from "../protocol/requests.ts";
 import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
@@ -404,9 +398,10 @@ export class RpcClient {
     call.recordAttempt(attemptId, to.remote.identity.id);
     call.unansweredAttempts++;
     this.#attempts.set(attemptId, { call, sentMs: nowMs, to, remote: to.remote });
-    if (this.#userHost !== null && isAdminRequest(call.request))
-      network.send(to, callerFrame({ attemptId, userHost: this.#userHost, address: null }));
-    network.send(to, { type: "request", attemptId, hops, body: bodyFor(to, call.request, body) });
+    const caller = isAdminRequest(call.request)
+      ? { userHost: this.#userHost, address: null }
+      : null;
+    network.send(to, { type: "request", attemptId, hops, caller, body });
     call.isUploading = body.length > MAX_INITIAL_WINDOW_BYTES && network.isSending(to, attemptId);
     // A long poll gets no prompt response, so wait for the node to acknowledge the datagram.
     const acknowledgmentMs = Math.min(SUSPICION_MS.suspect, longPollMs(call.request));
@@ -512,7 +507,13 @@ export class RpcClient {
   #sendQuery(nodes: readonly Connection[], query: Request): void {
     const body = encodeRequest(query);
     for (const to of nodes)
-      this.#network.send(to, { type: "request", attemptId: this.#nextAttemptId++, hops: 0, body });
+      this.#network.send(to, {
+        type: "request",
+        attemptId: this.#nextAttemptId++,
+        hops: 0,
+        caller: null,
+        body,
+      });
   }
 }
 
@@ -533,17 +534,6 @@ class CallbackCall<R extends Request> extends Call<R> {
   handleResult(response: ResponseTo<R> | null): void {
     this.#onResult(response);
   }
-}
-
-/**
- * Returns the bytes to send to a node for a request that is encoded as `body`. A read becomes
- * `readAllKinds` if the node accepts that request, because the node would otherwise assume a client
- * of release 1.0.0.
- */
-function bodyFor({ remote }: NodeConnection, request: Request, body: Uint8Array): Uint8Array {
-  return request.type === "read" && supportsFormat(remote.hello.version, READ_ALL_KINDS_SINCE)
-    ? encodeRequest({ ...request, type: "readAllKinds" })
-    : body;
 }
 
 /** Copies the records of a read response, because the frame's buffer is reused after the handler

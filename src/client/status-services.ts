@@ -8,13 +8,9 @@ import {
   diagnoseStoreSize,
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
-import { supportsFormat } from "../protocol/format.ts";
 import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import type { NodeReport, ServiceReport, StoreUsage } from "../protocol/status-report.ts";
 import { leaderOf, memberReports } from "./status-reports.ts";
-
-/** The first release whose nodes report their services, as a format version. */
-const SERVICES_FORMAT = 10_200;
 
 /** Returns the problems of the store and of the members' services, the most serious first. */
 export function diagnoseClusterServices(
@@ -60,8 +56,6 @@ export function listServices(reports: readonly NodeReport[]): readonly ServiceRo
 function diagnoseUnavailableStore(members: readonly NodeReport[]): readonly ServiceDiagnostic[] {
   const exists = leaderOf(members)?.stateMachines?.some(({ name }) => name === RESERVED_NAME);
   if (exists !== true || storeUsageOf(members) !== null) return [];
-  // An older node may be serving the store without reporting it.
-  if (members.some(({ version }) => !supportsFormat(version, SERVICES_FORMAT))) return [];
   const hosts = members.flatMap(({ services }) => (services === undefined ? [] : [services]));
   if (hosts.length === 0) return [{ type: "store unavailable", cause: "embedded" }];
   const areAllDown = hosts.every((services) =>

@@ -9,7 +9,7 @@
 import type { ClusterId } from "../base/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
-import { callerFrame, decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
+import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
 import { isAdminRequest, type Request } from "../protocol/requests.ts";
 import type { Response } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
@@ -117,10 +117,14 @@ export class Survey {
   /** Sends an idempotent request to one process. Returns null if it does not respond in 2 s. */
   async request(to: NodeConnection, request: Request): Promise<Response | null> {
     const attemptId = this.#nextAttemptId++;
-    const frame = { type: "request", attemptId, hops: 0, body: encodeRequest(request) } as const;
-    const frames = isAdminRequest(request)
-      ? [callerFrame({ attemptId, userHost: this.#userHost, address: null }), frame]
-      : [frame];
+    const caller = isAdminRequest(request) ? { userHost: this.#userHost, address: null } : null;
+    const frame = {
+      type: "request",
+      attemptId,
+      hops: 0,
+      caller,
+      body: encodeRequest(request),
+    } as const;
     this.#responses.set(attemptId, null);
     let response: Response | null = null;
     for (
@@ -128,8 +132,7 @@ export class Survey {
       response === null && elapsedMs < RESPONSE_TIMEOUT_MS;
       elapsedMs += POLL_INTERVAL_MS
     ) {
-      if (elapsedMs % RETRANSMIT_INTERVAL_MS === 0)
-        for (const outgoing of frames) this.#network.send(to, outgoing);
+      if (elapsedMs % RETRANSMIT_INTERVAL_MS === 0) this.#network.send(to, frame);
       await sleep(this.#clock, POLL_INTERVAL_MS);
       response = this.#responses.get(attemptId) ?? null;
     }

@@ -57,8 +57,8 @@ export interface LogEntry {
    */
   readonly change?: LeaseChange;
   /**
-   * The oldest release of raft that can read the log after this entry, such as 10203 for version
-   * 1.2.3. Set only if `kind` is "format".
+   * The oldest release of raft that can read the log after this entry, such as 20304 for version
+   * 2.3.4. Set only if `kind` is "format".
    */
   readonly format?: number;
   /** The change to a state machine, if `kind` is "create", "snapshot", "upgrade" or "delete". */

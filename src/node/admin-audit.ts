@@ -1,18 +1,8 @@
-/**
- * Reports administrative requests: what was requested, by which user, and the outcome.
- *
- * The requests themselves cannot carry the user's name, because older nodes reject additional
- * fields. The client therefore sends a `caller` request directly before each one. If that is
- * missing, only the address is known.
- */
+/** Reports administrative requests: what was requested, by which user, and the outcome. */
 
 import type { RetentionPolicy, MonotonicMs } from "../base/types.ts";
-import {
-  type AdminRequest,
-  type CallerRequest,
-  isAdminRequest,
-  type Request,
-} from "../protocol/requests.ts";
+import type { RequestFrame } from "../protocol/frames.ts";
+import { type AdminRequest, isAdminRequest, type Request } from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
 import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
@@ -37,11 +27,16 @@ const MAX_DEFERRED = 64;
 
 type AdminEvent = Extract<NodeEvent, { type: "admin" }>;
 
+/** Returns the sender of a request. Only a node may name an address other than its own. */
+export function callerOf({ remote }: Connection, stated: RequestFrame["caller"]): Caller {
+  const userHost = stated?.userHost ?? null;
+  if (remote.kind === "client") return { userHost, address: remote.address, via: null };
+  return { userHost, address: stated?.address ?? null, via: remote.identity.id };
+}
+
 /** Emits one `admin` event for each outcome of an administrative request. */
 export class AdminAudit {
   readonly #emit: (event: NodeEvent) => void;
-  /** The most recent `caller` request on each connection. */
-  readonly #callers = new WeakMap<Connection, CallerRequest>();
   /** The most recent report for each connection, which identifies retransmissions. */
   readonly #reported = new WeakMap<Connection, { request: string; outcome: AdminOutcome }>();
   /** The "busy" rejections that are not final yet, by the JSON text of the request. */
@@ -63,24 +58,6 @@ export class AdminAudit {
       this.#deferred.delete(key);
       this.#report(from, event);
     }
-  }
-
-  /**
-   * Remembers the user name and address from a `caller` request, for the administrative request
-   * that follows on the same connection.
-   */
-  handleCaller(from: Connection, request: CallerRequest): void {
-    this.#callers.set(from, request);
-  }
-
-  /** Returns the sender of a request. Only a node may name an address other than its own. */
-  callerOf(from: Connection, attemptId: number): Caller {
-    const latest = this.#callers.get(from);
-    const matching = latest?.attemptId === attemptId ? latest : undefined;
-    const userHost = matching?.userHost ?? null;
-    const { remote } = from;
-    if (remote.kind === "client") return { userHost, address: remote.address, via: null };
-    return { userHost, address: matching?.address ?? null, via: remote.identity.id };
   }
 
   /** Returns a callback that responds and, for an administrative request, reports the outcome. */

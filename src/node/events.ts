@@ -168,7 +168,7 @@ export type NoticeTopic =
 export interface Caller {
   /** The user and host name that the client stated, such as "ana@lab-07". Null if it sent none. */
   readonly userHost: string | null;
-  /** The source address of the request, or null if a node of an older version forwarded it. */
+  /** The source address of the request, or null if the node that sent it has named none. */
   readonly address: Address | null;
   /** The node that forwarded the request, if any. */
   readonly via: NodeId | null;

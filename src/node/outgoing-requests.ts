@@ -5,7 +5,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { callerFrame, decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
+import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Response } from "../protocol/responses.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
@@ -58,9 +58,8 @@ export class OutgoingRequests {
     if (this.#pending.size >= MAX_PENDING_REQUESTS) return false;
     const attemptId = this.#nextId++;
     this.#pending.set(attemptId, { to, onResponse, deadlineMs });
-    if (caller !== undefined) this.#endpoint.send(to, callerFrame({ attemptId, ...caller }));
     const body = encodeRequest(request);
-    this.#endpoint.send(to, { type: "request", attemptId, hops: 0, body });
+    this.#endpoint.send(to, { type: "request", attemptId, hops: 0, caller: caller ?? null, body });
     return true;
   }
 

@@ -21,13 +21,12 @@ import { memberOf } from "../raft/membership.ts";
 import type { Member, MembershipChange } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { Connection } from "../transport/types.ts";
-import { AdminAudit } from "./admin-audit.ts";
+import { AdminAudit, callerOf } from "./admin-audit.ts";
 import { incarnationIn } from "./bootstrap/bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Caller, Emit } from "./events.ts";
-import { limitForOldClient } from "./old-clients.ts";
 import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
 import { mayAdministerStore } from "./replica/append-validation.ts";
@@ -130,8 +129,7 @@ export class RequestRouter {
       const text = `the request cannot be decoded (${request}); check that the client and the node run the same version`;
       return sendResponse(rejection("bad request", text));
     }
-    if (request.type === "caller") return this.#audit.handleCaller(from, request);
-    const caller = isAdminRequest(request) ? this.#audit.callerOf(from, attemptId) : undefined;
+    const caller = isAdminRequest(request) ? callerOf(from, frame.caller) : undefined;
     const policy = request.type === "retention" ? replica?.log.state.summary.retention : undefined;
     // If an earlier attempt of this request has taken effect, the previous retention policy is no
     // longer known.
@@ -184,10 +182,7 @@ export class RequestRouter {
   #routeToReplica(
     replica: Replica | null,
     from: Connection,
-    request: Exclude<
-      Request,
-      { type: "status" | "leader" | "trace" | "stop" | "resume" | "caller" }
-    >,
+    request: Exclude<Request, { type: "status" | "leader" | "trace" | "stop" | "resume" }>,
     forward: () => void,
     respond: Respond,
     nowMs: MonotonicMs,
@@ -198,18 +193,7 @@ export class RequestRouter {
     }
     if (this.#deps.shutdown.isShuttingDown)
       return respond(rejection("stopping", "the node is shutting down"));
-    if (request.type === "readAllKinds")
-      return replica.reads.handleRequest({ ...request, type: "read" }, respond, nowMs, from);
-    if (request.type === "read") {
-      const respondToOldClient: Respond = (response) => respond(limitForOldClient(response));
-      const isClient = from.remote.kind === "client";
-      return replica.reads.handleRequest(
-        request,
-        isClient ? respondToOldClient : respond,
-        nowMs,
-        from,
-      );
-    }
+    if (request.type === "read") return replica.reads.handleRequest(request, respond, nowMs, from);
     if (request.type === "readEntries")
       return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs, from);
     if (request.type === "readIndex") {

@@ -27,7 +27,7 @@ const SIZE_AT_START_BYTES = executableSize(process.execPath);
 export interface OwnProgram {
   /** The path of the executable. If raft runs from source, the runtime and the main script. */
   readonly selfCommand: readonly string[];
-  /** The release, such as "1.2.0". */
+  /** The release, such as "2.0.0". */
   readonly version: string;
 }
 

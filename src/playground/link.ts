@@ -1,7 +1,7 @@
 /**
  * Writes a run into the fragment of a URL, and reads it back.
  *
- *     #run=1.2.0/election/1/5d41402a/21.170.crash.1/48.455.send.2.bee&step=12
+ *     #run=2.0.0/election/1/5d41402a/21.170.crash.1/48.455.send.2.bee&step=12
  *          |     |        | |        |  |   '- the action and its arguments
  *          |     |        | |        '--'- its moment: recorded events, and milliseconds
  *          |     |        | '- the beginning of the fingerprint

@@ -13,7 +13,7 @@ import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./form
 import { type LeaseChange, leaseChange } from "./leases.ts";
 import { isTableChangeKind, RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
 import { retentionPolicy, members } from "./schemas.ts";
-import { snapshotKindOf, type StateMachineChange, stateMachineChange } from "./state-machines.ts";
+import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
 
 /** A decoded control command. At most one field is set, depending on the kind of the record. */
 export interface ControlCommand {
@@ -82,7 +82,7 @@ export function raisesToUnsupportedFormat(
  * `readControlCommand`, this function accepts any format version, so it is suitable for display.
  */
 export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): ControlCommand | null {
-  if (kind === RECORD_KIND.configuration) {
+  if (kind === RECORD_KIND.configuration || kind === RECORD_KIND.successor) {
     const members = decodeMembers(payload);
     return members === null ? null : { members };
   }
@@ -101,8 +101,7 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
   if (isTableChangeKind(kind)) {
     const change = decode(stateMachineChange, payload);
     if (typeof change === "string") return null;
-    const expected = change.type === "snapshot" ? snapshotKindOf(change.version) : change.type;
-    return RECORD_KIND[expected] === kind ? { stateMachineChange: change } : null;
+    return RECORD_KIND[change.type] === kind ? { stateMachineChange: change } : null;
   }
   const change = decode(leaseChange, payload);
   return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };

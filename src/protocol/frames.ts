@@ -12,12 +12,14 @@ import {
   bool,
   id16,
   integer,
+  nullable,
+  struct,
   text,
   u32,
   type ValueOf,
   variants,
 } from "../base/schema.ts";
-import { configuration } from "./schemas.ts";
+import { address, configuration } from "./schemas.ts";
 import { type Packed } from "../base/msgpack.ts";
 import type { RaftMessage } from "../raft/messages.ts";
 import { peerInfoSchema } from "./hello.ts";
@@ -74,14 +76,28 @@ export const REQUEST_CODE = 3;
 /** The frame code of a response. */
 export const RESPONSE_CODE = 4;
 
+/** The client that has sent an administrative request, for the log of the node that executes it. */
+const caller = struct({
+  /** The user and host name, such as "ana@lab-07". Null if the client has stated none. */
+  userHost: nullable(text(128)),
+  /** The client's address, which only a node that forwards the request sets. */
+  address: nullable(address),
+});
+
 const frames = {
   /**
    * The term and checksum of a committed entry in the sender's log. The receiver compares them with
    * its own log to detect divergence.
    */
   logChecksum: [2, { index: uint, term: uint, checksum: u32 }],
-  /** An encoded request (see requests.ts). `hops` is how often it may still be forwarded. */
-  request: [REQUEST_CODE, { attemptId: uint, hops: integer(0, MAX_HOPS), body }],
+  /**
+   * An encoded request (see requests.ts). `hops` is how often it may still be forwarded. `caller`
+   * is null unless the request is administrative.
+   */
+  request: [
+    REQUEST_CODE,
+    { attemptId: uint, hops: integer(0, MAX_HOPS), caller: nullable(caller), body },
+  ],
   response: [RESPONSE_CODE, { attemptId: uint, body }],
   /**
    * The sender's committed configuration. It tells a node that is not yet acting as a member
@@ -185,6 +201,8 @@ export const allFrames = variants({ ...frames, ...linkFrames });
  * are larger than a datagram.
  */
 export type Frame = RaftFrame | ValueOf<typeof applicationFrames>;
+/** The frame that carries a request. */
+export type RequestFrame = Extract<Frame, { type: "request" }>;
 /** Any frame that can appear in a datagram, including the transport's own frames. */
 export type WireFrame = RaftFrame | ValueOf<typeof allFrames>;
 /** A frame that only the transport uses: peer info, a chunk, or an acknowledgment of either. */

@@ -19,9 +19,8 @@
  * decoder can read a record from offset 8. The checksum is the CRC-32 of everything from offset 4,
  * seeded with the checksum of the previous record, so it covers the entire log up to this record.
  *
- * In a configuration record, the sequence number is normally 0. The first record of a restored or
- * recovered cluster uses that field for the last index that the record covers (see
- * protocol/successor.ts).
+ * A record outside a client session has the sequence number 0. In a successor record, that field is
+ * the last index that the record covers.
  */
 
 import { assert } from "../base/assert.ts";
@@ -29,8 +28,6 @@ import { readId, writeId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import type { ClusterId, LogIndex, Term, WallMs } from "../base/types.ts";
 import { crc32, readU16, readU32, readU64, readU8, writeU16, writeU32, writeU64 } from "./bytes.ts";
-import { FIRST_FORMAT } from "./format.ts";
-import { STATE_MACHINES_FORMAT, VERSIONS_FORMAT } from "./state-machines.ts";
 
 /**
  * The kinds of record, with the numbers that are stored in the log. A node stops processing the log
@@ -57,7 +54,7 @@ export const RECORD_KIND = {
   offset: 8,
   /** An increase of the format version that is required to read the rest of the log. */
   format: 9,
-  /** The creation of a state machine. This kind and the next four need format 1.1.0. */
+  /** The creation of a state machine. */
   create: 10,
   /** Commands for the replicas of a state machine to apply. */
   command: 11,
@@ -67,10 +64,13 @@ export const RECORD_KIND = {
   snapshot: 13,
   /** The deletion of a state machine. */
   delete: 14,
-  /** An increase of the version of a state machine. This kind and the next need format 1.2.0. */
+  /** An increase of the version of a state machine. */
   upgrade: 15,
-  /** The snapshot record of a state machine whose version is above 1. */
-  versionedSnapshot: 16,
+  /**
+   * The first entry of a restored or recovered cluster. It holds that cluster's members, and covers
+   * the indexes that the cluster skips (see protocol/successor.ts).
+   */
+  successor: 16,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
@@ -94,7 +94,7 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.snapshot]: "snapshot",
   [RECORD_KIND.delete]: "delete",
   [RECORD_KIND.upgrade]: "upgrade",
-  [RECORD_KIND.versionedSnapshot]: "snapshot",
+  [RECORD_KIND.successor]: "configuration",
 } as const satisfies Record<RecordKind, string>;
 
 /**
@@ -106,7 +106,7 @@ export function isSessionKind(kind: RecordKind): boolean {
     kind === RECORD_KIND.client ||
     kind === RECORD_KIND.command ||
     kind === RECORD_KIND.chunk ||
-    ENTRY_KINDS[kind] === "snapshot"
+    kind === RECORD_KIND.snapshot
   );
 }
 
@@ -116,14 +116,8 @@ export function isTableChangeKind(kind: RecordKind): boolean {
     kind === RECORD_KIND.create ||
     kind === RECORD_KIND.delete ||
     kind === RECORD_KIND.upgrade ||
-    ENTRY_KINDS[kind] === "snapshot"
+    kind === RECORD_KIND.snapshot
   );
-}
-
-/** Returns the format version that introduced a kind of record. */
-export function minFormatOf(kind: RecordKind): number {
-  if (kind >= RECORD_KIND.upgrade) return VERSIONS_FORMAT;
-  return kind >= RECORD_KIND.create ? STATE_MACHINES_FORMAT : FIRST_FORMAT;
 }
 
 /** The decoded fields of a record, without its payloads. */
@@ -351,15 +345,15 @@ function lastIndexOf(
   count: number,
 ): LogIndex {
   const lastIndex = firstIndex + count - 1;
-  return kind === RECORD_KIND.configuration ? Math.max(lastIndex, firstSequence) : lastIndex;
+  return kind === RECORD_KIND.successor ? Math.max(lastIndex, firstSequence) : lastIndex;
 }
 
 /**
  * Reports whether a record is the first one that a restored or recovered cluster appended. Only
  * such a record covers more indexes than it has entries.
  */
-export function startsSuccessorCluster({ firstIndex, lastIndex, count }: RecordHeader): boolean {
-  return lastIndex >= firstIndex + count;
+export function startsSuccessorCluster({ kind }: RecordHeader): boolean {
+  return kind === RECORD_KIND.successor;
 }
 
 /** Returns the total size that the record at `offset` declares, or 0 if that size is invalid. */
@@ -440,7 +434,7 @@ export function recordHeadersOf(
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.versionedSnapshot;
+  return kind <= RECORD_KIND.successor;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

@@ -24,24 +24,8 @@ import {
   writeNumber,
 } from "../base/msgpack.ts";
 import { decode, encode } from "../base/schema.ts";
-import {
-  APPEND_REQUEST_CODE,
-  requests,
-  type Request,
-  type AppendRequest,
-  type CallerRequest,
-} from "./requests.ts";
+import { APPEND_REQUEST_CODE, requests, type Request, type AppendRequest } from "./requests.ts";
 import { APPENDED_CODE, responses, type Response } from "./responses.ts";
-
-/**
- * Returns the frame that identifies the sender of an administrative request and is sent before that
- * request. The frame has attempt ID 0, which is never pending, so the sender ignores the rejection
- * from an older node that does not support the frame.
- */
-export function callerFrame(caller: Omit<CallerRequest, "type">) {
-  const body = encodeRequest({ type: "caller", ...caller });
-  return { type: "request", attemptId: 0, hops: 0, body } as const;
-}
 
 /** Encodes a request in a new buffer. */
 export function encodeRequest(request: Request): Uint8Array {

@@ -8,7 +8,6 @@
 import { readId, idToBytes } from "../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import {
-  addedField,
   bytes,
   choice,
   transform,
@@ -20,13 +19,12 @@ import {
   nullable,
   nodeId,
   struct,
-  text,
   type ValueOf,
   variants,
 } from "../base/schema.ts";
 import type { MembershipChange } from "../raft/types.ts";
 import { heldLock, leaseRequest } from "./leases.ts";
-import { address, retentionPolicy } from "./schemas.ts";
+import { retentionPolicy } from "./schemas.ts";
 import { stateMachineId, stateMachineName, stateMachineVersion } from "./state-machines.ts";
 import { messageText } from "./status-report.ts";
 
@@ -83,22 +81,6 @@ const appendFields = {
   payloads: bytes(MAX_PAYLOADS_BYTES),
 };
 
-/** The fields of a request to read a page of records. */
-const readFields = {
-  from: uint,
-  maxBytes: uint,
-  /**
-   * A linearizable read first confirms the commit index with a quorum (thesis §6.4). A stale
-   * read immediately returns what the node knows to be committed.
-   */
-  consistency: choice("linearizable", "stale"),
-  /** The maximum time for which the node waits if no entry at or after `from` is committed. */
-  waitMs: uint,
-};
-
-/** The first release that accepts `readAllKinds`, as a format version. */
-export const READ_ALL_KINDS_SINCE = 10_100;
-
 /** The maximum size of the body of a `store` request or response. */
 export const MAX_STORE_BODY_BYTES = 4 << 20;
 
@@ -108,11 +90,21 @@ export const MAX_POINT_READS_PER_REQUEST = 64;
 /** The schema of all requests, with the wire code and the fields of each type. */
 export const requests = variants({
   append: [APPEND_REQUEST_CODE, appendFields],
-  /**
-   * Reads committed records, starting with the record that contains the index `from`. A client gets
-   * only the kinds of record that release 1.0.0 knows; see `readAllKinds`.
-   */
-  read: [1, readFields],
+  /** Reads a page of committed records, starting with the record that contains the index `from`. */
+  read: [
+    1,
+    {
+      from: uint,
+      maxBytes: uint,
+      /**
+       * A linearizable read first confirms the commit index with a quorum (thesis §6.4). A stale
+       * read immediately returns what the node knows to be committed.
+       */
+      consistency: choice("linearizable", "stale"),
+      /** The maximum time for which the node waits if no entry at or after `from` is committed. */
+      waitMs: uint,
+    },
+  ],
   /**
    * Asks the leader for a confirmed commit index, so that a follower can serve a linearizable read.
    */
@@ -157,44 +149,27 @@ export const requests = variants({
   resume: [13, { successors: list(id16, MAX_SUCCESSORS_PER_REQUEST) }],
   /** A linearizable read of single entries, without the rest of their records. */
   readEntries: [14, { indexes: list(positiveInteger, MAX_POINT_READS_PER_REQUEST) }],
-  /** Names the sender of the administrative request `attemptId`, for the node's log. It has no
-   *  response. `address` is set by a node that forwards the request. */
-  caller: [15, { attemptId: uint, userHost: nullable(text(128)), address: nullable(address) }],
-  /** A linearizable read of the table of state machines. */
-  listStateMachines: [16, {}],
-  /** Adds a state machine to the table, unless the name is taken or the table is full. */
-  createStateMachine: [17, { name: stateMachineName }],
-  /**
-   * Removes the state machine `id` from the table. `name` is only for the node's log. The key-value
-   * store is removed only if `isReserved` is true, which release 1.1.0 cannot decode.
-   */
-  deleteStateMachine: [
-    18,
-    { id: stateMachineId, name: stateMachineName, isReserved: addedField(bool, false) },
-  ],
-  /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
-  stateMachineAppend: [
-    19,
-    { ...appendFields, kind: choice("command", "chunk", "snapshot", "versionedSnapshot") },
-  ],
-  /**
-   * Like `read`, but returns records of every kind, including those of later releases. Clients send
-   * it in place of `read` to nodes of release 1.1.0 or later.
-   */
-  readAllKinds: [20, readFields],
   /**
    * Requests the receiving node's recent Raft events, starting at `fromSequence`. If `bootId` is
    * not the boot ID of the node's process, the events start at sequence number 0 instead.
    */
-  trace: [21, { bootId: nullable(id16), fromSequence: uint }],
+  trace: [15, { bootId: nullable(id16), fromSequence: uint }],
+  /** A linearizable read of the table of state machines. */
+  listStateMachines: [16, {}],
+  /** Adds a state machine to the table, unless the name is taken or the table is full. */
+  createStateMachine: [17, { name: stateMachineName }],
+  /** Removes the state machine `id` from the table. `name` is only for the node's log. */
+  deleteStateMachine: [18, { id: stateMachineId, name: stateMachineName }],
+  /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
+  stateMachineAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
   /** Raises the version of the state machine `id`, unless that version is already as high. */
-  upgradeStateMachine: [22, { id: stateMachineId, version: stateMachineVersion }],
+  upgradeStateMachine: [20, { id: stateMachineId, version: stateMachineVersion }],
   /**
    * Carries queries (kv/queries.ts) to the receiving node's store service. `waitMs` is the time for
    * which the client expects the service to hold them. `needsReadIndex` says that they include a
    * linearizable read. It only saves time, because a service that gets no read index asks for one.
    */
-  store: [23, { waitMs: uint, body: bytes(MAX_STORE_BODY_BYTES), needsReadIndex: bool }],
+  store: [21, { waitMs: uint, body: bytes(MAX_STORE_BODY_BYTES), needsReadIndex: bool }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;
@@ -216,8 +191,6 @@ export type StateMachineRequest = Extract<
     type: "listStateMachines" | "createStateMachine" | "deleteStateMachine" | "upgradeStateMachine";
   }
 >;
-/** The request that names the sender of the next administrative request. */
-export type CallerRequest = Extract<Request, { type: "caller" }>;
 
 const ADMIN_TYPES = [
   "members",

@@ -18,7 +18,6 @@
 
 import { isClusterName } from "../base/limits.ts";
 import {
-  addedField,
   integer,
   list,
   nullable,
@@ -31,12 +30,6 @@ import {
 } from "../base/schema.ts";
 import type { LogIndex, WallMs } from "../base/types.ts";
 import { readU16, readU32, readU64, writeU16, writeU64 } from "./bytes.ts";
-
-/** The format version that introduced state machines, which is that of release 1.1.0. */
-export const STATE_MACHINES_FORMAT = 10_100;
-
-/** The format version that introduced the versions of state machines, that of release 1.2.0. */
-export const VERSIONS_FORMAT = 10_200;
 
 /** The version of a new state machine, and of a definition that does not state one. */
 export const FIRST_VERSION = 1;
@@ -70,12 +63,13 @@ export const stateMachineId = integer(1, Number.MAX_SAFE_INTEGER);
 
 /** The schema for the version of a state machine. */
 export const stateMachineVersion = integer(FIRST_VERSION, MAX_VERSION);
-const addedVersion = addedField(stateMachineVersion, FIRST_VERSION);
 
 const rowFields = {
   name: stateMachineName,
   /** The index of the create record. If a name is deleted and created again, it gets a new ID. */
   id: stateMachineId,
+  /** The version of the state machine. A replica with a lower version cannot run. */
+  version: stateMachineVersion,
   /** The latest snapshot, or null if replicas still start from the initial state. */
   snapshot: nullable(
     struct({
@@ -92,7 +86,7 @@ const rowFields = {
     }),
   ),
 };
-const stateMachineRow = struct({ ...rowFields, version: addedVersion });
+const stateMachineRow = struct(rowFields);
 /** One row of the table of state machines. */
 export type StateMachineRow = ValueOf<typeof stateMachineRow>;
 
@@ -102,8 +96,6 @@ export const stateMachineStatus = struct(
     ...rowFields,
     /** The size of the log that cannot be trimmed until there is a newer snapshot, in bytes. */
     retainedBytes: uint,
-    /** The version of the state machine. A replica with a lower version cannot run. */
-    version: addedVersion,
   },
   true,
 );
@@ -138,7 +130,7 @@ export const stateMachineChange = variants({
       attemptId: uint,
       lastIncludedIndex: uint,
       bytes: uint,
-      version: addedVersion,
+      version: stateMachineVersion,
     },
   ],
   delete: [2, { id: stateMachineId }],
@@ -146,15 +138,6 @@ export const stateMachineChange = variants({
 });
 /** A change to the table of state machines. */
 export type StateMachineChange = ValueOf<typeof stateMachineChange>;
-
-/**
- * Returns the kind of the snapshot record that a replica of `version` writes. A replica of release
- * 1.1.0 knows no versions, and may start after the upgrade record. It stops at a kind that it does
- * not know, so the separate kind keeps it from loading the snapshot of a later version.
- */
-export function snapshotKindOf(version: number): "snapshot" | "versionedSnapshot" {
-  return version === FIRST_VERSION ? "snapshot" : "versionedSnapshot";
-}
 
 /**
  * Returns the index after which a new replica starts to read the log (S). The leader never trims
@@ -186,27 +169,24 @@ export function incompleteReasonOf(row: StateMachineRow, firstIndex: LogIndex): 
 }
 
 /**
- * Completes the table of a backup that lacks the start of the log, so that applying the records
- * from `index` on reproduces `laterRows`. Returns the same object if no row is missing.
+ * Returns the first table of a backup that lacks the start of the log, so that applying the records
+ * from `index` on reproduces `laterRows`.
  *
  * A state machine that was created from `index` on is left out, because its own record adds it. The
  * added rows have no snapshot, because the record of every usable snapshot is still to come. The
  * table is therefore true wherever the backup ends, even if that is before the latest snapshot.
  * The same holds for the version, which that record also sets.
  *
- * @param table - The table before `index`, as far as it is known.
  * @param laterRows - The cluster's table at some time after `index` was committed.
  */
 export function seedTable(
-  table: StateMachineTable,
   laterRows: readonly StateMachineRow[],
   index: LogIndex,
 ): StateMachineTable {
-  const missing = laterRows
-    .filter(({ id }) => id < index && !table.rows.some((row) => row.id === id))
+  const rows = laterRows
+    .filter(({ id }) => id < index)
     .map(({ name, id }) => ({ name, id, snapshot: null, version: FIRST_VERSION }));
-  if (missing.length === 0) return table;
-  return { ...table, rows: [...table.rows, ...missing].sort((a, b) => a.id - b.id) };
+  return { ...NO_STATE_MACHINES, rows };
 }
 
 /**
@@ -264,7 +244,7 @@ export interface PayloadPrefix {
   readonly id: LogIndex;
   /** The random ID of the replica that proposed the command, or of the snapshot attempt. */
   readonly senderId: number;
-  /** The version of the sender's definition. Release 1.1.0 writes 0, which counts as version 1. */
+  /** The version of the sender's definition. */
   readonly version: number;
   /** The position of the payload among those with the same `senderId`, counted from 0. */
   readonly counter: number;
@@ -285,10 +265,10 @@ export function encodePrefixed(prefix: PayloadPrefix, content: Uint8Array): Uint
 
 /**
  * Decodes the prefix of the command or chunk that lies between the offsets `from` and `to`.
- * Returns null if the payload is too short, in which case it belongs to no state machine.
+ * Returns null if the payload is too short or has version 0. It then belongs to no state machine.
  */
 export function readPrefix(bytes: Uint8Array, from: number, to: number): PayloadPrefix | null {
-  if (to - from < PREFIX_BYTES) return null;
+  if (to - from < PREFIX_BYTES || readU16(bytes, from + 16) < FIRST_VERSION) return null;
   return {
     id: readU64(bytes, from),
     senderId: readU64(bytes, from + 8),

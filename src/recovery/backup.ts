@@ -108,8 +108,8 @@ async function copyLog(
   try {
     for await (const page of readMissingPages(writer, client, sources, signal)) {
       const isFirstPage = isNew && bytes === 0;
-      if (bytes === 0 && page.firstIndex > 1)
-        writer.seedStateMachines(await listStateMachines(client), page.firstIndex);
+      if (isFirstPage && page.firstIndex > 1)
+        writer.seedStateMachines(await client.stateMachines(), page.firstIndex);
       // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
       // after the first page, so that they are not older than the backup's first entry.
       const leases = isFirstPage ? await client.leases() : [];
@@ -173,16 +173,6 @@ export async function* readMissingPages(
   yield* readRecordPages(client, sources, isNew ? undefined : writer.lastIndex + 1, signal);
   if (isNew && incompleteRows(writer).length > 0)
     yield* readRecordPages(client, sources, writer.lastIndex + 1, signal);
-}
-
-/** Returns the cluster's state machines. A cluster that runs release 1.0.0 has none. */
-async function listStateMachines(client: RaftClient): Promise<readonly StateMachineRow[]> {
-  try {
-    return await client.stateMachines();
-  } catch (error) {
-    if (isRaftError(error, "UPGRADE_REQUIRED")) return [];
-    throw error;
-  }
 }
 
 /**

@@ -2,19 +2,8 @@
 
 import type { LogIndex, WallMs } from "../base/types.ts";
 import type { ControlCommand } from "../protocol/control-command.ts";
-import {
-  minFormatOf,
-  RECORD_KIND,
-  startsSuccessorCluster,
-  type RecordHeader,
-} from "../protocol/record.ts";
-import {
-  applyStateMachineChange,
-  seedTable,
-  STATE_MACHINES_FORMAT,
-  type StateMachineRow,
-  type StateMachineTable,
-} from "../protocol/state-machines.ts";
+import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
+import { applyStateMachineChange, type StateMachineTable } from "../protocol/state-machines.ts";
 import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
@@ -81,20 +70,6 @@ export function copySummary(summary: LogSummary): LogSummary {
   };
 }
 
-/**
- * Returns the summary before `index` with the state machines that `seedTable` adds. It also raises
- * the format if necessary, because only segment headers of the newer format store the table.
- */
-export function seedSummary(
-  summary: LogSummary,
-  laterRows: readonly StateMachineRow[],
-  index: LogIndex,
-): LogSummary {
-  const stateMachines = seedTable(summary.stateMachines, laterRows, index);
-  if (stateMachines === summary.stateMachines) return summary;
-  return { ...summary, stateMachines, format: Math.max(summary.format, STATE_MACHINES_FORMAT) };
-}
-
 /** Returns the summary after a record, given the summary before that record. */
 export function summarizeRecord(
   before: LogSummary,
@@ -115,8 +90,7 @@ export function summarizeRecord(
     retention: policy === undefined ? inherited.retention : { index, policy: policy },
     recordBytes: before.recordBytes + header.bytes,
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
-    // A log that comes from a backup may lack the format entry, because that entry was trimmed.
-    format: Math.max(before.format, format ?? minFormatOf(header.kind)),
+    format: Math.max(before.format, format ?? 0),
     stateMachines:
       stateMachineChange === undefined
         ? before.stateMachines

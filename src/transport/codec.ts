@@ -36,7 +36,8 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Converts a frame to the array of values that represents it in MessagePack. */
 export function encodeFrame(frame: OutgoingFrame | LinkFrame): readonly MsgpackValue[] {
-  if (frame.type === "request") return [REQUEST_CODE, frame.attemptId, frame.hops, frame.body];
+  if (frame.type === "request" && frame.caller === null)
+    return [REQUEST_CODE, frame.attemptId, frame.hops, null, frame.body];
   if (frame.type === "response") return [RESPONSE_CODE, frame.attemptId, frame.body];
   if (frame.type === "chunk")
     return [CHUNK_CODE, frame.stream, frame.totalBytes, frame.chunkBytes, frame.index, frame.bytes];
@@ -126,10 +127,12 @@ function readFrameFast(reader: MsgpackReader): WireFrame | null {
   if (code === RAFT_CODE) return readRaftFrameFast(reader, fields);
   if (code === CHUNK_CODE && fields === 6) return readChunkFast(reader);
   const attemptId = reader.uint();
-  const hops = fields === 4 ? reader.uint() : 0;
+  const isRequest = code === REQUEST_CODE && fields === 5;
+  const hops = isRequest ? reader.uint() : 0;
+  if (isRequest && !reader.skipByte(NULL_BYTE)) return null;
   const body = reader.bytes();
   if (attemptId < 0 || hops < 0 || hops > MAX_HOPS || body === null) return null;
-  if (code === REQUEST_CODE && fields === 4) return { type: "request", attemptId, hops, body };
+  if (isRequest) return { type: "request", attemptId, hops, caller: null, body };
   return code === RESPONSE_CODE && fields === 3 ? { type: "response", attemptId, body } : null;
 }
 

@@ -31,7 +31,7 @@ async function setUp() {
   const flood = (request: Request, count: number): void => {
     const body = encodeRequest(request);
     for (let attemptId = 1; attemptId <= count; attemptId++)
-      flooder.send(connection, { type: "request", attemptId, hops: 0, body });
+      flooder.send(connection, { type: "request", attemptId, hops: 0, caller: null, body });
   };
   return { client, leader, flood, responseCount: () => responses };
 }

@@ -236,7 +236,7 @@ describe("the records of state machines", () => {
     const { id, snapshot } = await client.deleteStateMachine("bank");
     const { bytes, lastIncludedIndex: snapshotIndex } = snapshot!;
     expect((await fixture.mustRun(["log", "--all"])).split("\n")).toEqual([
-      expect.stringMatching(/^1 {2}\(log format: .* also the no-op that started term 1\)$/),
+      "1  (no-op: a new leader started term 1)",
       '2  (state machine 2 created with the name "bank")',
       `3  (state machine "bank": "${"x".repeat(200)}…")`,
       expect.stringMatching(/^4 {2}\(state machine "bank": snapshot chunk 1, 26\d{4} bytes\)$/),

@@ -36,8 +36,7 @@ function createNextRelease(current: ProcessFixture): ProcessFixture {
 
 async function isFormatRaised(fixture: ProcessFixture): Promise<boolean> {
   const log = await fixture.mustRun(["log", "--stale", "--all", "--json", "--node", "1"]);
-  // The first format entry is that of the current release.
-  return parseLog(log).filter(({ kind }) => kind === "format").length === 2;
+  return parseLog(log).some(({ kind }) => kind === "format");
 }
 
 /** Returns the name and hash of each file in a data directory, except for the lock files. */

@@ -486,7 +486,7 @@ describe("RaftClient.deleteStateMachine", () => {
     const { id, name } = await fixture.wait(client.replicate("journal", JOURNAL));
     // A client that cannot reach the new leader asks other nodes to forward its request.
     const respond = vi.fn();
-    const request = { type: "deleteStateMachine", isReserved: false, id, name } as const;
+    const request = { type: "deleteStateMachine", id, name } as const;
     expect(deposed.core.role).toBe("leader");
     deposed.handleStateMachineRequest(request, respond, scenario.cluster.nowMs);
     expect(respond.mock.calls).toMatchObject([[{ type: "rejected", code: "busy" }]]);

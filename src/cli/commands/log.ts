@@ -152,11 +152,10 @@ async function printEntries(
 ): Promise<ExitCode> {
   const isRaw = args.isEnabled("raw");
   const names = new StateMachineNames(nameSource);
-  let previous: LogEntry | undefined;
   const formatEntry = args.isEnabled("json")
     ? (entry: LogEntry) =>
         printableJson(entryJson(entry, args.isEnabled("all"), names.nameOf(entry)))
-    : (entry: LogEntry) => formatEntryLine(entry, previous, names.nameOf(entry));
+    : (entry: LogEntry) => formatEntryLine(entry, names.nameOf(entry));
   // Collect many lines in one string, so that they are encoded and written together.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
@@ -173,7 +172,6 @@ async function printEntries(
       await names.load(entries);
       for (const entry of entries) {
         text += `${formatEntry(entry)}\n`;
-        previous = entry;
         if (text.length >= WRITE_BATCH_BYTES) await write();
       }
       if (args.isEnabled("follow")) await write();

@@ -64,22 +64,13 @@ export function formatAppendSummary(
 /**
  * Formats one line of `raft log`: the index and the entry, with control characters escaped.
  *
- * @param previous - The entry on the line before, which shows whether `entry` starts a term.
  * @param name - The name of the entry's state machine, or null to show its ID.
  */
-export function formatEntryLine(
-  entry: LogEntry,
-  previous?: LogEntry,
-  name: string | null = null,
-): string {
-  return `${entry.index}  ${formatEntryBody(entry, previous, name)}`;
+export function formatEntryLine(entry: LogEntry, name: string | null = null): string {
+  return `${entry.index}  ${formatEntryBody(entry, name)}`;
 }
 
-function formatEntryBody(
-  entry: LogEntry,
-  previous: LogEntry | undefined,
-  name: string | null,
-): string {
+function formatEntryBody(entry: LogEntry, name: string | null): string {
   switch (entry.kind) {
     case "noop":
       return `(no-op: a new leader started term ${entry.term})`;
@@ -94,11 +85,8 @@ function formatEntryBody(
     case "done":
     case "offset":
       return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
-    case "format": {
-      const startsTerm = entry.index === 1 || entry.term > (previous?.term ?? Infinity);
-      const role = startsTerm ? `; also the no-op that started term ${entry.term}` : "";
-      return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer${role})`;
-    }
+    case "format":
+      return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
     case "create":
     case "snapshot":
     case "upgrade":

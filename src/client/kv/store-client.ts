@@ -22,7 +22,6 @@ import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
 import { isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";
-import type { TableAccess } from "../state-machine/table.ts";
 import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "../validation.ts";
 import {
   LEASE_OPTION,
@@ -109,11 +108,11 @@ export class StoreClient implements KvClient {
   readonly #reads: QueryBatcher;
   readonly #writer: StoreWriter;
 
-  constructor(group: SessionGroup, status: TableAccess["status"]) {
+  constructor(group: SessionGroup) {
     this.#rpc = group.rpc;
     this.#timeoutMs = group.timeoutMs;
     this.#reads = new QueryBatcher(group.rpc);
-    this.#writer = new StoreWriter(group, status, this.#reads);
+    this.#writer = new StoreWriter(group, this.#reads);
   }
 
   async get(key: KvData, options: KvGetOptions = {}): Promise<KvEntry | null> {

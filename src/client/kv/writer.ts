@@ -13,7 +13,7 @@ import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import { encodeValue } from "../state-machine/plain-data.ts";
 import { randomSenderId } from "../state-machine/sender-id.ts";
-import { findOrCreate, type TableAccess } from "../state-machine/table.ts";
+import { findOrCreate } from "../state-machine/table.ts";
 import { QUOTA_QUERY } from "./conversions.ts";
 import { appendFailedError, resultFailedError, unavailableError } from "./errors.ts";
 import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
@@ -42,7 +42,6 @@ interface WriteQueues {
 /** The writes of one client. */
 export class StoreWriter {
   readonly #group: SessionGroup;
-  readonly #status: TableAccess["status"];
   readonly #reads: QueryBatcher;
   readonly #ordinary: WriteQueues;
   readonly #urgent: WriteQueues;
@@ -51,9 +50,8 @@ export class StoreWriter {
   #nextCounter = 0;
   #store: LogIndex | "unknown" | "searching" = "unknown";
 
-  constructor(group: SessionGroup, status: TableAccess["status"], reads: QueryBatcher) {
+  constructor(group: SessionGroup, reads: QueryBatcher) {
     this.#group = group;
-    this.#status = status;
     this.#reads = reads;
     this.#ordinary = createQueues(group);
     this.#urgent = createQueues(group);
@@ -119,7 +117,7 @@ export class StoreWriter {
     for (;;) {
       const served = await this.#reads.send(QUOTA_QUERY, "quota", limits);
       if (served !== null || !createsStore) return served?.storeId ?? null;
-      const access = { rpc: this.#group.rpc, status: this.#status, ...this.#remaining(limits) };
+      const access = { rpc: this.#group.rpc, ...this.#remaining(limits) };
       await findOrCreate(access, RESERVED_NAME);
     }
   }

@@ -166,7 +166,7 @@ export class Applier<State extends object, Command, Result> {
       this.#attemptStartBytes.set(attemptId, this.#readBytes);
     if (this.#state !== null) this.#listener.onChunk(attemptId);
     else if (attemptId === this.row.snapshot?.attemptId) {
-      this.#reader ??= new SnapshotReader(this.#definition, Math.max(version, FIRST_VERSION));
+      this.#reader ??= new SnapshotReader(this.#definition, version);
       this.#reader.add(content);
     }
   }
@@ -236,7 +236,7 @@ export class Applier<State extends object, Command, Result> {
 
   #apply({ prefix, bytes, start, end, index, recordIndex, timeMs }: EncodedCommand): void {
     // The proposer of such a command stops at the upgrade record, and reports it as not applied.
-    if (Math.max(prefix.version, FIRST_VERSION) < this.#version) return;
+    if (prefix.version < this.#version) return;
     let result: Result;
     let isDecoded = false;
     try {

@@ -10,7 +10,7 @@ import { incompleteError, replicaClosedError, upgradedError } from "./errors.ts"
 import { decodeValue, encodeValue } from "./plain-data.ts";
 import { StateMachineReplica } from "./replica.ts";
 import type { SnapshotLimits } from "./snapshot-limits.ts";
-import { checkNotReserved, findOrCreate, type TableAccess, upgradeStateMachine } from "./table.ts";
+import { checkNotReserved, findOrCreate, upgradeStateMachine } from "./table.ts";
 import {
   REPLICATE_OPTION_RULES,
   type ReplicateOptions,
@@ -23,15 +23,13 @@ import {
 /** The running replicas of one client. */
 export class ReplicaSet {
   readonly #group: SessionGroup;
-  readonly #status: TableAccess["status"];
   readonly #limits: SnapshotLimits;
   /** The replicas that are running, and the calls of `start` that are in progress. */
   readonly #open = new Set<{ close(): Promise<void> | void }>();
   #isClosed = false;
 
-  constructor(group: SessionGroup, status: TableAccess["status"], limits: SnapshotLimits) {
+  constructor(group: SessionGroup, limits: SnapshotLimits) {
     this.#group = group;
-    this.#status = status;
     this.#limits = limits;
   }
 
@@ -87,7 +85,7 @@ export class ReplicaSet {
   ): Promise<StateMachineReplica<State, Command, Result>> {
     const group = this.#group;
     const { timeoutMs = group.timeoutMs } = options;
-    const access = { rpc: group.rpc, status: this.#status, timeoutMs, signal };
+    const access = { rpc: group.rpc, timeoutMs, signal };
     const version = versionOf(definition);
     let failed: { readonly row: StateMachineRow; readonly error: RaftError } | null = null;
     for (;;) {

@@ -17,7 +17,6 @@ import { emitWarning } from "../../os/warning.ts";
 import {
   encodePrefixed,
   lastIncludedIndexOf,
-  snapshotKindOf,
   stateMachineChange,
   type StateMachineRow,
 } from "../../protocol/state-machines.ts";
@@ -243,7 +242,7 @@ export class SnapshotWriter<State extends object> {
     this.#attempt = attempt;
     // Use separate sessions, so that commands do not queue behind chunks or fail with them.
     const chunkSession = new Session(group, "chunk");
-    const recordSession = new Session(group, snapshotKindOf(version));
+    const recordSession = new Session(group, "snapshot");
     const options = { signal: stopSignal, timeoutMs: this.#timeoutMs };
     try {
       // A replica that has stopped may have a half-updated state.

@@ -1,29 +1,21 @@
 /** Reads and changes the cluster's table of state machines. */
 
-import { formatList } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { formatToVersion, versionToFormat } from "../../protocol/format.ts";
 import type { StateMachineRequest } from "../../protocol/requests.ts";
 import {
   MAX_STATE_MACHINES,
   RESERVED_NAME,
   RESERVED_NAME_REASON,
-  STATE_MACHINES_FORMAT,
   type StateMachineStatus,
-  VERSIONS_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { ResponseTo } from "../call.ts";
-import { ignoreRaftError, isRaftError, RaftError, RETRY_WILL_FAIL } from "../errors.ts";
-import { rejectionOf } from "../failures.ts";
+import { RaftError, RETRY_WILL_FAIL } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
-import type { ClusterStatus } from "../types.ts";
 import { tooManyError } from "./errors.ts";
 
 /** The dependencies and options with which the functions in this file send requests. */
 export interface TableAccess {
   readonly rpc: RpcClient;
-  /** Returns the status of the cluster, which tells the release that each node runs. */
-  readonly status: () => Promise<ClusterStatus>;
   /** The timeout of each request. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -42,11 +34,7 @@ export function checkNotReserved(name: string, isAllowed = false): void {
   });
 }
 
-/**
- * Returns the committed table, linearizably.
- *
- * @throws {RaftError} `UPGRADE_REQUIRED` if the leader runs a release without state machines.
- */
+/** Returns the committed table, linearizably. */
 export async function listStateMachines(
   access: TableAccess,
 ): Promise<readonly StateMachineStatus[]> {
@@ -65,7 +53,7 @@ export interface FoundRow {
  * Returns the row of a state machine, which it creates if necessary.
  *
  * @param mustExist - True to fail with `STATE_MACHINE_NOT_FOUND` instead of creating it.
- * @throws {RaftError} `TOO_MANY_STATE_MACHINES` or `UPGRADE_REQUIRED`.
+ * @throws {RaftError} `TOO_MANY_STATE_MACHINES`.
  */
 export async function findOrCreate(
   access: TableAccess,
@@ -86,11 +74,7 @@ export async function findOrCreate(
   }
 }
 
-/**
- * Raises the version of a state machine, unless it is already as high or has been deleted.
- *
- * @throws {RaftError} `UPGRADE_REQUIRED` if a member runs a release without versions.
- */
+/** Raises the version of a state machine, unless it is already as high or has been deleted. */
 export async function upgradeStateMachine(
   access: TableAccess,
   id: LogIndex,
@@ -121,52 +105,15 @@ export async function deleteStateMachine(
       { advice: "Nothing was changed. Check whether you also want to delete that state machine." },
     );
   // The request has the ID, so a delayed attempt cannot delete a later state machine of that name.
-  const body = { type: "deleteStateMachine", id: row.id, name } as const;
-  const send = (isReserved: boolean) => request({ ...access, timeoutMs }, { ...body, isReserved });
-  await send(name === RESERVED_NAME).catch((error: unknown) => {
-    // A node of release 1.1.0 cannot decode the flag, and does not need it.
-    if (!isRaftError(error, "UPGRADE_REQUIRED")) throw error;
-    return send(false);
-  });
+  await request({ ...access, timeoutMs }, { type: "deleteStateMachine", id: row.id, name });
   return row;
 }
 
-async function request<R extends StateMachineRequest>(
-  { rpc, status, timeoutMs, signal }: TableAccess,
+function request<R extends StateMachineRequest>(
+  { rpc, timeoutMs, signal }: TableAccess,
   body: R,
 ): Promise<ResponseTo<R>> {
-  try {
-    return await rpc.request(body, "leader", rpc.clock.monotonicMs() + timeoutMs, { signal });
-  } catch (error) {
-    // An old node cannot decode the request, and a new leader rejects it if a member is old.
-    if (!(error instanceof RaftError) || rejectionOf(error)?.code !== "bad request") throw error;
-    throw upgradeRequiredError(body, await status().catch(ignoreRaftError), error);
-  }
-}
-
-function upgradeRequiredError(
-  { type }: StateMachineRequest,
-  status: ClusterStatus | undefined,
-  cause: RaftError,
-): RaftError {
-  const [feature, format] =
-    type === "upgradeStateMachine"
-      ? ["versions of state machines", VERSIONS_FORMAT]
-      : ["state machines", STATE_MACHINES_FORMAT];
-  const nodes = (status?.nodes ?? []).flatMap(({ id, member, version }) =>
-    member !== "none" && version !== null && versionToFormat(version) < format
-      ? [{ id, version }]
-      : [],
-  );
-  const required = formatToVersion(format);
-  const outdated = nodes.map(({ id, version }) => `node ${id} runs ${version}`);
-  const summary =
-    nodes.length > 0
-      ? `${feature} require raft ${required} or later on every member, but ${formatList(outdated)}`
-      : `${feature} require raft ${required} or later on every member (${cause.summary})`;
-  const advice =
-    "No state was changed. Upgrade the members one at a time, which needs no downtime, and then retry.";
-  return new RaftError("UPGRADE_REQUIRED", summary, { details: { nodes }, advice, cause });
+  return rpc.request(body, "leader", rpc.clock.monotonicMs() + timeoutMs, { signal });
 }
 
 function notFoundError(name: string): RaftError {

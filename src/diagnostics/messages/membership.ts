@@ -53,7 +53,7 @@ export interface TooFewVotersDiagnostic {
 export interface MemberTooOldDiagnostic {
   readonly type: "member too old";
   readonly id: NodeId;
-  /** The release that the member runs, such as "1.0.0". */
+  /** The release that the member runs, such as "2.0.0". */
   readonly version: string;
   /** The oldest release that can read the log. */
   readonly requiredVersion: string;

@@ -131,7 +131,7 @@ export class AppendQueue {
    *   of the same request arrives in the meantime.
    */
   handleRequest(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
-    const defect = validateAppend(request, this.#deps.log.state.summary.format);
+    const defect = validateAppend(request);
     if (defect !== null)
       return respond(rejection("bad request", `the request is malformed (${defect})`));
     const decision = this.#decide(request, null);

@@ -4,28 +4,17 @@ import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { isAdminCommand } from "../../protocol/kv/commands.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
-import {
-  checkPayloads,
-  minFormatOf,
-  firstPayloadOf,
-  RECORD_KIND,
-  somePayload,
-} from "../../protocol/record.ts";
+import { checkPayloads, firstPayloadOf, RECORD_KIND, somePayload } from "../../protocol/record.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
 import { byteArrayIn, PREFIX_BYTES, readPrefix } from "../../protocol/state-machines.ts";
 
-/**
- * Returns the reason why the leader must not append a request, or null if the request is valid.
- *
- * @param format - The format version at the end of the leader's log.
- */
-export function validateAppend(request: AppendRequest, format: number): string | null {
+/** Returns the reason why the leader must not append a request, or null if the request is valid. */
+export function validateAppend(request: AppendRequest): string | null {
   const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
   if (typeof count === "string") return count;
   if (count !== request.count) return "wrong entry count";
   if (request.type !== "stateMachineAppend") return null;
   const kind = RECORD_KIND[request.kind];
-  if (format < minFormatOf(kind)) return "the format of the log does not allow this record yet";
   if (request.ifLast !== null) return "only user entries can have a condition";
   if (!hasControlCommand(kind)) return null;
   const isSnapshot =

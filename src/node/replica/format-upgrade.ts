@@ -4,8 +4,7 @@
  * that release. The README of `storage` lists the rules.
  */
 
-import { formatNodes } from "../../base/lists.ts";
-import type { MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
+import type { MonotonicMs, NodeIdentity } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { MemberTooOldDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { encodeFormat } from "../../protocol/control-command.ts";
@@ -15,11 +14,7 @@ import type { Core } from "../../raft/core.ts";
 import type { Member, MembershipChange } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Peers } from "../peers.ts";
-import {
-  type AppendInternal,
-  immediateRejection,
-  type PendingResponse,
-} from "./internal-entries.ts";
+import type { AppendInternal } from "./internal-entries.ts";
 
 /** The time for which a member counts as connected after its last message. */
 const RECENT_CONTACT_MS = 1_000;
@@ -41,34 +36,15 @@ export class FormatUpgrade {
     this.#deps = deps;
   }
 
-  /** Reports whether the log has an older format, and all members are connected and upgraded. */
-  isDue(nowMs: MonotonicMs): boolean {
-    if (this.#deps.log.state.summary.format >= CURRENT_FORMAT) return false;
-    const { outdated, disconnected } = this.#blockingMembers(nowMs);
-    return outdated.length === 0 && disconnected.length === 0;
-  }
-
-  /** Appends the format entry if it is due. Call once a second. */
-  maybeRaise(nowMs: MonotonicMs): void {
-    if (this.isDue(nowMs)) this.#deps.append(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
-  }
-
   /**
-   * Makes sure that the log has at least the given format, raising the format if it is due.
-   *
-   * @returns Null if the log has the format. Otherwise, a rejection that names the members that
-   *   prevent the upgrade.
+   * Appends the format entry if the log has an older format, and all members are connected and
+   * upgraded. Call once a second.
    */
-  require(format: number, nowMs: MonotonicMs): PendingResponse | null {
-    this.maybeRaise(nowMs);
-    if (this.#deps.log.state.summary.format >= format) return null;
-    const { outdated, disconnected } = this.#blockingMembers(nowMs);
-    const requirement = `every member must run raft ${formatToVersion(CURRENT_FORMAT)} or later`;
-    if (outdated.length > 0)
-      return immediateRejection("bad request", `${requirement}; upgrade ${formatNodes(outdated)}`);
-    if (disconnected.length === 0) return immediateRejection("busy");
-    const text = `${requirement}, but the leader cannot check ${formatNodes(disconnected)}, to which it has no connection; start every member, or remove those that will not return`;
-    return immediateRejection("busy", text);
+  maybeRaise(nowMs: MonotonicMs): void {
+    const { core, log, append } = this.#deps;
+    if (log.state.summary.format >= CURRENT_FORMAT) return;
+    if (core.configuration.members.every((member) => this.#isUpgraded(member, nowMs)))
+      append(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
   }
 
   /** Returns the reason why a change would add a node that cannot read the log, or null. */
@@ -99,21 +75,14 @@ export class FormatUpgrade {
     return { type: "member too old", id, version, requiredVersion: formatToVersion(format) };
   }
 
-  /** Returns the members that run an older release, and those whose release is unknown. */
-  #blockingMembers(nowMs: MonotonicMs): { outdated: NodeId[]; disconnected: NodeId[] } {
-    const { self, core, peers } = this.#deps;
-    const outdated: NodeId[] = [];
-    const disconnected: NodeId[] = [];
-    for (const { id, incarnation } of core.configuration.members) {
-      if (id === self.id) continue;
-      const connection = peers.connectionTo(id, incarnation);
-      if (
-        connection?.remote.kind !== "node" ||
-        nowMs - connection.lastContactMs > RECENT_CONTACT_MS
-      )
-        disconnected.push(id);
-      else if (!supportsFormat(connection.remote.hello.version, CURRENT_FORMAT)) outdated.push(id);
-    }
-    return { outdated, disconnected };
+  /** Reports whether a member is known to run a release that supports this release's format. */
+  #isUpgraded({ id, incarnation }: Member, nowMs: MonotonicMs): boolean {
+    if (id === this.#deps.self.id) return true;
+    const connection = this.#deps.peers.connectionTo(id, incarnation);
+    return (
+      connection?.remote.kind === "node" &&
+      nowMs - connection.lastContactMs <= RECENT_CONTACT_MS &&
+      supportsFormat(connection.remote.hello.version, CURRENT_FORMAT)
+    );
   }
 }

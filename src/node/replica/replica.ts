@@ -14,8 +14,7 @@ import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../ba
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
 import type { Entropy } from "../../os/entropy.ts";
-import { encodeFormat, encodeMembers } from "../../protocol/control-command.ts";
-import { CURRENT_FORMAT } from "../../protocol/format.ts";
+import { encodeMembers } from "../../protocol/control-command.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { LeaseRequest } from "../../protocol/leases.ts";
 import {
@@ -199,13 +198,11 @@ export class Replica {
     const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append });
     this.#trimmer = trimmer;
     this.#leases = new LeaseManager({ timings, core, log, reads, directory, clock, append });
-    const formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
-    this.#formatUpgrade = formatUpgrade;
+    this.#formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
     this.#stateMachines = new StateMachineManager({
       core,
       log,
       reads,
-      formatUpgrade,
       trimmer,
       append,
     });
@@ -311,7 +308,7 @@ export class Replica {
   ): void {
     const manager = this.#stateMachines;
     if (request.type === "listStateMachines") return manager.handleListRequest(respond, nowMs);
-    this.#respondWhenEffective(manager.handleChangeRequest(request, nowMs), respond);
+    this.#respondWhenEffective(manager.handleChangeRequest(request), respond);
   }
 
   #respondWhenEffective(pending: PendingResponse, respond: Respond): void {
@@ -554,18 +551,10 @@ export class Replica {
     return proposed.firstIndex;
   }
 
-  /**
-   * Stores an entry that the Raft core has created: a new leader's no-op or a new configuration.
-   *
-   * If the format is due to be raised, the format entry takes the place of the no-op. Any entry of
-   * the new term serves the purpose of the no-op (§5.4.2). A new cluster thus has the current
-   * format from its first entry on, and does not need all its members again to use that format.
-   */
+  /** Stores an entry that the Raft core has created: a new leader's no-op or a new configuration. */
   appendCoreEntry({ index, term, members }: CoreEntry): void {
     if (members !== null)
       this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
-    else if (this.#formatUpgrade.isDue(this.#deps.clock.monotonicMs()))
-      this.#appendInternalRecord(RECORD_KIND.format, index, term, encodeFormat(CURRENT_FORMAT));
     else this.#appendInternalRecord(RECORD_KIND.noop, index, term, EMPTY);
   }
 

@@ -15,19 +15,14 @@ import type { Response } from "../../protocol/responses.ts";
 import {
   applyStateMachineChange,
   lastIncludedIndexOf,
-  RESERVED_NAME_REASON,
-  reservedIdOf,
   type StateMachineChange,
   stateMachineChange,
   type StateMachineRow,
   type StateMachineStatus,
-  STATE_MACHINES_FORMAT,
-  VERSIONS_FORMAT,
 } from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Respond } from "../responses.ts";
-import type { FormatUpgrade } from "./format-upgrade.ts";
 import {
   type AppendInternal,
   immediateRejection,
@@ -45,7 +40,6 @@ export interface StateMachineManagerDependencies {
     "lastIndex" | "acceptsEntries" | "state" | "closedSegments" | "recordBytes"
   >;
   readonly reads: Pick<ReadQueue, "handleRequest">;
-  readonly formatUpgrade: Pick<FormatUpgrade, "require">;
   readonly trimmer: { readonly snapshotNeededId: LogIndex | null };
   readonly append: AppendInternal;
 }
@@ -68,36 +62,22 @@ export class StateMachineManager {
   /** Appends the record of a change, unless it would have no effect at the end of the log. */
   handleChangeRequest(
     request: Exclude<StateMachineRequest, { type: "listStateMachines" }>,
-    nowMs: MonotonicMs,
   ): PendingResponse {
-    if (request.type === "deleteStateMachine")
-      return this.#handleDeleteRequest(request.id, request.isReserved);
-    const { log, formatUpgrade } = this.#deps;
-    if (!log.acceptsEntries) return immediateRejection("disk full");
+    if (request.type === "deleteStateMachine") return this.#handleDeleteRequest(request.id);
+    if (!this.#deps.log.acceptsEntries) return immediateRejection("disk full");
     if (request.type === "upgradeStateMachine")
-      return (
-        formatUpgrade.require(VERSIONS_FORMAT, nowMs) ??
-        this.#append({ ...request, type: "upgrade" })
-      );
-    return (
-      formatUpgrade.require(STATE_MACHINES_FORMAT, nowMs) ??
-      this.#append({ ...request, type: "create" })
-    );
+      return this.#append({ ...request, type: "upgrade" });
+    return this.#append({ ...request, type: "create" });
   }
 
   /**
    * Appends a delete record, unless no state machine has the ID at the end of the log. This works
    * on a full disk, because the state machine may be what keeps the log from being trimmed.
    */
-  #handleDeleteRequest(id: number, isReserved: boolean): PendingResponse {
+  #handleDeleteRequest(id: number): PendingResponse {
     // The client has seen this ID committed. If the log ends before it, this node has been deposed
     // without noticing, and must not conclude that the state machine is already deleted.
     if (id > this.#deps.log.lastIndex) return immediateRejection("busy");
-    if (!isReserved && id === reservedIdOf(this.#deps.log.state.summary.stateMachines))
-      return immediateRejection(
-        "forbidden",
-        `${RESERVED_NAME_REASON}, which only the command 'raft state-machine delete' of raft 1.2.0 or later can delete`,
-      );
     return this.#append({ type: "delete", id });
   }
 

@@ -18,7 +18,7 @@ export const election: Scenario = {
     script.note(
       "Normal operation",
       `Node 1 leads term 1, and is about to receive the entry "ant" from a client.`,
-      `A term is a numbered period with at most one leader, and each election begins a new one. The leader commits an entry once two of the three nodes have it. Entry 1, "format", is the cluster's own.`,
+      `A term is a numbered period with at most one leader, and each election begins a new one. The leader commits an entry once two of the three nodes have it. Entry 1, a no-op, is the leader's own.`,
     );
     await script.send(1, "ant");
     await script.untilCommitted(1);

@@ -94,7 +94,7 @@ export async function runPhasesAToC(script: Script): Promise<void> {
   script.note(
     "Figure 8 (a): two copies",
     `Node 1 leads term 2, and is about to receive "ant", the entry to watch.`,
-    `Each leader begins its term with an entry of its own: "format" in term 1, and later an empty entry, a no-op. Next, clients send "ant" and "bee", which reach only node 2.`,
+    `Each leader begins its term with an empty entry of its own, a no-op. Next, clients send "ant" and "bee", which reach only node 2.`,
   );
   script.drop(({ type }, _from, to) => type === "append" && to !== 2);
   await script.send(1, "ant", FULL_MESSAGE_BYTES);

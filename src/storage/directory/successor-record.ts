@@ -36,7 +36,7 @@ export function maybeAppendSuccessorRecord(
   const fields = {
     firstIndex: predecessor.index + 1,
     term: Math.max(term, predecessor.term) + SUCCESSOR_TERM_GAP,
-    kind: RECORD_KIND.configuration,
+    kind: RECORD_KIND.successor,
     timeMs,
     clientId: NO_CLIENT,
     firstSequence: predecessor.gapEnd,

@@ -19,12 +19,7 @@ import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/byte
 import { decodeMembers, encodeMembers } from "../../protocol/control-command.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import { decodeLeases, encodeLeases } from "../../protocol/leases.ts";
-import {
-  NO_STATE_MACHINES,
-  STATE_MACHINES_FORMAT,
-  type StateMachineTable,
-  stateMachineTable,
-} from "../../protocol/state-machines.ts";
+import { type StateMachineTable, stateMachineTable } from "../../protocol/state-machines.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";
@@ -106,7 +101,10 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   const termRuns = snapshot?.termRuns ?? [];
   const sessions = snapshot?.sessions ?? new Uint8Array(0);
   const leases = encodeLeases(snapshot?.leases.rows ?? []);
-  const stateMachines = encodeStateMachines(snapshot?.summary);
+  const stateMachines =
+    snapshot === null
+      ? new Uint8Array(0)
+      : encode(stateMachineTable, snapshot.summary.stateMachines);
   let size = FIXED_BYTES + termRuns.length * 16 + sessions.length + leases.length + 4;
   size += stateMachines.length;
   for (const payload of members) size += 12 + payload.length;
@@ -149,12 +147,6 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   bytes.set(leases, offset + sessions.length);
   writeU32(bytes, size - 4, crc32(bytes.subarray(0, size - 4), 0));
   return bytes;
-}
-
-/** Encodes the table of state machines, which headers of an older format do not have. */
-function encodeStateMachines(summary: LogSummary | undefined): Uint8Array {
-  const hasTable = summary !== undefined && summary.format >= STATE_MACHINES_FORMAT;
-  return hasTable ? encode(stateMachineTable, summary.stateMachines) : new Uint8Array(0);
 }
 
 function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSummary): void {
@@ -330,12 +322,9 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
     configurations.push({ index: readU64(bytes, offset), members });
     offset += 12 + length;
   }
-  const hasTable = readU32(bytes, 8) >= STATE_MACHINES_FORMAT;
-  if ((hasTable ? offset >= end : offset !== end) || readU32(bytes, 112) > MAX_SESSIONS)
+  if (offset >= end || readU32(bytes, 112) > MAX_SESSIONS)
     return "inconsistent lengths in the segment header";
-  const table = hasTable
-    ? decode(stateMachineTable, bytes.subarray(offset, end))
-    : NO_STATE_MACHINES;
+  const table = decode(stateMachineTable, bytes.subarray(offset, end));
   if (typeof table === "string") return "malformed state machine in the segment header";
   if (configurations.length === 0) return "no configuration in the segment header";
   return { summary: readSummary(bytes, table), termRuns, configurations };

@@ -25,10 +25,9 @@ import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/co
 import { unknownFormatReason } from "../../protocol/format.ts";
 import type { Lease } from "../../protocol/leases.ts";
 import { recordHeadersOf, verifyRecords } from "../../protocol/record.ts";
-import type { StateMachineRow } from "../../protocol/state-machines.ts";
+import { seedTable, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
-import { seedSummary } from "../../state/summary.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 import {
@@ -58,13 +57,13 @@ const MAX_SESSIONS_IN_HEADER = 1;
 /** Matches the name of a segment file that is being written, with an optional run ID. */
 const TEMPORARY_NAME = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
 /**
- * The names that may exist in a directory that becomes a backup: temporary files, the lock files of
- * earlier releases, and files that file systems, file servers and file managers create.
+ * The names that may exist in a directory that becomes a backup: temporary files, and files
+ * that file systems, file servers and file managers create.
  */
 const IGNORED_NAMES = [
   TEMPORARY_NAME,
   new RegExp(`^${CLUSTER_NAME_FILE}$`),
-  /^(lock|lock\.holder|lost\+found|System Volume Information|\$RECYCLE\.BIN)$/i,
+  /^(lost\+found|System Volume Information|\$RECYCLE\.BIN)$/i,
   /^(Thumbs\.db|desktop\.ini|@eaDir|@Recycle|@Recently-Snapshot|[#~](recycle|snapshot))$/i,
   /^\.(_.*|DS_Store|Apple.*|Spotlight-V100|fseventsd|TemporaryItems|Trash.*|recycle|@.*)$/,
   /^\.(nfs.*|smb.*|fuse_hidden.*|snapshots?|zfs|stfolder)$/,
@@ -203,15 +202,15 @@ export class BackupWriter {
 
   /**
    * Stores the state machines whose create records were trimmed before this backup was started.
-   * Call it before the first `add` of every run, because release 1.0.0 may have started the backup.
+   * Call it before the first `add` to an empty backup.
    *
    * @param rows - The cluster's table, read after the records that will be added first.
    * @param firstIndex - The index of the first of those records.
    */
   seedStateMachines(rows: readonly StateMachineRow[], firstIndex: LogIndex): void {
     const snapshot = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
-    const summary = seedSummary(snapshot.summary, rows, firstIndex);
-    if (summary === snapshot.summary) return;
+    const stateMachines = seedTable(rows, firstIndex);
+    const summary = { ...snapshot.summary, stateMachines };
     this.#contents.replicatedState = new ReplicatedState(
       { ...snapshot, summary },
       MAX_SESSIONS_IN_HEADER,

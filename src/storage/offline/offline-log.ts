@@ -12,7 +12,6 @@ import { type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS } from "../../state/session-table.ts";
-import { seedSummary } from "../../state/summary.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
@@ -196,9 +195,7 @@ export class OfflineLog {
     const rows = leases.rows.map((row) =>
       (row.offset ?? 0) > lastIndex ? { ...row, offset: lastIndex } : row,
     );
-    // If release 1.0.0 started the backup, only the later headers have the state machines.
-    const summary = seedSummary(snapshot.summary, this.stateMachines(), firstIndex);
-    return { ...snapshot, summary, leases: { ...leases, rows } };
+    return { ...snapshot, leases: { ...leases, rows } };
   }
 
   /**

@@ -30,11 +30,8 @@ export function describeAppend(group: NodeGroup, context: SentenceContext): stri
   const pronoun = firstIndex === lastIndex ? "it" : "them";
   const sending = peers.length > 0 ? ` and sends ${pronoun} to ${formatNodeSet(peers)}` : "";
   const label = firstIndex === lastIndex ? context.labelOf(lastIndex, state.term) : undefined;
-  if (state.termRuns.at(-1)?.firstIndex === lastIndex) {
-    // The first entry of a term can carry a format upgrade in place of the no-op.
-    const content = label?.kind === "format" ? "an internal entry" : "an empty entry, a no-op";
-    return `Leader ${node} begins its term with ${content}: it appends ${entries}${sending} (§8).`;
-  }
+  if (state.termRuns.at(-1)?.firstIndex === lastIndex)
+    return `Leader ${node} begins its term with an empty entry, a no-op: it appends ${entries}${sending} (§8).`;
   if (label === undefined) return `Leader ${node} appends ${entries}${sending} (§5.3).`;
   if (label.kind === "configuration") {
     const change = formatMembershipChange(group.main);

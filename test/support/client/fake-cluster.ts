@@ -377,9 +377,6 @@ export class FakeCluster {
       return;
     const request = decodeRequest(frame.body);
     if (typeof request === "string") throw new Error(request);
-    // Ignore a "caller" message, which only names the user for the node's own log output and has no
-    // response.
-    if (request.type === "caller") return;
     this.requests.push({ node: node.id, request, hops: frame.hops, atMs: this.time.nowMs });
     // A real node acknowledges every datagram within 50 ms, even if it has no response to send yet.
     this.time.after(50, () => {
@@ -436,8 +433,7 @@ export class FakeCluster {
         }
         return respond(rejectionOf(node.leader === null ? "no leader" : "not leader", "", node));
       case "read":
-      case "readAllKinds":
-        return this.#handleRead(node, { ...request, type: "read" }, respond);
+        return this.#handleRead(node, request, respond);
       case "stop":
         if (request.bootId !== bootIdOf(node))
           return respond(rejectionOf("outdated", "that process has ended already"));

@@ -150,7 +150,7 @@ class Session:
         """Sends a request once. Returns the response, or None if none arrives within a second."""
         attempt_id = next(attempt_ids)
         header = DATA + self.remote_index + next(counters).to_bytes(8, "big")
-        self.send(header, [0, None, [3, attempt_id, 0, pack(request)]])
+        self.send(header, [0, None, [3, attempt_id, 0, None, pack(request)]])
         deadline = time.monotonic() + 1
         while datagram := self.receive(DATA + self.local_index, deadline - time.monotonic()):
             for frame in (self.decrypt(datagram) or [])[2:]:

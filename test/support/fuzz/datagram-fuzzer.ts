@@ -238,7 +238,7 @@ export class DatagramFuzzer {
     const { random, fixture } = this;
     const { session, target, from } = random.pick(this.#attackerSessions);
     const body = random.bytes(200 + random.below(1_000));
-    const bytes = pack(encodeFrame({ type: "request", attemptId: 1, hops: 0, body }));
+    const bytes = pack(encodeFrame({ type: "request", attemptId: 1, hops: 0, caller: null, body }));
     const run = encodeFrame({
       type: "chunk",
       stream: random.below(100_000),

@@ -93,7 +93,7 @@ export class EndpointFixture {
     ] as const) {
       const to = endpoint.nodeConnection(id);
       if (to === undefined) return false;
-      endpoint.send(to, { type: "request", attemptId: 1, hops: 0, body });
+      endpoint.send(to, { type: "request", attemptId: 1, hops: 0, caller: null, body });
     }
     this.network.run(6);
     return this.#responseCount === 2;

@@ -124,7 +124,14 @@ export const frames: readonly WireFrame[] = [
     bytes,
   },
   { type: "logChecksum", index, term: 4, checksum: 0xfedc_ba98 },
-  { type: "request", attemptId: index, hops: 2, body: bytes },
+  { type: "request", attemptId: index, hops: 2, caller: null, body: bytes },
+  {
+    type: "request",
+    attemptId: 7,
+    hops: 0,
+    caller: { userHost: "ana@lab-07", address: { host: "10.0.0.7", port: 50_000 } },
+    body: bytes,
+  },
   { type: "response", attemptId: index, body: bytes },
   { type: "membershipNotice", clusterId: hex16(0xcc), term: 4, configuration },
   { type: "repairRequest", from: 5, to: index },
@@ -180,10 +187,11 @@ export const stateMachineRows: readonly StateMachineRow[] = [
 ];
 
 /** A sample of every request that concerns state machines. */
-export const stateMachineRequests: readonly Request[] = [
+const stateMachineRequests: readonly Request[] = [
   { type: "listStateMachines" },
   { type: "createStateMachine", name: "bank" },
-  { type: "deleteStateMachine", id: 9, name: "bank", isReserved: false },
+  { type: "upgradeStateMachine", id: 9, version: 300 },
+  { type: "deleteStateMachine", id: 9, name: "bank" },
   ...(["command", "chunk", "snapshot"] as const).map((kind) => ({
     type: "stateMachineAppend" as const,
     clientId: hex16(0xc1),
@@ -196,15 +204,8 @@ export const stateMachineRequests: readonly Request[] = [
   })),
 ];
 
-/** A sample of every request that release 1.2.0 added or extended. */
-export const versionRequests: readonly Request[] = [
-  { type: "upgradeStateMachine", id: 9, version: 300 },
-  { type: "deleteStateMachine", id: 9, name: "etcd", isReserved: true },
-  { type: "store", waitMs: 1_000, body: Uint8Array.of(0x91, 0x92, 5, 9), needsReadIndex: true },
-];
-
 /** A sample of the list of state machines. */
-export const stateMachineResponse: Response = {
+const stateMachineResponse: Response = {
   type: "stateMachines",
   rows: stateMachineRows.map((row) => ({ ...row, retainedBytes: 5e9 })),
   commitIndex: index,
@@ -255,11 +256,9 @@ export const requests: readonly Request[] = [
   { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
   { type: "readEntries", indexes: [5, index] },
-  { type: "caller", attemptId: 7, userHost: "ana@lab-07", address: null },
   { type: "resume", successors: [hex16(0xdd)] },
   ...stateMachineRequests,
-  ...versionRequests,
-  { type: "readAllKinds", from: index, maxBytes: 65_536, consistency: "stale", waitMs: 100 },
+  { type: "store", waitMs: 1_000, body: Uint8Array.of(0x91, 0x92, 5, 9), needsReadIndex: true },
   { type: "trace", bootId: null, fromSequence: 0 },
   { type: "trace", bootId: hex16(0xbb), fromSequence: index },
 ];
@@ -445,7 +444,13 @@ export const allResponses: readonly Response[] = [
  */
 export const rpcFrames: readonly WireFrame[] = [
   ...requests.map((request) => {
-    return { type: "request", attemptId: 5, hops: 1, body: encodeRequest(request) } as const;
+    return {
+      type: "request",
+      attemptId: 5,
+      hops: 1,
+      caller: null,
+      body: encodeRequest(request),
+    } as const;
   }),
   ...allResponses.map((response) => {
     return { type: "response", attemptId: 5, body: encodeResponse(response) } as const;

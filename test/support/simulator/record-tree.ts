@@ -89,7 +89,8 @@ export class RecordTree {
     const record = createRecord(bytes, offset, header, previous, baseConfiguration);
     for (let index = header.firstIndex; index <= header.lastIndex; index++)
       this.#addAtIndex(record, index);
-    if (header.kind === RECORD_KIND.configuration) this.configurations.push(record);
+    if (header.kind === RECORD_KIND.configuration || header.kind === RECORD_KIND.successor)
+      this.configurations.push(record);
     return record;
   }
 

@@ -11,11 +11,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
 import type { SnapshotLimits } from "../../../src/client/state-machine/snapshot-limits.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import {
-  stateMachineChange,
-  type StateMachineRow,
-  VERSIONS_FORMAT,
-} from "../../../src/protocol/state-machines.ts";
+import { stateMachineChange, type StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import { CheckedReplica, type ReplicaEvent, type ReplicaObserver } from "./checked-replica.ts";
@@ -362,7 +358,7 @@ export class StateMachineWorkload {
       if (chunk.content.length === this.#limits.chunkBytes) continue;
       const replica = cluster.leaders().find(({ process }) => process?.paused === false)
         ?.node?.replica;
-      if (!replica || replica.log.state.summary.format < VERSIONS_FORMAT) return;
+      if (!replica) return;
       const change = { type: "upgrade", id: chunk.id, version: chunk.version + 1 } as const;
       this.#newestVersion = Math.max(this.#newestVersion, change.version);
       replica.proposeInternalEntry(RECORD_KIND.upgrade, encode(stateMachineChange, change));

@@ -4,7 +4,6 @@ import { encode } from "../../../src/base/schema.ts";
 import { Applier } from "../../../src/client/state-machine/applier.ts";
 import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
-import { encodeFormat } from "../../../src/protocol/control-command.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -16,9 +15,7 @@ import {
 } from "../../../src/protocol/record.ts";
 import {
   encodePrefixed,
-  STATE_MACHINES_FORMAT,
   type StateMachineChange,
-  snapshotKindOf,
   stateMachineChange,
   type StateMachineRow,
 } from "../../../src/protocol/state-machines.ts";
@@ -38,7 +35,7 @@ const DEFINITION = {
   apply: (state: State, index: number) => state.applied.push(index),
 };
 
-/** A log that has one entry per record, and begins with the format entry. */
+/** A log that has one entry per record, and begins with a no-op. */
 export class StateMachineHistory {
   readonly #records: LogRead[] = [];
   readonly #state = new ReplicatedState(initialStateOf(BOOTSTRAP_RECORD));
@@ -47,7 +44,7 @@ export class StateMachineHistory {
   #checksum = 0;
 
   constructor() {
-    this.#append(RECORD_KIND.format, encodeFormat(STATE_MACHINES_FORMAT));
+    this.#append(RECORD_KIND.noop, new Uint8Array(0));
   }
 
   get lastIndex(): number {
@@ -82,8 +79,7 @@ export class StateMachineHistory {
 
   /** Appends a create, snapshot, upgrade or delete record, and returns its index. */
   change(change: StateMachineChange): number {
-    const kind = change.type === "snapshot" ? snapshotKindOf(change.version) : change.type;
-    return this.#append(RECORD_KIND[kind], encode(stateMachineChange, change));
+    return this.#append(RECORD_KIND[change.type], encode(stateMachineChange, change));
   }
 
   /** Appends a command, and returns its index. */

@@ -50,7 +50,6 @@ function reportsOf(first: Fields, others: Fields): NodeReport[] {
       role: id === 1 ? "leader" : "follower",
       leader: 1,
       leaderSinceMs: 60_000,
-      version: "1.2.0",
       peers: [1, 2, 3].filter((other) => other !== id).map((other) => peerReportOf(other)),
       stateMachines: [STORE],
       ...(id === 1 ? first : others),
@@ -72,7 +71,6 @@ describe("the status of a cluster with services", () => {
     ["there is no store", NO_STORE, NO_STORE, []],
     ["a service without a port loads while others serve", LOADING, SERVING, []],
     ["a service has yet to notice a new leader", { ...WAITING, leaderSinceMs: 900 }, SERVING, []],
-    ["nodes of 1.1.0 may be serving the store", LOADING, { version: "1.1.0" }, []],
     ["only a lagging node has a full store", { ...FULL, commitIndex: 3 }, SERVING, []],
   ])("is healthy if %s", (_, first, others, types) => {
     const status = merge(reportsOf(first, others));

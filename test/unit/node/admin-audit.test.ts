@@ -1,7 +1,7 @@
 /** Tests which administrative requests a node reports, and to which caller it attributes them. */
 
 import { describe, expect, it } from "vitest";
-import { AdminAudit } from "../../../src/node/admin-audit.ts";
+import { AdminAudit, callerOf } from "../../../src/node/admin-audit.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { rejection } from "../../../src/node/responses.ts";
 import type { AdminRequest } from "../../../src/protocol/requests.ts";
@@ -37,9 +37,7 @@ function reportedOutcomes(
   );
   const sent: Response[] = [];
   for (const response of responses) {
-    audit.observe(client, audit.callerOf(client, 1), request, (reply) => sent.push(reply))(
-      response,
-    );
+    audit.observe(client, callerOf(client, null), request, (reply) => sent.push(reply))(response);
     nowMs += 1_000;
     audit.tick();
   }
@@ -78,15 +76,9 @@ describe("AdminAudit", () => {
   });
 
   it("does not let a client forge its address in the audit log", () => {
-    const audit = new AdminAudit(
-      () => {},
-      () => 0,
-    );
     const stated = { userHost: "ana@lab-07", address: { host: "10.9.9.9", port: 1 } };
-    for (const from of [client, follower])
-      audit.handleCaller(from, { type: "caller", attemptId: 5, ...stated });
-    expect(audit.callerOf(client, 5)).toEqual({ ...stated, address, via: null });
-    expect(audit.callerOf(follower, 5)).toEqual({ ...stated, via: 3 });
-    expect(audit.callerOf(follower, 6)).toEqual({ userHost: null, address: null, via: 3 });
+    expect(callerOf(client, stated)).toEqual({ ...stated, address, via: null });
+    expect(callerOf(follower, stated)).toEqual({ ...stated, via: 3 });
+    expect(callerOf(follower, null)).toEqual({ userHost: null, address: null, via: 3 });
   });
 });

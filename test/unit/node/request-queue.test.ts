@@ -25,7 +25,11 @@ function setUp(costMs = TIME_SLICE_MS) {
   });
   const send = (from: Connection, label: number, bytes = 1): void => {
     const body = new Uint8Array(bytes).fill(label);
-    queue.handleRequest(from, { type: "request", attemptId: 1, hops: 0, body }, nowMs);
+    queue.handleRequest(
+      from,
+      { type: "request", attemptId: 1, hops: 0, caller: null, body },
+      nowMs,
+    );
     // The transport reuses the buffer after the call.
     body.fill(0);
   };

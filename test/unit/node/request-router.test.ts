@@ -60,7 +60,12 @@ function responseTo(request: Request, options: RouterOptions): Response | string
   const from = {
     remote: { kind: "client", hasNodeKey: options.hasNodeKey, address: leader.address },
   } as Connection;
-  const frame = { attemptId: 1, hops: options.hops ?? 0, body: encodeRequest(request) };
+  const frame = {
+    attemptId: 1,
+    hops: options.hops ?? 0,
+    caller: null,
+    body: encodeRequest(request),
+  };
   new RequestRouter(deps).handleRequest(from, { type: "request", ...frame }, 0);
   const [response] = frames;
   return response?.type === "response" ? decodeResponse(response.body as Uint8Array) : null;
@@ -125,7 +130,8 @@ describe("RequestRouter", () => {
       const sent: unknown[] = [];
       const endpoint = {
         send(_: Connection, frame: OutgoingFrame) {
-          if (frame.type === "request") sent.push([frame.hops, decodeRequest(frame.body)]);
+          if (frame.type === "request")
+            sent.push([frame.hops, frame.caller, decodeRequest(frame.body)]);
         },
       };
       const peers = { leaderHint: () => leader, leaderConnection: () => ({}) as Connection };
@@ -136,15 +142,8 @@ describe("RequestRouter", () => {
         outgoing: new OutgoingRequests(endpoint as unknown as Endpoint),
       });
       // The follower also sends the client's address, so that the leader can log it.
-      const caller = { type: "caller", attemptId: 1, userHost: null, address: leader.address };
-      expect(sent).toEqual(
-        hops === 0
-          ? []
-          : [
-              [0, caller],
-              [0, TRANSFER],
-            ],
-      );
+      const caller = { userHost: null, address: leader.address };
+      expect(sent).toMatchObject(hops === 0 ? [] : [[0, caller, TRANSFER]]);
       if (outcome !== "rejected") expect(response).toBeNull();
       else expect(response).toMatchObject({ code: "not leader", leader: { id: 3 } });
     },

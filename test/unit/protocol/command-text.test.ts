@@ -105,7 +105,7 @@ describe("formatCommand", () => {
   it.each(STORE_COMMANDS)("shows the store's command: %s", (text, command) => {
     const bytes = payloadOf(encodeCommand(command));
     const entry = { index: 7, term: 1, timeMs: 0, kind: "command", bytes } as const;
-    expect(formatEntryLine(entry, undefined, "etcd")).toBe(`7  (${text})`);
+    expect(formatEntryLine(entry, "etcd")).toBe(`7  (${text})`);
   });
 
   it.each(VALUES)("shows a program's command: %s", (text, value) => {

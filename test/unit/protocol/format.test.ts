@@ -10,10 +10,10 @@ import {
 
 describe("data format numbers", () => {
   it("are derived from release versions and never exceed the package's version", () => {
-    expect(["1.2.3", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
-      10_203, 912, 0, 0,
+    expect(["2.3.4", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
+      20_304, 912, 0, 0,
     ]);
-    expect(unsupportedFormatReason(10_203)).toBe("the data requires raft 1.2.3 or later");
+    expect(unsupportedFormatReason(20_304)).toBe("the data requires raft 2.3.4 or later");
     expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
     expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
   });

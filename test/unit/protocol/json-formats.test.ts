@@ -64,7 +64,7 @@ const IDENTITY: Identity = {
 };
 
 const IDENTITY_TEXT = [
-  '{"format":10000,"file":"1:1","identity":{"cluster":"test","id":2,',
+  '{"format":20000,"file":"1:1","identity":{"cluster":"test","id":2,',
   '"incarnation":"22222222222222222222222222222222",',
   '"logIncarnation":"33333333333333333333333333333333","bootCount":4,',
   '"bootstrapRecord":{"cluster":"test","initialMembers":[{"id":2,',
@@ -76,7 +76,7 @@ const IDENTITY_TEXT = [
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
   '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
   '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
-  '"lastUsedMs":1700000000001}}\nb1909b85\n',
+  '"lastUsedMs":1700000000001}}\n5a66637c\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -220,7 +220,7 @@ describe("the status report", () => {
     expect(decodeResponse(encoded)).toEqual({ type: "status", report: REPORT });
   });
 
-  it("ends with the state machines and the last client entry since release 1.1.0", () => {
+  it("ends with the state machines and the last client entry", () => {
     const snapshot = { lastIncludedIndex: 20, recordIndex: 23, attemptId: 7, bytes: 9, timeMs: 8 };
     const stateMachines = [
       { name: "bank", id: 5, snapshot, retainedBytes: 47, version: 1 },
@@ -229,8 +229,9 @@ describe("the status report", () => {
     const text = [
       REPORT_TEXT.slice(0, -1),
       ',"stateMachines":[{"name":"bank","id":5,"snapshot":{"lastIncludedIndex":20,',
-      '"recordIndex":23,"attemptId":7,"bytes":9,"timeMs":8},"retainedBytes":47},',
-      '{"name":"counter","id":6,"snapshot":null,"retainedBytes":48}],"lastClientIndex":3}',
+      '"recordIndex":23,"attemptId":7,"bytes":9,"timeMs":8},"retainedBytes":47,"version":1},',
+      '{"name":"counter","id":6,"snapshot":null,"retainedBytes":48,"version":1}],',
+      '"lastClientIndex":3}',
     ].join("");
     const report = { ...REPORT, stateMachines, lastClientIndex: 3 };
     const response = { type: "status", report } as const;

@@ -28,7 +28,13 @@ describe("DatagramContents (labels dropped datagrams in a simulation trace)", ()
       type: "raft",
       message: { type: "timeoutNow", term: 2, round: 1 },
     } as const;
-    const request = { type: "request", attemptId: 1, hops: 0, body: new Uint8Array(1) } as const;
+    const request = {
+      type: "request",
+      attemptId: 1,
+      hops: 0,
+      caller: null,
+      body: new Uint8Array(1),
+    } as const;
     expect(send(new DatagramContents(), timeoutNow, request)).toEqual([
       timeoutNow.message,
       "client request",

@@ -168,7 +168,13 @@ describe("Endpoint with clients", () => {
       network.connect(client, node);
       const { connection } = client.hellos.at(-1)!;
       const body = Uint8Array.of(1, 2);
-      client.endpoint.send(connection, { type: "request", attemptId: 1, hops: 0, body });
+      client.endpoint.send(connection, {
+        type: "request",
+        attemptId: 1,
+        hops: 0,
+        caller: null,
+        body,
+      });
       const before = node.frames.length;
       network.runUntil("request", () => node.frames.length > before);
       return node.frames.at(-1)!.connection;

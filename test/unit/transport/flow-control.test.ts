@@ -163,7 +163,7 @@ describe("flow control with 15 clients that send large frames to one node", () =
     for (const [i, { endpoint }] of all.entries()) {
       const body = new Uint8Array(frameBytes).fill(i);
       const [connection] = endpoint.connections();
-      endpoint.send(connection!, { type: "request", attemptId: 1, hops: 0, body });
+      endpoint.send(connection!, { type: "request", attemptId: 1, hops: 0, caller: null, body });
       expect(endpoint.isSending(connection!, 1)).toBe(true);
     }
     let peakBytes = 0;

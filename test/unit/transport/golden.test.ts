@@ -50,9 +50,6 @@ import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import {
   encodePrefixed,
-  NO_STATE_MACHINES,
-  STATE_MACHINES_FORMAT,
-  VERSIONS_FORMAT,
   type StateMachineChange,
   stateMachineChange,
 } from "../../../src/protocol/state-machines.ts";
@@ -88,9 +85,6 @@ import {
   REPORT,
   requests,
   responses,
-  stateMachineRequests,
-  versionRequests,
-  stateMachineResponse,
   stateMachineRows,
 } from "../../support/fuzz/sample-frames.ts";
 import { TRACE_REPORT } from "../../support/fuzz/sample-trace.ts";
@@ -133,6 +127,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["client", [bytes, new Uint8Array(300)], null],
   ["noop", [new Uint8Array(0)], null],
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
+  ["successor", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["trim", [encodeTrim(index)], { firstEntry: index }],
   [
     "retention",
@@ -140,7 +135,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
     { retention: { bytes: 30e9, ageMs: null } },
   ],
   ...changes.map((change) => [change.type, [encode(leaseChange, change)], { change }] as const),
-  ["format", [encodeFormat(10_203)], { format: 10_203 }],
+  ["format", [encodeFormat(20_304)], { format: 20_304 }],
 ];
 
 const stateMachineChanges: readonly StateMachineChange[] = [
@@ -151,12 +146,13 @@ const stateMachineChanges: readonly StateMachineChange[] = [
     attemptId: 2 ** 52 + 1,
     lastIncludedIndex: 500,
     bytes: 50e6,
-    version: 1,
+    version: 300,
   },
   { type: "delete", id: 9 },
+  { type: "upgrade", id: 9, version: 300 },
 ];
 const prefixed = new Uint8Array(
-  encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, version: 0, counter: 3 }, bytes),
+  encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, version: 300, counter: 3 }, bytes),
 );
 const stateMachineRecords: typeof records = [
   ["command", [prefixed, prefixed], null],
@@ -165,28 +161,6 @@ const stateMachineRecords: typeof records = [
     (change) =>
       [change.type, [encode(stateMachineChange, change)], { stateMachineChange: change }] as const,
   ),
-];
-
-const upgrade = { type: "upgrade", id: 9, version: 300 } as const;
-const versionedSnapshot = {
-  ...upgrade,
-  type: "snapshot",
-  attemptId: 7,
-  lastIncludedIndex: 500,
-  bytes: 9,
-} as const;
-const versionRecords: typeof records = [
-  [
-    "command",
-    [new Uint8Array(encodePrefixed({ id: 9, senderId: 7, version: 300, counter: 3 }, bytes))],
-    null,
-  ],
-  ["upgrade", [encode(stateMachineChange, upgrade)], { stateMachineChange: upgrade }],
-  [
-    "versionedSnapshot",
-    [encode(stateMachineChange, versionedSnapshot)],
-    { stateMachineChange: versionedSnapshot },
-  ],
 ];
 
 const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
@@ -209,7 +183,7 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
       recordBytes: 5_000_000_000,
       newestTimeMs: 1_700_000_000_000,
       format: FIRST_FORMAT,
-      stateMachines: NO_STATE_MACHINES,
+      stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
     },
     termRuns: [{ firstIndex: 650, term: 3 }],
     configurations: [configuration],
@@ -217,29 +191,6 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
     leases: {
       rows: [{ ...lock, token: 9, offset: null, sinceMs: 5, done: null, live: null }],
       maxReleasedToken: 8,
-    },
-  },
-};
-const headerWithStateMachines = {
-  ...segmentHeader,
-  snapshot: {
-    ...segmentHeader.snapshot!,
-    summary: {
-      ...segmentHeader.snapshot!.summary,
-      format: STATE_MACHINES_FORMAT,
-      stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
-    },
-  },
-};
-const upgradedRow = { name: "bank", id: 9, snapshot: null, version: 300 };
-const headerWithVersions = {
-  ...segmentHeader,
-  snapshot: {
-    ...segmentHeader.snapshot!,
-    summary: {
-      ...segmentHeader.snapshot!.summary,
-      format: VERSIONS_FORMAT,
-      stateMachines: { rows: [upgradedRow], lastDeleteIndex: 0 },
     },
   },
 };
@@ -324,12 +275,8 @@ function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample
 const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
   ...frames.map(frameSample),
-  ...requests
-    .filter((request) => ![...stateMachineRequests, ...versionRequests].includes(request))
-    .map(requestSample),
-  ...responses
-    .filter((response) => response !== stateMachineResponse && response.type !== "store")
-    .map(responseSample),
+  ...requests.map(requestSample),
+  ...responses.map(responseSample),
   ...beacons.map((sample) => ({
     name: `beacon ${sample.state.type}`,
     value: { type: "beacon", beacon: sample },
@@ -380,11 +327,7 @@ const samples: readonly Sample[] = [
     ),
     read: (text) => CorruptionMarker.open(diskWith(CORRUPTION_MARKER_FILE, text), false, 0).index,
   },
-  // Release 1.1.0 added the following samples.
-  ...stateMachineRequests.map(requestSample),
-  responseSample(stateMachineResponse),
   ...stateMachineRecords.map(recordSample),
-  segmentHeaderSample(headerWithStateMachines),
   {
     name: "trace report",
     value: { type: "trace", report: TRACE_REPORT },
@@ -392,17 +335,6 @@ const samples: readonly Sample[] = [
     read: (text) => decodeResponse(pack([12, text])),
     isText: true,
   },
-  // Release 1.2.0 added the following samples.
-  ...versionRecords.map(recordSample),
-  segmentHeaderSample(headerWithVersions),
-  responseSample({
-    type: "stateMachines",
-    rows: [{ ...upgradedRow, retainedBytes: 5 }],
-    commitIndex: 10,
-    snapshotNeededId: null,
-  }),
-  ...versionRequests.map(requestSample),
-  ...responses.filter(({ type }) => type === "store").map(responseSample),
   queriesSample([
     { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
     { type: "txn", storeId: 9, command: bytes },

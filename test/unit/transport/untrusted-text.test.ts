@@ -19,6 +19,7 @@ import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
 import { FuzzRandom } from "../../support/fuzz/bytes.ts";
 import {
   beacons,
+  frames,
   REPORT,
   requests,
   responses,
@@ -70,7 +71,13 @@ describe("decoding of untrusted strings", () => {
       "a request",
       requests.map((request) => wireOf(encodeRequest(request))),
       (message) => decodeRequest(packed(message)),
-      ["by", "userHost"],
+      ["by"],
+    ],
+    [
+      "the caller of a request",
+      frames.filter(({ type }) => type === "request").map(encodeFrame),
+      (message) => decodeBody(packed([1, null, message])),
+      ["userHost"],
     ],
     [
       "a response",
@@ -82,7 +89,7 @@ describe("decoding of untrusted strings", () => {
       "a status report",
       [reportJson],
       (message) => decodeResponse(packed([3, new TextEncoder().encode(JSON.stringify(message))])),
-      ["0", "cluster", "dataDir", "executable", "userHost", "version"],
+      ["0", "cluster", "dataDir", "dataPath", "executable", "userHost", "version"],
     ],
     [
       "a node's description in a handshake",

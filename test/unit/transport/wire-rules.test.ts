@@ -445,7 +445,13 @@ describe("keepalive and rekeying (WIRE.md rule 9)", () => {
       clients.every(({ endpoint }) => endpoint.nodeConnection(1)!.lastContactMs > ms);
     const cookieRequests = () => sentTo(network, node.address, MESSAGE_TYPE.cookieRequest);
     const [before, requestsBefore] = [countInitiations(), cookieRequests().length];
-    const request: Frame = { type: "request", attemptId: 1, hops: 0, body: new Uint8Array(9) };
+    const request: Frame = {
+      type: "request",
+      attemptId: 1,
+      hops: 0,
+      caller: null,
+      body: new Uint8Array(9),
+    };
     network.filter = (_, from) => from === node.address;
     for (const { endpoint } of clients) endpoint.send(endpoint.nodeConnection(1)!, request);
     network.run(500);

@@ -57,7 +57,6 @@ const GLOSSARY: Definitions = [
   ["Sync", "To write to disk, so that the data survives a crash."],
   ["Candidate", "A node that asks for votes. A pre-candidate asks for pre-votes."],
   ["No-op", "An empty entry that a new leader appends in order to commit the earlier ones."],
-  ["Format", "An entry that records the version of the log's format."],
   ["Pre-vote", "A trial election that changes no term. Only its winner starts a real one."],
   ["Learner", "A node that copies the log but does not vote."],
   [

@@ -25,15 +25,11 @@ describe("formatAppendResult", () => {
 });
 
 describe("formatEntryLine for a format entry", () => {
-  const format = { index: 9, term: 3, timeMs: 0, kind: "format", format: 10_100 } as const;
-  const text = "9  (log format: later entries require raft 1.1.0 or newer";
-
-  it.each([
-    [2, `${text}; also the no-op that started term 3)`],
-    [3, `${text})`],
-  ])("says that it starts a term only if it does (previous term: %d)", (term, line) => {
-    const value = { ...format, bytes: new Uint8Array(0) };
-    expect(formatEntryLine(value, { ...value, index: 8, kind: "entry", term })).toBe(line);
+  it("names the release that the later entries require", () => {
+    const format = { index: 9, term: 3, timeMs: 0, kind: "format", format: 20_100 } as const;
+    expect(formatEntryLine({ ...format, bytes: new Uint8Array(0) })).toBe(
+      "9  (log format: later entries require raft 2.1.0 or newer)",
+    );
   });
 });
 

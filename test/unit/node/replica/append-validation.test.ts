@@ -3,12 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { encode } from "../../../../src/base/schema.ts";
 import { validateAppend } from "../../../../src/node/replica/append-validation.ts";
-import { FIRST_FORMAT } from "../../../../src/protocol/format.ts";
 import { encodePayloads } from "../../../../src/protocol/record.ts";
-import {
-  STATE_MACHINES_FORMAT,
-  stateMachineChange,
-} from "../../../../src/protocol/state-machines.ts";
+import { stateMachineChange } from "../../../../src/protocol/state-machines.ts";
 
 const SNAPSHOT = encode(stateMachineChange, {
   type: "snapshot",
@@ -27,13 +23,9 @@ function request(kind: "command" | "chunk" | "snapshot", ...entries: Uint8Array[
 }
 
 describe("validateAppend", () => {
-  it.each(["command", "chunk", "snapshot"] as const)(
-    "accepts a %s only in the new format",
-    (kind) => {
-      expect(validateAppend(request(kind, SNAPSHOT), STATE_MACHINES_FORMAT)).toBeNull();
-      expect(validateAppend(request(kind, SNAPSHOT), FIRST_FORMAT)).not.toBeNull();
-    },
-  );
+  it.each(["command", "chunk", "snapshot"] as const)("accepts a valid %s", (kind) => {
+    expect(validateAppend(request(kind, SNAPSHOT))).toBeNull();
+  });
 
   it.each([
     ["a deletion that is disguised as a snapshot record", request("snapshot", DELETE)],
@@ -41,6 +33,6 @@ describe("validateAppend", () => {
     ["an empty snapshot record", request("snapshot", new Uint8Array(0))],
     ["a command with a condition", { ...request("command", SNAPSHOT), ifLast: 0 }],
   ])("rejects %s", (_, invalid) => {
-    expect(validateAppend(invalid, STATE_MACHINES_FORMAT)).not.toBeNull();
+    expect(validateAppend(invalid)).not.toBeNull();
   });
 });

@@ -9,7 +9,6 @@ import type { Response } from "../../../../src/protocol/responses.ts";
 import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
 import { ReplicaFixture, type ReplicaNode } from "../../../support/fuzz/replica-fixture.ts";
 
-const NEWER_FORMAT = CURRENT_FORMAT + 100;
 const STEP_MS = 10;
 /** The number of steps in one minute of simulated time. */
 const MAX_STEPS = 6_000;
@@ -17,13 +16,18 @@ const MAX_STEPS = 6_000;
 /** The newest format that is supported by the node that is currently handling a message. */
 const release = vi.hoisted(() => ({ newestFormat: 0 }));
 
-vi.mock("../../../../src/protocol/format.ts", async (load) => ({
-  ...(await load<typeof Format>()),
-  isSupportedFormat: (format: number) => format <= release.newestFormat,
-}));
+// The code under test plays the release after the first one.
+vi.mock("../../../../src/protocol/format.ts", async (load) => {
+  const actual = await load<typeof Format>();
+  return {
+    ...actual,
+    CURRENT_FORMAT: actual.FIRST_FORMAT + 100,
+    isSupportedFormat: (format: number) => format <= release.newestFormat,
+  };
+});
 
 const NEW = formatToVersion(CURRENT_FORMAT);
-const OLD = "1.0.0";
+const OLD = formatToVersion(FIRST_FORMAT);
 
 beforeEach(() => void (release.newestFormat = CURRENT_FORMAT));
 
@@ -61,19 +65,14 @@ function setUp(versions: Record<2 | 3, string | null>) {
     cluster.runUntil(() => responses.length > 0);
     return responses[0]!;
   };
-  const create = (): Response =>
-    responseTo((respond) => {
-      const request = { type: "createStateMachine", name: "counter" } as const;
-      replica.handleStateMachineRequest(request, respond, cluster.nowMs);
-    });
-  return { cluster, replica, versions, runFor, kindsOn, responseTo, create };
+  return { cluster, replica, versions, runFor, kindsOn, responseTo };
 }
 
 describe("FormatUpgrade", () => {
-  it("replaces the no-op of a new leader if every member is upgraded", () => {
+  it("raises the format on all members if every member is upgraded", () => {
     const { runFor, kindsOn } = setUp({ 2: NEW, 3: NEW });
     runFor(3_000);
-    for (const id of [1, 2, 3]) expect(kindsOn(id)).toEqual([RECORD_KIND.format]);
+    for (const id of [1, 2, 3]) expect(kindsOn(id)).toEqual([RECORD_KIND.noop, RECORD_KIND.format]);
   });
 
   it.each([
@@ -86,29 +85,6 @@ describe("FormatUpgrade", () => {
     versions[3] = NEW;
     runFor(3_000);
     expect(kindsOn(1)).toEqual([RECORD_KIND.noop, RECORD_KIND.format]);
-  });
-
-  it("raises the format for a create request, without waiting for the periodic check", () => {
-    const { versions, kindsOn, create } = setUp({ 2: NEW, 3: OLD });
-    versions[3] = NEW;
-    expect(create().type).toBe("done");
-    expect(kindsOn(1)).toEqual([RECORD_KIND.noop, RECORD_KIND.format, RECORD_KIND.create]);
-  });
-
-  it.each([
-    [OLD, OLD, "bad request", "upgrade nodes 2 and 3"],
-    [null, OLD, "bad request", "upgrade node 3"],
-    [null, NEW, "busy", "cannot check node 2"],
-  ])("rejects a create request if the others run %s and %s", (second, third, code, text) => {
-    const { kindsOn, create } = setUp({ 2: second, 3: third });
-    expect(create()).toMatchObject({ code, text: expect.stringContaining(text) });
-    expect(kindsOn(1)).toEqual([RECORD_KIND.noop]);
-  });
-
-  it("accepts a create request while a member is down once the format has been raised", () => {
-    const { versions, create } = setUp({ 2: NEW, 3: NEW });
-    versions[3] = null;
-    expect(create().type).toBe("done");
   });
 
   it("adds a node of an older release only until the format has been raised", () => {
@@ -127,7 +103,7 @@ describe("FormatUpgrade", () => {
     runFor(2_000);
     expect(change("addLearner")).toMatchObject({
       code: "bad request",
-      text: `node 3 runs raft 1.0.0, but the cluster's log requires raft ${NEW} or later; upgrade node 3 first`,
+      text: `node 3 runs raft ${OLD}, but the cluster's log requires raft ${NEW} or later; upgrade node 3 first`,
     });
     versions[3] = NEW;
     expect(change("addLearner").type).toBe("done");
@@ -135,7 +111,8 @@ describe("FormatUpgrade", () => {
 
   it("reports an older member only if the log has a format that it cannot read", () => {
     expect(setUp({ 2: NEW, 3: OLD }).replica.diagnostics).toEqual([]);
-    const { replica, versions } = setUp({ 2: NEW, 3: NEW });
+    const { replica, versions, runFor } = setUp({ 2: NEW, 3: NEW });
+    runFor(3_000);
     versions[3] = OLD;
     expect(replica.diagnostics).toEqual([
       { type: "member too old", id: 3, version: OLD, requiredVersion: NEW },
@@ -145,11 +122,10 @@ describe("FormatUpgrade", () => {
 
 describe("Replica", () => {
   it("sends the format entry alone to a member that was downgraded just before it", () => {
-    const { cluster, replica, versions } = setUp({ 2: NEW, 3: OLD });
-    versions[3] = NEW;
+    const { cluster, replica } = setUp({ 2: NEW, 3: OLD });
+    replica.proposeInternalEntry(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
     const request = { type: "createStateMachine", name: "counter" } as const;
     replica.handleStateMachineRequest(request, () => {}, cluster.nowMs);
-    versions[3] = OLD;
     cluster.inFlight = [];
     cluster.step(1);
     const firstAppendTo = (id: number): readonly number[] | undefined =>
@@ -161,7 +137,6 @@ describe("Replica", () => {
   });
 
   it("abandons an upgrade of the log format if the followers do not support the new format", () => {
-    release.newestFormat = NEWER_FORMAT;
     const cluster = new ReplicaFixture(new FuzzRandom(1));
     const isLeader = ({ replica: { core } }: ReplicaNode): boolean =>
       core.role === "leader" && core.termAt(core.commitIndex) === core.term;
@@ -172,19 +147,19 @@ describe("Replica", () => {
         cluster.step(STEP_MS);
         for (const sent of cluster.inFlight.splice(0)) {
           release.newestFormat =
-            upgraded === null || upgraded === cluster.node(sent.to) ? NEWER_FORMAT : CURRENT_FORMAT;
+            upgraded === null || upgraded === cluster.node(sent.to) ? CURRENT_FORMAT : FIRST_FORMAT;
           cluster.deliver(sent);
         }
-        release.newestFormat = NEWER_FORMAT;
+        release.newestFormat = CURRENT_FORMAT;
       }
     };
     runUntil(() => cluster.nodes.some(isLeader));
     const leader = cluster.nodes.find(isLeader)!;
     upgraded = leader;
     const index =
-      leader.replica.proposeInternalEntry(RECORD_KIND.format, encodeFormat(NEWER_FORMAT)) ??
+      leader.replica.proposeInternalEntry(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT)) ??
       Infinity;
-    expect(leader.replica.log.state.summary.format).toBe(NEWER_FORMAT);
+    expect(leader.replica.log.state.summary.format).toBe(CURRENT_FORMAT);
     runUntil(() => cluster.nodes.every(({ replica: { core } }) => core.commitIndex >= index));
     expect(cluster.nodes.map(({ replica }) => replica.log.state.summary.format)).toEqual([
       FIRST_FORMAT,

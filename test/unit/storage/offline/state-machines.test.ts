@@ -2,17 +2,13 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { FIRST_FORMAT } from "../../../../src/protocol/format.ts";
 import {
   incompleteReasonOf,
   lastIncludedIndexOf,
   MAX_STATE_MACHINES,
-  STATE_MACHINES_FORMAT,
-  VERSIONS_FORMAT,
   type StateMachineRow,
 } from "../../../../src/protocol/state-machines.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
-import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
 import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
@@ -30,7 +26,7 @@ function backUp(
   rows: readonly StateMachineRow[],
 ): void {
   const writer = BackupWriter.open(disk, BOOTSTRAP_RECORD) as BackupWriter;
-  writer.seedStateMachines(rows, from);
+  if (writer.lastIndex < writer.firstIndex) writer.seedStateMachines(rows, from);
   for (let index = from; index <= to; index++) expect(writer.add(history.read(index))).toBeNull();
   writer.close();
 }
@@ -42,26 +38,11 @@ function restored(backup: FakeDisk, to?: number): OfflineLog {
   return OfflineLog.open(disk)!;
 }
 
-/** Returns the format version in the header of each file. */
-function formatsOf(disk: FakeDisk): readonly unknown[] {
-  return listSegmentNames(disk).map((name) => {
-    const header = readSegmentHeader(disk.open(name, false), true);
-    return typeof header === "string" ? header : header.snapshot?.summary.format;
-  });
-}
-
 describe("a backup of a trimmed log", () => {
-  it("keeps the old format if it has no state machine, so that release 1.0.0 can restore it", () => {
-    const [history, disk] = [new StateMachineHistory(), new FakeDisk()];
-    backUp(history, disk, history.send(), history.send(), []);
-    expect(formatsOf(disk)).toEqual([FIRST_FORMAT]);
-  });
-
-  it("stores a state machine that is created later, although the format entry was trimmed", () => {
+  it("stores a state machine that is created later", () => {
     const [history, disk] = [new StateMachineHistory(), new FakeDisk()];
     backUp(history, disk, history.send(), history.change({ type: "create", name: "a" }), []);
     backUp(history, disk, history.send(), history.send(), []);
-    expect(formatsOf(disk)).toEqual([FIRST_FORMAT, STATE_MACHINES_FORMAT]);
     expect(OfflineLog.open(disk)?.stateMachines()).toEqual(history.rowsAt());
   });
 
@@ -71,20 +52,7 @@ describe("a backup of a trimmed log", () => {
     const upgrade = history.change({ type: "upgrade", id, version: 2 });
     backUp(history, disk, upgrade + 1, history.snapshot(id), history.rowsAt());
     backUp(history, disk, history.send(), history.send(), history.rowsAt());
-    expect(formatsOf(disk)).toEqual([STATE_MACHINES_FORMAT, VERSIONS_FORMAT]);
     expect(restored(disk).stateMachines()).toMatchObject([{ id, version: 2 }]);
-  });
-
-  it("gains the state machines that release 1.0.0 left out when it started the backup", () => {
-    const [history, disk] = [new StateMachineHistory(), new FakeDisk()];
-    const id = history.change({ type: "create", name: "a" });
-    history.propose(id);
-    backUp(history, disk, history.send(), history.send(), []);
-    const next = history.propose(id);
-    backUp(history, disk, next, history.snapshot(id), history.rowsAt());
-    const log = restored(disk);
-    expect(log.stateMachines()).toEqual(history.rowsAt());
-    expect(loadState(log, history.rowsAt()[0]!)).toEqual({ applied: [id + 1, next] });
   });
 
   it("is usable from an older snapshot if it ends before the latest snapshot record", () => {
