@@ -53,7 +53,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
  * other tests miss deadlines that cannot be extended, such as Patroni's.
  */
 const exclusive = [
-  "test/e2e/{attacker,bench,build,chaos-*,raft-bench,resource-usage,simulate}.test.ts",
+  "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
   "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-worker}.test.ts",
 ];
 
@@ -77,6 +77,60 @@ const onExecutable = {
   retry: { count: process.env["CI"] ? 1 : 0, condition: SETUP_FAILURE },
 } as const;
 
+/** The projects. Every test file belongs to exactly one. */
+export const PROJECTS = [
+  {
+    ...common,
+    name: "quick:unit",
+    include: [units],
+    exclude: [...longUnits, ...mocking],
+    sequence: { groupOrder: 0 },
+  },
+  {
+    ...common,
+    name: "full:unit",
+    include: longUnits,
+    exclude: mocking,
+    sequence: { groupOrder: 0 },
+  },
+  {
+    ...common,
+    name: "full:unit-mocking",
+    include: mocking,
+    experimental: { viteModuleRunner: true },
+    sequence: { groupOrder: 0 },
+  },
+  {
+    ...common,
+    name: "quick:simulation",
+    include: quickSimulations,
+    sequence: { groupOrder: 0 },
+  },
+  {
+    ...common,
+    name: "full:simulation",
+    include: simulations,
+    exclude: quickSimulations,
+    sequence: { groupOrder: 0 },
+  },
+  { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
+  {
+    ...onExecutable,
+    name: "full:e2e",
+    include: endToEnd,
+    exclude: [...mainPaths, ...exclusive],
+    sequence: { groupOrder: 1 },
+  },
+  {
+    ...onExecutable,
+    name: "full:exclusive",
+    include: exclusive,
+    maxWorkers: 1,
+    fileParallelism: false,
+    sequence: { groupOrder: 2 },
+  },
+];
+
 const jsonReport = process.env["RAFT_TEST_JSON"];
 
 export default defineConfig({
@@ -96,57 +150,6 @@ export default defineConfig({
       reportsDirectory: "build/out/coverage",
       reportOnFailure: true,
     },
-    projects: [
-      {
-        ...common,
-        name: "quick:unit",
-        include: [units],
-        exclude: [...longUnits, ...mocking],
-        sequence: { groupOrder: 0 },
-      },
-      {
-        ...common,
-        name: "full:unit",
-        include: longUnits,
-        exclude: mocking,
-        sequence: { groupOrder: 0 },
-      },
-      {
-        ...common,
-        name: "full:unit-mocking",
-        include: mocking,
-        experimental: { viteModuleRunner: true },
-        sequence: { groupOrder: 0 },
-      },
-      {
-        ...common,
-        name: "quick:simulation",
-        include: quickSimulations,
-        sequence: { groupOrder: 0 },
-      },
-      {
-        ...common,
-        name: "full:simulation",
-        include: simulations,
-        exclude: quickSimulations,
-        sequence: { groupOrder: 0 },
-      },
-      { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
-      {
-        ...onExecutable,
-        name: "full:e2e",
-        include: endToEnd,
-        exclude: [...mainPaths, ...exclusive],
-        sequence: { groupOrder: 1 },
-      },
-      {
-        ...onExecutable,
-        name: "full:exclusive",
-        include: exclusive,
-        maxWorkers: 1,
-        fileParallelism: false,
-        sequence: { groupOrder: 2 },
-      },
-    ].map((test) => ({ root, test, resolve: { tsconfigPaths: true } })),
+    projects: PROJECTS.map((test) => ({ root, test, resolve: { tsconfigPaths: true } })),
   },
 });

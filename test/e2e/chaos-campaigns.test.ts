@@ -1,6 +1,6 @@
 /**
- * Tests the tools on which the chaos campaigns rely: the check of the key-value store, the
- * simulated power cut and the detection of unexpected exits.
+ * Shows that the chaos campaigns can fail: they detect a stale read and a crash, and their power
+ * cuts really lose data.
  *
  * The mutation tests show that the campaigns detect real bugs.
  */
@@ -9,15 +9,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { SafetyViolation } from "../chaos/campaign.ts";
+import { mayRetry, SafetyViolation } from "../chaos/campaign.ts";
+import { killCampaign } from "../chaos/campaigns/kill.ts";
 import { checkUnderFaults, isolateMachine } from "../chaos/campaigns/kv.ts";
+import { defineClusterCampaign } from "../chaos/cluster-campaign.ts";
 import {
   keepSomeSectors,
   LoopDisk,
   loopDiskSkipReason,
   readRecentFiles,
 } from "../chaos/loop-disk.ts";
-import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -86,21 +87,29 @@ describe("LoopDisk (a loop device that simulates power cuts)", () => {
   );
 });
 
-describe("RunningProcess", () => {
-  it("reports a child process's exit as unexpected unless the test called stop() or kill()", async () => {
-    const fixture = await startCluster(3);
-    await fixture.node(1).kill();
-    expect(await fixture.node(2).stop()).toBe(0);
-    // Simulate an external SIGKILL, such as the kernel sends when memory runs out.
-    fixture.node(3).signal("SIGKILL");
-    await until("node 3 has exited", () => !fixture.node(3).isRunning);
-    expect(fixture.nodes.map(({ unexpectedExit }) => unexpectedExit)).toEqual([
-      ...[null, null, expect.stringMatching(/^ended with SIGKILL: /)],
-    ]);
-    const restarted = fixture.restart(2);
-    await restarted.waitForLine(/./);
-    restarted.signal("SIGTERM");
-    await restarted.exited;
-    expect(restarted.unexpectedExit).toMatch(/^ended with (0|SIGTERM): /);
+describe("a campaign in which a node crashes", () => {
+  it("fails and is not retried", async () => {
+    const campaign = defineClusterCampaign({
+      ...killCampaign,
+      maxConcurrentRounds: 1,
+      unitsPerWorker: 1,
+      unitsPerRound: 1,
+      load: { clients: 0, sendersPerClient: 0, readersPerClient: 0, maxDelayMs: 0 },
+      createStats: () => null,
+      summarize: () => "",
+      async prepareFaults({ nodes, recorder }) {
+        await recorder.send(await nodes.client(), "one", ["entry"], { timeoutMs: 60_000 });
+        return async () => {
+          nodes.node(1).signal("SIGABRT");
+          await nodes.node(1).exited;
+          return 1;
+        };
+      },
+    });
+    const result = await campaign.run({ target: 1, seconds: Infinity, seed: 1, progress() {} });
+    const [, saved] = /saved in (\S+)\)/.exec(result.failures.join()) ?? [];
+    if (saved !== undefined) rmSync(saved, { recursive: true });
+    expect(result.failures).toEqual([expect.stringContaining("node 1 ended with SIG")]);
+    expect(mayRetry(campaign, result)).toBe(false);
   });
 });

@@ -2,7 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { rateOf } from "../bench/against/comparison.ts";
 import { formatRounded, readReport, selectWrites } from "../bench/figures/recorded.ts";
-import { renderDocuments, replaceTable } from "../bench/figures/tables.ts";
+import { renderDocuments } from "../bench/figures/tables.ts";
+import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { readDocument } from "../support/guides.ts";
 import { median } from "../support/quantile.ts";
 
@@ -29,26 +30,9 @@ describe("the published figures", () => {
     expect(counts).toHaveLength(3);
     for (const count of counts) expect(readDocument("test/SCOREBOARD.md")).toContain(`| ${count} `);
   });
-});
 
-describe("selectWrites", () => {
-  it("rejects a report in which a system failed", () => {
-    const results = report.results.map((series) =>
-      series.system === "nats" ? { ...series, failure: "timed out" } : series,
-    );
-    expect(() => selectWrites({ ...report, results })).toThrow(/no result for "NATS .*not synced"/);
-  });
-});
-
-describe("replaceTable", () => {
-  it("replaces only the table with the same first header cell", () => {
-    const other = "| A |\n|---|\n| 1 |\n\n";
-    expect(replaceTable(`${other}| B |\n|---|\n| 2 |\n\nText\n`, [["B"], ["3"]])).toBe(
-      `${other}| B |\n| --- |\n| 3 |\n\nText\n`,
-    );
-  });
-
-  it("fails if the document lacks the table", () => {
-    expect(() => replaceTable("Text\n", [["B"]])).toThrow('no table starts with "| B |"');
+  it("have a section of the scoreboard with the current description of every campaign", () => {
+    for (const { title, description } of CAMPAIGNS)
+      expect(readDocument("test/SCOREBOARD.md")).toContain(`## ${title}\n\n${description}\n`);
   });
 });

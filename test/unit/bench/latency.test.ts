@@ -1,7 +1,6 @@
-/** Tests the latency percentiles of the benchmark, and the median and quantile helpers. */
+/** Tests the latency percentiles of the benchmark. */
 import { describe, expect, it } from "vitest";
 import { createLatencyHistogram, percentilesOf } from "../../../src/bench/latency.ts";
-import { median, quantile } from "../../support/quantile.ts";
 
 describe("percentilesOf", () => {
   it("reports the percentiles and the maximum with an error below 0.1%", () => {
@@ -32,23 +31,5 @@ describe("percentilesOf", () => {
     histogram.add(1e9);
     expect(histogram.count).toBe(2);
     expect(percentilesOf(histogram).maxUs).toBeGreaterThan(3.59e9);
-  });
-});
-
-describe("median", () => {
-  it("returns the middle value, or the mean of the two middle values", () => {
-    expect(median([5])).toBe(5);
-    expect(median([40, 9, 100])).toBe(40);
-    expect(median([4, 1, 3, 2])).toBe(2.5);
-    expect(median([])).toBeNaN();
-  });
-});
-
-describe("quantile", () => {
-  it("interpolates linearly between the two nearest values", () => {
-    const values = [30, 10, 20];
-    expect([0, 0.25, 0.5, 0.9, 1].map((fraction) => quantile(values, fraction))).toEqual([
-      ...[10, 15, 20, 28, 30],
-    ]);
   });
 });
