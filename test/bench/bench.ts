@@ -5,7 +5,7 @@
  * datagrams of the same size as on a network.
  *
  *     npm run bench                              Run the default scenarios
- *     npm run bench -- --all                     Run all scenarios (more than four hours)
+ *     npm run bench -- --all                     Run all scenarios
  *     npm run bench -- closed-1000 closed-64     Run the named scenarios
  *     npm run bench -- --against etcd            Compare the log and the store with etcd
  *

@@ -16,8 +16,6 @@ export const HTTP_TOKEN = "token-of-the-benchmark-cluster";
 export interface BenchClusterOptions {
   /** The number of nodes. Defaults to three. */
   readonly nodes?: number;
-  /** True to let nodes on the loopback interface send datagrams that no network could carry. */
-  readonly hasLargeDatagrams?: boolean;
   /** The port of the HTTP API of each node. By default, no node serves HTTP. */
   readonly httpPorts?: readonly number[];
   /** The port of the etcd server of each node. By default, no node starts a server. */
@@ -50,14 +48,14 @@ export class BenchCluster extends ProcessFixture {
   static start(
     directory: string,
     hosts: readonly BenchHost[],
-    { hasLargeDatagrams = false, httpPorts, etcdPorts, executable }: BenchClusterOptions,
+    { httpPorts, etcdPorts, executable }: BenchClusterOptions,
   ): BenchCluster {
     const cluster = new BenchCluster(hosts, executable);
     for (const [i, { address, wrapper }] of hosts.entries()) {
       const id = String(i + 1);
       const args = ["up", "--id", id, "--size", String(hosts.length)];
       args.push("--data-dir", join(directory, cluster.cluster, id));
-      if (cluster.isLoopback && !hasLargeDatagrams) args.push("--mtu", "1200");
+      if (cluster.isLoopback) args.push("--mtu", "1200");
       if (etcdPorts !== undefined) {
         const server = new EtcdEndpoint(etcdPorts[i]!, () => cluster.node(i + 1), address);
         cluster.servers.push(server);
@@ -100,9 +98,9 @@ export class BenchCluster extends ProcessFixture {
    * Runs an administrative command on the leader's host, because a cluster without a key rejects it
    * from the clients' host.
    */
-  async administer(args: readonly string[], timeoutMs = 60_000): Promise<void> {
+  async administer(args: readonly string[]): Promise<void> {
     const { wrapper } = this.hosts[(await this.leader()).id - 1]!;
-    await this.mustRun(args, { wrapper, timeoutMs });
+    await this.mustRun(args, { wrapper, timeoutMs: 60_000 });
   }
 
   /** The process IDs of the nodes. */

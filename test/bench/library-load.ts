@@ -3,7 +3,7 @@
  * in `against/`.
  */
 import { EntryFormat, createRunId } from "../../src/bench/entry-format.ts";
-import { LoadGenerator, type LoadPhase } from "../../src/bench/load-generator.ts";
+import { LoadGenerator } from "../../src/bench/load-generator.ts";
 import type { LoadStats, LoadTarget } from "../../src/bench/types.ts";
 import type { LogIndex } from "../../src/index.ts";
 import { systemClock } from "../../src/os/clock.ts";
@@ -55,11 +55,6 @@ export class LibraryLoad {
   /** The highest index of an acknowledged entry, or 0 if none was acknowledged. */
   get lastIndex(): LogIndex {
     return this.#load.tracker.span?.lastIndex ?? 0;
-  }
-
-  /** A callback that is invoked at the start of each phase of the load. */
-  set onPhase(callback: (phase: LoadPhase) => void) {
-    this.#load.onPhase = callback;
   }
 
   /**

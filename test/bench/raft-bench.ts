@@ -1,5 +1,4 @@
 /** Runs `raft bench` against a cluster as a child process, and parses its results. */
-import type { RunningProcess } from "../support/e2e/running-process.ts";
 import type { BenchCluster } from "./cluster.ts";
 import { measurement, type RunResult } from "./scenario.ts";
 
@@ -7,11 +6,8 @@ import { measurement, type RunResult } from "./scenario.ts";
 export interface RaftBenchOptions {
   /** The duration of the measurement. A warm-up of up to one second comes first. */
   readonly seconds: number;
-  /** The number of entries in flight. Defaults to 64 or one per client, whichever is more. */
-  readonly outstanding?: number;
-  /** The number of entries to send per second, regardless of acknowledgments. */
-  readonly rate?: number;
-  readonly clients?: number;
+  /** The number of entries in flight. */
+  readonly outstanding: number;
   /** The size of each entry in bytes. */
   readonly size: number;
 }
@@ -21,29 +17,14 @@ export interface RaftBenchOptions {
  *
  * @throws If an append failed, or the log does not match the acknowledgments.
  */
-export function runRaftBench(cluster: BenchCluster, options: RaftBenchOptions): Promise<RunResult> {
-  return waitForResult(startRaftBench(cluster, options));
-}
-
-/** Starts `raft bench`. The process always exits by itself, because every append has a timeout. */
-export function startRaftBench(
+export async function runRaftBench(
   cluster: BenchCluster,
   { size, ...options }: RaftBenchOptions,
-): RunningProcess {
+): Promise<RunResult> {
   const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  return cluster.start(["bench", "--json", "--entry-size", String(size), ...flags], { stdin: "" });
-}
-
-/**
- * Waits for a `raft bench` process to exit and returns its measurements.
- *
- * @throws If an append failed, or the log does not match the acknowledgments.
- */
-export async function waitForResult({
-  exited,
-  lines,
-  stdoutLines,
-}: RunningProcess): Promise<RunResult> {
+  // The process always exits by itself, because every append has a timeout.
+  const args = ["bench", "--json", "--entry-size", String(size), ...flags];
+  const { exited, lines, stdoutLines } = cluster.start(args, { stdin: "" });
   if ((await exited).code !== 0) throw new Error(`raft bench failed:\n${lines.join("\n")}`);
   const text = stdoutLines.join("");
   const output = JSON.parse(text) as Record<string, number | boolean>;

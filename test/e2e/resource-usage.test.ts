@@ -6,12 +6,12 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { RaftClient } from "../../src/index.ts";
-import { measureEncryption } from "../bench/baselines.ts";
 import { LibraryLoad } from "../bench/library-load.ts";
 import { processUse } from "../bench/process-use.ts";
 import { startCluster, executable, sleep } from "../support/e2e/cluster-fixture.ts";
 import { median } from "../support/quantile.ts";
 import { noteIfSlow } from "../support/speed.ts";
+import { measureEncryption } from "../support/transport/encryption-cost.ts";
 
 const hasProc = existsSync("/proc/self/status");
 if (!hasProc) console.warn("skipped: resource usage of processes (there is no /proc)");

@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { sleep } from "../../support/e2e/wait.ts";
 import { GrpcClient } from "../../support/etcd/grpc-client.ts";
 import { sum } from "../costs.ts";
-import { collectSamples, measureGrowth, memoryOf } from "../resource-growth.ts";
+import { collectSamples, measureGrowth, memoryOf } from "./resource-growth.ts";
 import { measurement, type RunResult, type ScenarioContext } from "../scenario.ts";
 import { startStore } from "./start-store.ts";
 

@@ -3,6 +3,9 @@ import { measureKvSize, QUOTA_BYTES } from "../kv/size.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
 import type { Scenario } from "../scenario.ts";
 
+/** The size of a key with its value in `kv-size`. */
+const PAIR_BYTES = 500;
+
 /** The scenarios that measure the resource use of the key-value store. */
 export const kvScenarios: readonly Scenario[] = [
   {
@@ -12,16 +15,11 @@ export const kvScenarios: readonly Scenario[] = [
     settings: KV_SOAK_SETTINGS,
     run: runKvSoak,
   },
-  sizeScenario("kv-size", 500),
-  sizeScenario("kv-size-large", 100_000),
-];
-
-function sizeScenario(name: string, pairBytes: number): Scenario {
-  return {
-    name,
-    description: `a full store with keys of ${pairBytes} bytes, beside a real etcd`,
+  {
+    name: "kv-size",
+    description: `a full store with keys of ${PAIR_BYTES} bytes, beside a real etcd`,
     isDefault: false,
-    settings: { quotaBytes: QUOTA_BYTES, pairBytes },
-    run: (context) => measureKvSize(context, pairBytes),
-  };
-}
+    settings: { quotaBytes: QUOTA_BYTES, pairBytes: PAIR_BYTES },
+    run: (context) => measureKvSize(context, PAIR_BYTES),
+  },
+];

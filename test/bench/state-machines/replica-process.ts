@@ -4,11 +4,10 @@ import { fileURLToPath } from "node:url";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
 import type { BenchCluster } from "../cluster.ts";
 import type { ScenarioContext } from "../scenario.ts";
-import type { ReplicaRequest, SteadyLoad } from "./driver.ts";
 import type { StoreSummary } from "./store.ts";
 
 const script = fileURLToPath(new URL("driver.ts", import.meta.url));
-/** The time that a start or a request may take, in addition to the duration of a load. */
+/** The time that a start or a request may take. */
 const TIMEOUT_MS = 120_000;
 
 /** A process that runs driver.ts. It handles one request at a time. */
@@ -30,20 +29,11 @@ export class ReplicaProcess extends RunningProcess {
     return replica;
   }
 
-  /** Runs a load, and returns the number of acknowledged proposals. Throws if a call fails. */
-  runLoad(load: SteadyLoad): Promise<number> {
-    return this.#request({ type: "load", ...load }, load.seconds * 1_000 + TIMEOUT_MS);
-  }
-
   /** Reads the state linearizably, and returns its summary. */
-  summarize(): Promise<StoreSummary> {
-    return this.#request({ type: "summary" }, TIMEOUT_MS);
-  }
-
-  async #request<T>(request: ReplicaRequest, timeoutMs: number): Promise<T> {
+  async summarize(): Promise<StoreSummary> {
     const from = this.lines.length;
-    this.write(`${JSON.stringify(request)}\n`);
-    const [line] = await this.waitForLine(/^\{"response":.*\}$/, timeoutMs, from);
-    return (JSON.parse(line) as { response: T }).response;
+    this.write("\n");
+    const [line] = await this.waitForLine(/^\{"summary":.*\}$/, TIMEOUT_MS, from);
+    return (JSON.parse(line) as { summary: StoreSummary }).summary;
   }
 }

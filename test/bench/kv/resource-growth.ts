@@ -1,7 +1,7 @@
 /** Samples the use of resources during a soak, and reports whether it has grown. */
-import { sleep } from "../support/e2e/wait.ts";
-import { processUse } from "./process-use.ts";
-import { type Measurement, measurement, type ScenarioContext } from "./scenario.ts";
+import { sleep } from "../../support/e2e/wait.ts";
+import { processUse } from "../process-use.ts";
+import { type Measurement, measurement, type ScenarioContext } from "../scenario.ts";
 
 const SAMPLES = 300;
 const SAMPLES_PER_PROGRESS_LINE = 10;
