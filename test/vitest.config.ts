@@ -1,11 +1,15 @@
 /**
- * Divides the test files into projects.
+ * Decides which command runs which test.
  *
- * `npm test` runs the projects named `quick:*`, which need neither root nor any program besides
- * Node. `npm run test:full` also runs those named `full:*`. Projects with the same `groupOrder` run
- * at the same time.
+ * Each test file belongs to one project, named `TIER:KIND`. The kind says how the file runs, and
+ * the tier says when:
+ *
+ * - `quick`: in `npm test`. These tests need neither root nor any program besides Node.
+ * - `gate`: in `.ci/run`, after `npm test`.
+ * - `full` and `benchmarks`: only in `npm run test:full`, after the other two.
  */
 import { readdirSync, readFileSync } from "node:fs";
+import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { progressReporter } from "./runner/reporter.ts";
@@ -13,8 +17,34 @@ import { SETUP_FAILURE } from "./runner/retry.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** Tests of one class or function, and checks of the project itself. */
-const units = "test/{unit,project}/**/*.test.ts";
+/**
+ * The test files that the gate runs besides those of `npm test`. The whole gate must end within 15
+ * minutes on two cores, and prints the duration of its files and campaigns. If a test needs a
+ * program, add its package to `gate_packages` in `.ci/run`.
+ */
+export const GATE_FILES = [
+  "test/unit/**",
+  "test/simulation/**",
+  "test/fuzz/**",
+  "test/e2e/backup.test.ts",
+  "test/e2e/bootstrap.test.ts",
+  "test/e2e/election.test.ts",
+  "test/e2e/etcd-etcdctl.test.ts",
+  "test/e2e/etcd-oracle.test.ts",
+  "test/e2e/http-failures.test.ts",
+  "test/e2e/kv.test.ts",
+  "test/e2e/lock.test.ts",
+  "test/e2e/members.test.ts",
+  "test/e2e/permission.test.ts",
+  "test/e2e/retention.test.ts",
+  "test/e2e/store-health.test.ts",
+  "test/e2e/tls.test.ts",
+  "test/e2e/ui-keys.test.ts",
+  "test/e2e/upgrade.test.ts",
+];
+
+/** The fault campaigns that the gate runs. */
+export const GATE_CAMPAIGNS = ["kill", "kv"];
 
 /** Unit tests that take several seconds. `npm test` omits them. */
 const longUnits = [
@@ -26,14 +56,8 @@ const longUnits = [
   "test/unit/ui/collector.test.ts",
 ];
 
-/** Unit tests that replace modules, which only Vite's module loader can do. */
-const mocking = readdirSync(`${root}test`, { recursive: true, encoding: "utf8" })
-  .map((name) => `test/${name.replaceAll("\\", "/")}`)
-  .filter((file) => /^test\/(unit|project)\/.*\.test\.ts$/.test(file))
-  .filter((file) => /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(root + file, "utf8")));
-
-/** Simulations of whole clusters, and randomized searches. `npm run test:unit` omits them. */
-const simulations = ["test/{simulation,fuzz}/*.test.ts"];
+/** Checks of the project that need a program from conda-forge. `npm test` omits them. */
+const condaChecks = ["test/project/workflows.test.ts"];
 
 /** The simulations of `npm test`: a few seeds, a few scenarios, and the checkers themselves. */
 const quickSimulations = [
@@ -41,9 +65,6 @@ const quickSimulations = [
   "test/simulation/scenarios-{etcd-server,locks,lost-response,promotion}.test.ts",
   "test/simulation/{invariants,kv-history,linearizability}.test.ts",
 ];
-
-/** All tests that start the compiled executable. */
-const endToEnd = ["test/e2e/*.test.ts"];
 
 /** The end-to-end tests of `npm test`: the README's commands and the library, on real clusters. */
 const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
@@ -56,6 +77,8 @@ const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
   "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-worker}.test.ts",
 ];
+
+const benchmarks = ["test/e2e/bench.test.ts"];
 
 const measuresCoverage = process.argv.includes("--coverage");
 
@@ -77,59 +100,60 @@ const onExecutable = {
   retry: { count: process.env["CI"] ? 1 : 0, condition: SETUP_FAILURE },
 } as const;
 
-/** The projects. Every test file belongs to exactly one. */
-export const PROJECTS = [
-  {
+/** The options for each kind of test. Kinds with the same `groupOrder` run at the same time. */
+const KINDS = {
+  unit: { ...common, sequence: { groupOrder: 0 } },
+  // Only Vite's module loader can replace modules.
+  "unit-mocking": {
     ...common,
-    name: "quick:unit",
-    include: [units],
-    exclude: [...longUnits, ...mocking],
-    sequence: { groupOrder: 0 },
-  },
-  {
-    ...common,
-    name: "full:unit",
-    include: longUnits,
-    exclude: mocking,
-    sequence: { groupOrder: 0 },
-  },
-  {
-    ...common,
-    name: "full:unit-mocking",
-    include: mocking,
     experimental: { viteModuleRunner: true },
     sequence: { groupOrder: 0 },
   },
-  {
-    ...common,
-    name: "quick:simulation",
-    include: quickSimulations,
-    sequence: { groupOrder: 0 },
-  },
-  {
-    ...common,
-    name: "full:simulation",
-    include: simulations,
-    exclude: quickSimulations,
-    sequence: { groupOrder: 0 },
-  },
-  { ...onExecutable, name: "quick:e2e", include: mainPaths, sequence: { groupOrder: 1 } },
-  {
+  simulation: { ...common, sequence: { groupOrder: 0 } },
+  e2e: { ...onExecutable, sequence: { groupOrder: 1 } },
+  exclusive: {
     ...onExecutable,
-    name: "full:e2e",
-    include: endToEnd,
-    exclude: [...mainPaths, ...exclusive],
-    sequence: { groupOrder: 1 },
-  },
-  {
-    ...onExecutable,
-    name: "full:exclusive",
-    include: exclusive,
     maxWorkers: 1,
     fileParallelism: false,
     sequence: { groupOrder: 2 },
   },
-];
+};
+
+/** The paths of all test files, relative to the root of the repository. */
+export const TEST_FILES = readdirSync(`${root}test`, { recursive: true, encoding: "utf8" })
+  .filter((name) => name.endsWith(".test.ts") && !name.includes("node_modules"))
+  .map((name) => `test/${name.replaceAll("\\", "/")}`);
+
+/** Reports whether a path matches any of the glob patterns. */
+export function matches(file: string, patterns: readonly string[]): boolean {
+  return patterns.some((pattern) => posix.matchesGlob(file, pattern));
+}
+
+function kindOf(file: string): keyof typeof KINDS {
+  if (file.startsWith("test/e2e/")) return matches(file, exclusive) ? "exclusive" : "e2e";
+  if (/^test\/(simulation|fuzz)\//.test(file)) return "simulation";
+  const replacesModules = /\bvi\.(mock|doMock|resetModules)\(/.test(
+    readFileSync(root + file, "utf8"),
+  );
+  return replacesModules ? "unit-mocking" : "unit";
+}
+
+function tierOf(file: string, kind: keyof typeof KINDS): string {
+  const isQuick =
+    kind === "unit"
+      ? !matches(file, [...longUnits, ...condaChecks])
+      : matches(file, [...quickSimulations, ...mainPaths]);
+  if (isQuick) return "quick";
+  if (matches(file, GATE_FILES)) return "gate";
+  return matches(file, benchmarks) ? "benchmarks" : "full";
+}
+
+const projects = new Map<string, (typeof KINDS)[keyof typeof KINDS] & { include: string[] }>();
+for (const file of TEST_FILES) {
+  const kind = kindOf(file);
+  const name = `${tierOf(file, kind)}:${kind}`;
+  projects.set(name, { ...KINDS[kind], include: [...(projects.get(name)?.include ?? []), file] });
+}
 
 const jsonReport = process.env["RAFT_TEST_JSON"];
 
@@ -150,6 +174,10 @@ export default defineConfig({
       reportsDirectory: "build/out/coverage",
       reportOnFailure: true,
     },
-    projects: PROJECTS.map((test) => ({ root, test, resolve: { tsconfigPaths: true } })),
+    projects: [...projects].map(([name, test]) => ({
+      root,
+      test: { ...test, name },
+      resolve: { tsconfigPaths: true },
+    })),
   },
 });

@@ -1,17 +1,17 @@
-# Runs the same checks and tests as `.ci/run` on a developer's machine.
+# Runs the gate: the same checks and tests as `.ci/run` on a developer's machine.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
-  # The release workflow calls this one before it publishes anything.
+  # The nightly and release workflows call this one with other scripts.
   workflow_call:
     inputs:
       script:
         description: The npm script that runs the tests
         type: string
-        default: test:full
+        required: true
 
 permissions:
   contents: read
@@ -32,11 +32,13 @@ jobs:
           persist-credentials: false
       - name: Take over the checkout, because Git refuses that of another user
         run: chown -R root:root .
+      # The gate needs nothing from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
+        if: inputs.script
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - name: Run all checks and tests
+      - name: Run the checks and tests
         env:
-          SCRIPT: ${{ inputs.script || 'test:full' }}
+          SCRIPT: ${{ inputs.script || 'test:gate' }}
         run: .ci/run "$SCRIPT"

@@ -3,9 +3,9 @@
 name: Containers
 
 on:
-  push:
-    branches: [main]
-  pull_request:
+  # The nightly and release workflows call this one.
+  workflow_call:
+  workflow_dispatch:
 
 permissions:
   contents: read

@@ -1,5 +1,6 @@
-# Looks for bugs with seeds that CI does not use, and reports which code the tests reach. Neither
-# job blocks a change. A failed search prints its seed and the command that repeats it.
+# Runs all tests, including those that the gate omits. Also looks for bugs with seeds that CI does
+# not use, and reports which code the tests reach. No job blocks a change. A failed search prints
+# its seed and the command that repeats it.
 name: Nightly
 
 on:
@@ -11,6 +12,14 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+    with:
+      script: test:full
+
+  containers:
+    uses: ./.github/workflows/containers.yml
+
   explore:
     uses: ./.github/workflows/ci.yml
     with:

@@ -13,9 +13,14 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+    with:
+      script: test:full
+
+  containers:
+    uses: ./.github/workflows/containers.yml
 
   build:
-    needs: test
+    needs: [test, containers]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:

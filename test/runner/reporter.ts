@@ -3,13 +3,12 @@
  *
  * This reporter prints a dot for each finished file, and each failure as it happens. At the end it
  * prints each distinct note that the tests logged: why a test was skipped (`skipped: …`), or a
- * missed speed target (`slow: …`). In CI, it also lists the files that took longest.
+ * missed speed target (`slow: …`). In CI, it also lists the duration of each file.
  */
-import type { Reporter } from "vitest/node";
+import type { Reporter, TestModule } from "vitest/node";
 
 const NOTE = /^(skipped|slow): /;
 const DOTS_PER_LINE = 80;
-const MAX_LISTED_FILES = 15;
 
 /** Creates the reporter, which writes to standard output. */
 export function progressReporter(): Reporter {
@@ -34,11 +33,14 @@ export function progressReporter(): Reporter {
     onTestRunEnd(modules) {
       console.log(["", ...[...notes].toSorted()].join("\n"));
       if (!process.env["CI"]) return;
-      const longest = modules.toSorted((a, b) => b.diagnostic().duration - a.diagnostic().duration);
-      for (const file of longest.slice(0, MAX_LISTED_FILES))
-        console.log(
-          `${Math.round(file.diagnostic().duration / 1_000)} s  ${file.relativeModuleId}`,
-        );
+      for (const file of modules.toSorted((a, b) => secondsOf(b) - secondsOf(a)))
+        console.log(`${secondsOf(file).toFixed(1).padStart(6)} s  ${file.relativeModuleId}`);
     },
   };
+}
+
+/** Returns the time that a file took to load and to run. */
+function secondsOf(file: TestModule): number {
+  const { collectDuration, duration } = file.diagnostic();
+  return (collectDuration + duration) / 1_000;
 }

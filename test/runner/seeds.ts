@@ -1,7 +1,7 @@
 /**
- * Defines the seeds of the gate, that is, of `npm test` and `npm run test:full`.
+ * Defines the seeds of `npm test`, the gate and `npm run test:full`.
  *
- * The gate always uses the same seeds, so that it fails only because of the change under test.
+ * These runs always use the same seeds, so that they fail only because of the change under test.
  * `npm run explore` tries new seeds. If a new seed finds a bug, fix the bug and add the seed to
  * `REGRESSION_SEEDS`.
  */
@@ -22,7 +22,7 @@ export interface RegressionSeed {
 }
 
 /**
- * Seeds that `npm run test:full` runs in addition to `GATE_SEED`.
+ * Seeds that the gate runs in addition to `GATE_SEED`.
  *
  * A seed reproduces its bug only while the generator stays the same, so the bug also needs a test
  * that does not depend on a seed.

@@ -1,4 +1,4 @@
-/** Runs the stages of `npm run test:full` and `npm run explore`, and collects their outcomes. */
+/** Runs the stages of run.ts and explore.ts, and collects their outcomes. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
