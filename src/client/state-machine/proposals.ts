@@ -4,6 +4,9 @@
  * A proposal is appended once, in the replica's session, and is never proposed again. Its result
  * comes from the log and not from the response to the append: the replica recognizes its own ID and
  * counter when it applies the command. A late or lost response therefore does not matter.
+ *
+ * A proposal fails as soon as its append fails, even if the outcome is unknown. The session no
+ * longer orders such a command, so a result could report a success that is out of call order.
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
@@ -31,11 +34,8 @@ interface Proposal<Result> {
   readonly startedMs: MonotonicMs;
   /** The time at which the call times out. Set to the current time if the caller aborts. */
   deadlineMs: MonotonicMs;
-  /**
-   * The command's index if the append has succeeded, or its error if it has ended with an unknown
-   * outcome. Null while the append is pending.
-   */
-  append: LogIndex | RaftError | null;
+  /** The index at which the command was committed, or null while the append is pending. */
+  index: LogIndex | null;
   /** Stops listening to the caller's abort signal. Null if the caller supplied no signal. */
   removeAbortListener: (() => void) | null;
 }
@@ -100,7 +100,7 @@ export class Proposals<Result> {
       reject,
       startedMs,
       deadlineMs,
-      append: null,
+      index: null,
       removeAbortListener: null,
     };
     this.#pending.set(counter, proposal);
@@ -110,11 +110,7 @@ export class Proposals<Result> {
       : this.#session;
     session.send(encodePrefixed(prefix, content), options).then(
       ({ index }) => this.#awaitResult(proposal, index),
-      (error: RaftError) => {
-        const mayBeInLog = error.code === "OUTCOME_UNKNOWN" || error.code === "REQUEST_ID_EXPIRED";
-        if (mayBeInLog) this.#awaitResult(proposal, error);
-        else this.#take(counter)?.reject(error);
-      },
+      (error: RaftError) => this.#take(counter)?.reject(appendFailedError(error)),
     );
   }
 
@@ -152,9 +148,9 @@ export class Proposals<Result> {
     proposal.removeAbortListener = () => signal.removeEventListener("abort", abort);
   }
 
-  /** Lets a proposal whose append has ended wait for its result until its deadline. */
-  #awaitResult(proposal: Proposal<Result>, append: LogIndex | RaftError): void {
-    proposal.append = append;
+  /** Lets a proposal whose command is committed wait for its result until its deadline. */
+  #awaitResult(proposal: Proposal<Result>, index: LogIndex): void {
+    proposal.index = index;
     if (this.#pending.size > 0) this.#timer.fireBy(proposal.deadlineMs);
   }
 
@@ -163,10 +159,10 @@ export class Proposals<Result> {
    * the session, which has the same deadline and knows whether the command can still be appended.
    */
   #expire(nowMs: MonotonicMs): void {
-    for (const [counter, { append, deadlineMs, startedMs }] of this.#pending) {
-      if (append === null) continue;
+    for (const [counter, { index, deadlineMs, startedMs }] of this.#pending) {
+      if (index === null) continue;
       if (deadlineMs > nowMs) this.#timer.fireBy(deadlineMs);
-      else this.#take(counter)?.reject(timeoutError(append, nowMs - startedMs));
+      else this.#take(counter)?.reject(timeoutError(index, nowMs - startedMs));
     }
   }
 
@@ -194,14 +190,17 @@ function encodeCommand(command: unknown): Uint8Array {
   throw new RaftError("INVALID_ARGUMENT", summary, { advice });
 }
 
-function timeoutError(append: LogIndex | RaftError, waitedMs: number): RaftError {
-  if (typeof append === "number")
-    return unknownProposalError(
-      `outcome unknown: the command was committed at index ${append}, but this replica did not reach it within ${formatLatency(waitedMs)}, so its result is not known`,
-    );
+function timeoutError(index: LogIndex, waitedMs: number): RaftError {
+  return unknownProposalError(
+    `outcome unknown: the command was committed at index ${index}, but this replica did not reach it within ${formatLatency(waitedMs)}, so its result is not known`,
+  );
+}
+
+/** Returns the error of a proposal whose append has failed with `error`. */
+function appendFailedError(error: RaftError): RaftError {
+  if (error.code === "OUTCOME_UNKNOWN") return unknownProposalError(error.summary, error);
+  if (error.code !== "REQUEST_ID_EXPIRED") return error;
   const summary =
-    append.code === "OUTCOME_UNKNOWN"
-      ? append.summary
-      : "outcome unknown: the cluster no longer remembers whether it appended the command";
-  return unknownProposalError(summary, append);
+    "outcome unknown: the cluster no longer remembers whether it appended the command";
+  return unknownProposalError(summary, error);
 }
