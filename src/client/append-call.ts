@@ -67,8 +67,13 @@ export class AppendCall extends Call<AppendRequest> {
    *
    * A new session can be rejected as expired if its start index came from a lagging node. The call
    * then waits until no attempt is open, so that it can safely move to another session.
+   *
+   * A call that is blocked by a gap in a retired session also moves as soon as no attempt is open.
+   * The gap may never be filled, and all later calls are waiting for this one.
    */
   override isFinalRejection(rejection: Rejection): boolean {
+    if (rejection.code === "out of order")
+      return this.session.isRetired && this.outcome === "not applied";
     const isOwnSessionExpired = rejection.code === "session expired" && this.requestId === null;
     return (
       super.isFinalRejection(rejection) && (!isOwnSessionExpired || this.outcome === "not applied")
@@ -83,6 +88,7 @@ export class AppendCall extends Call<AppendRequest> {
   override recordRejection(attemptId: number, rejection: Rejection): void {
     super.recordRejection(attemptId, rejection);
     if (rejection.code !== "out of order" || rejection.number === null) return;
+    if (this.isFinalRejection(rejection)) return;
     const position = this.positionOf(this.submissions[0]!);
     this.#gapFiller.maybeFillGap(position, rejection.number, this.deadlineMs);
   }
@@ -139,13 +145,11 @@ export interface ClusterSession extends SessionPosition {
   sessionStartIndex: LogIndex;
   /** The number of this session's requests that have not finished. */
   requestsInFlight: number;
-  /** Whether a request of this session has failed. A retired session gets no new requests. */
-  isRetired: boolean;
   /**
-   * Whether the session was retired only because the cluster expired it. All of its requests then
-   * move to the next session, in order.
+   * Whether a request of this session has failed. A retired session gets no new requests, and the
+   * next session starts only when this one has no request in flight.
    */
-  isExpired: boolean;
+  isRetired: boolean;
 }
 
 /**
@@ -156,7 +160,7 @@ export function createClusterSession(
   entropy: Entropy,
   requestId: string | null = null,
 ): ClusterSession {
-  const initialState = { requestsInFlight: 0, isRetired: false, isExpired: false };
+  const initialState = { requestsInFlight: 0, isRetired: false };
   if (requestId !== null) return { ...parseRequestId(requestId), ...initialState };
   return {
     clientId: generateClientId(entropy),

@@ -164,8 +164,10 @@ export class RaftClient extends AdminClient {
    * client retries automatically after packet loss or a leader change, and these retries never
    * create duplicates.
    *
-   * Concurrent calls are appended in call order, provided that none of them fails. Calls that set
-   * `requestId` or `ifLast` are not ordered relative to other calls.
+   * If two calls both succeed, the earlier call has the lower index, even if other calls time out,
+   * are aborted or are rejected. A call that fails with `OUTCOME_UNKNOWN` may still be appended
+   * after later calls. Calls that set `requestId` or `ifLast` are not ordered relative to other
+   * calls.
    *
    * @param entries - Up to 16,384 entries of about 2 MiB in total. Strings are encoded as UTF-8.
    * @throws {RaftError} If `isRetryable` is true, this call appended nothing, so retry it

@@ -30,8 +30,8 @@ export class GapFiller {
   readonly #rpc: RpcClient;
   /** The retained submissions by client ID and first sequence number, oldest first. */
   readonly #retained = new Map<string, RetainedSubmission>();
-  /** The client IDs of the sessions for which a request to fill a gap is in flight. */
-  readonly #filling = new Set<string>();
+  /** The controllers of the requests in flight that fill a gap, by client ID. */
+  readonly #filling = new Map<string, AbortController>();
   #entries = 0;
   #bytes = 0;
 
@@ -74,11 +74,21 @@ export class GapFiller {
     const entries = missing.slice(0, batchLength(missing, 0)).flatMap(({ payloads }) => payloads);
     const position = { ...blocked, firstSequence: expectedSequence };
     const request = createAppendRequest(position, entries, { ...first, ifLast: null });
-    this.#filling.add(clientId);
+    const controller = new AbortController();
+    this.#filling.set(clientId, controller);
     // Ignore the result, because the next attempt of the blocked request shows whether the gap was
     // filled.
     const finish = (): void => void this.#filling.delete(clientId);
-    this.#rpc.request(request, "leader", deadlineMs).then(finish, finish);
+    const { signal } = controller;
+    this.#rpc.request(request, "leader", deadlineMs, { signal }).then(finish, finish);
+  }
+
+  /**
+   * Stops filling a gap that no longer blocks any request. Otherwise the entries of a failed call
+   * would needlessly be appended after those of later calls.
+   */
+  cancel(clientId: string): void {
+    this.#filling.get(clientId)?.abort();
   }
 }
 

@@ -10,6 +10,11 @@
  * numbers, so the `Session` then continues under a new client ID. Pending requests that certainly
  * were not appended move to the new ID. The others keep the old ID, and `GapFiller` fills the gap
  * before them.
+ *
+ * The cluster does not order the requests of different client IDs. A `Session` therefore uses one
+ * ID at a time: it sends nothing under the new ID until every request under the old ID has ended.
+ * Two calls that both succeed are thus in call order. Either their sequence numbers order them, or
+ * the first was committed before the second was sent under its final ID.
  */
 
 import { assert } from "../base/assert.ts";
@@ -96,8 +101,10 @@ export class Session {
   /**
    * Appends one or more entries to the log atomically, at consecutive indexes.
    *
-   * The calls of one session are appended in call order, provided that none of them fails. Calls
-   * that set `requestId` or `ifLast` are not ordered relative to other calls.
+   * If two calls of one session both succeed, the earlier call has the lower index, even if other
+   * calls time out, are aborted or are rejected. A call that fails with `OUTCOME_UNKNOWN` may still
+   * be appended after later calls. Calls that set `requestId` or `ifLast` are not ordered relative
+   * to other calls.
    *
    * @param entries - Up to 16,384 entries, about 2 MiB in total.
    * @returns The index of the first entry, the number of entries and their term, once they are
@@ -210,13 +217,13 @@ export class Session {
   /**
    * Reports whether the next ordered request must wait.
    *
-   * Requests that remain under a retired client ID normally do not delay new requests. The
-   * exception is an expired session, because its requests are about to move to the new client ID
-   * and must keep their place in the order.
+   * A request under a new client ID could overtake those that remain under the retired ID, so it
+   * waits until they have ended or returned to the queue. It never waits for a request whose calls
+   * have all failed, because such a request is no longer in flight.
    */
   #isWindowFull(): boolean {
-    const { requestsInFlight, isRetired, isExpired } = this.#clusterSession;
-    return isRetired ? isExpired && requestsInFlight > 0 : requestsInFlight >= MAX_SESSION_REQUESTS;
+    const { requestsInFlight, isRetired } = this.#clusterSession;
+    return isRetired ? requestsInFlight > 0 : requestsInFlight >= MAX_SESSION_REQUESTS;
   }
 
   /** Takes a batch from the queue, starting with `next`, and assigns its sequence numbers. */
@@ -297,7 +304,6 @@ export class Session {
       for (const submission of request.submissions) this.#reject(request, submission);
     } else if (isExpired) {
       this.#group.rpc.tracker.handleSessionExpired(session.sessionStartIndex);
-      session.isExpired ||= !session.isRetired;
     }
     // A request leaves no gap if the leader rejected it because its sequence numbers are already in
     // use.
@@ -362,6 +368,7 @@ export class Session {
       this.#group.rpc.cancel(moved);
       this.#remove(moved);
     }
+    if (session.requestsInFlight === 0) this.#group.gapFiller.cancel(session.clientId);
     const submissions = moving.flatMap((moved) => moved.submissions);
     this.#queue.requeue(submissions.filter(({ isSettled }) => !isSettled));
     this.#scheduleFlush();

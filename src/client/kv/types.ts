@@ -179,13 +179,18 @@ export interface KvWatchOptions {
  * The cluster's key-value store. It has the same keys as `raft kv` and the etcd API. The first put
  * or lease creates the store, and until then it reads as empty at revision 1.
  *
- * Every call is linearizable, and concurrent calls share requests. Concurrent writes are applied in
- * call order, provided that none of them fails. The client retries after packet loss or a failover,
- * and a write is still applied only once.
+ * Every call is linearizable, and concurrent calls share requests. The client retries after packet
+ * loss or a failover, and a write is still applied only once.
  *
- * A write that fails with `OUTCOME_UNKNOWN` is applied at most once, possibly later. After any
- * other error it has had no effect. In addition to the errors of `RaftClient`, any call can fail
- * with `STORE_UNAVAILABLE`, `STORE_REPLACED` or `TOO_LARGE`.
+ * If two writes of one client both succeed, they are applied in call order, even if other writes
+ * time out, are aborted or are rejected. A read does not wait for pending writes, and the renewals
+ * of `keepAlive` overtake them.
+ *
+ * A write that fails with `OUTCOME_UNKNOWN` is applied at most once, possibly after later writes.
+ * After any other error it has had no effect.
+ *
+ * In addition to the errors of `RaftClient`, any call can fail with `STORE_UNAVAILABLE`,
+ * `STORE_REPLACED` or `TOO_LARGE`.
  *
  * @example
  * await client.kv.put("color", "blue");

@@ -186,8 +186,12 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * applied the command. The client retries after packet loss or a leader change, and the command
    * is still applied only once.
    *
-   * Concurrent calls are applied in call order, provided that none of them fails. If the result
-   * refers to a part of the state, later commands may change it, so let `apply` return a copy.
+   * If two calls on this replica both succeed, their commands are applied in call order, even if
+   * other calls time out, are aborted or are rejected. A command whose call fails with
+   * `OUTCOME_UNKNOWN` may still be applied after later ones.
+   *
+   * If the result refers to a part of the state, later commands may change it, so let `apply`
+   * return a copy.
    *
    * @param command - Plain data that is at most about 2 MiB when encoded.
    * @throws {RaftError} If `isRetryable` is true, the command was not applied and never will be, so

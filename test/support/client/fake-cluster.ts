@@ -459,9 +459,18 @@ export class FakeCluster {
       respond(response.type === "rejected" ? { ...response, leader: this.#leaderHint } : response);
     this.#queue.handleRequest(request, respondWithLeader, this.time.nowMs);
     this.#scheduleCommit();
+    this.#scheduleTick();
+  }
+
+  /** Ticks the leader's queue at each deadline of a held request. */
+  #scheduleTick(): void {
     const dueMs = this.#queue.nextDeadlineMs();
-    if (dueMs < Infinity)
-      this.time.after(dueMs - this.time.nowMs, () => this.#queue.tick(this.time.nowMs));
+    if (dueMs === Infinity) return;
+    this.time.after(dueMs - this.time.nowMs, () => {
+      if (this.#queue.nextDeadlineMs() !== dueMs) return;
+      this.#queue.tick(Math.max(dueMs, this.time.nowMs));
+      this.#scheduleTick();
+    });
   }
 
   #scheduleCommit(): void {

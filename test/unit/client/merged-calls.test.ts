@@ -5,6 +5,7 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import type { Rejection } from "../../../src/client/call.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, isRaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
@@ -50,6 +51,65 @@ describe("RaftClient.send with two calls batched into one request", () => {
     isLost = false;
     await cluster.time.settled(plain);
     expect(cluster.committed()).toEqual(["first", "retried", "reused", "plain"]);
+  });
+});
+
+describe("RaftClient.send after another call of its session has failed", () => {
+  /** Makes the leader handle the requests that end with `entry` differently until `restore`. */
+  function interceptEntry(cluster: FakeCluster, entry: string, response: Rejection | "drop") {
+    let isActive = true;
+    cluster.intercept("append", ({ payloads }) =>
+      isActive && new TextDecoder().decode(payloads).endsWith(entry) ? response : undefined,
+    );
+    return { restore: () => (isActive = false) };
+  }
+
+  it.each([
+    ["is lost", "drop"],
+    ["is rejected because the disk is full", rejectionOf("disk full")],
+  ] as const)("does not overtake a request that %s", async (_, response) => {
+    const { cluster, client } = await createClientWithEntry("first");
+    const { restore } = interceptEntry(cluster, "old", response);
+    interceptEntry(cluster, "other", rejectionOf("busy"));
+    const earlier = client.send("old");
+    await cluster.time.run(1);
+    // These two calls share a request, so the timeout of one moves the other to a new client ID.
+    const later = client.send("new");
+    const failure = await expectFailure(cluster, client.send("other", { timeoutMs: 100 }));
+    expect(failure.isRetryable).toBe(true);
+    await cluster.time.run(500);
+    restore();
+    await cluster.time.settled(Promise.all([earlier, later]));
+    expect(cluster.committed()).toEqual(["first", "old", "new"]);
+  });
+
+  it("keeps the order after a permanent rejection and a leader change", async () => {
+    const { cluster, client } = await createClientWithEntry("first");
+    const { restore } = interceptEntry(cluster, "old", "drop");
+    interceptEntry(cluster, "other", rejectionOf("forbidden"));
+    const earlier = client.send("old");
+    await cluster.time.run(1);
+    expect((await expectFailure(cluster, client.send("other"))).code).toBe("PERMISSION_DENIED");
+    const later = client.send("new");
+    await cluster.time.run(100);
+    cluster.elect(2);
+    await cluster.time.run(500);
+    restore();
+    await cluster.time.settled(Promise.all([earlier, later]));
+    expect(cluster.committed()).toEqual(["first", "old", "new"]);
+  });
+
+  it("appends the later calls in order, and stops sending a failed call that never arrives", async () => {
+    const { cluster, client } = await createClientWithEntry("first");
+    const { restore } = interceptEntry(cluster, "lost", "drop");
+    const lost = client.send("lost", { timeoutMs: 100 });
+    await cluster.time.run(1);
+    const blocked = client.send("blocked");
+    expect((await expectFailure(cluster, lost)).code).toBe("OUTCOME_UNKNOWN");
+    await cluster.time.settled(Promise.all([blocked, client.send("last")]));
+    restore();
+    await cluster.time.run(2_000);
+    expect(cluster.committed()).toEqual(["first", "blocked", "last"]);
   });
 });
 
@@ -134,7 +194,7 @@ const scenarios = fc.record({
 type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
 
 describe("RaftClient.send with random faults", () => {
-  it("reports outcomes that match the log for any mix of batched calls, timeouts and retries", async () => {
+  it("keeps the call order and reports outcomes that match the log for any mix of batched calls, timeouts and retries", async () => {
     await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 300 });
   }, 120_000);
 });
@@ -154,17 +214,22 @@ async function checkScenario(scenario: Scenario): Promise<void> {
     return scenario.rejectsSmall ? rejectionOf("busy") : undefined;
   });
   const pending = [];
+  const firstResults: Promise<AppendResult | null>[] = [];
   for (const [position, call] of scenario.calls.entries()) {
     if (call.pauseMs > 0) await time.run(call.pauseMs);
     const [count, bytes] = call.size;
     const entries = Array.from({ length: count }, (_, n) => `${position}/${n}`.padEnd(bytes));
-    const sent = sendAndRetry(cluster, client, entries, call);
+    const first = client.send(entries, { timeoutMs: call.timeoutMs });
+    firstResults.push(first.catch(() => null));
+    const sent = retryIfUnknown(cluster, client, entries, first, call.retryMs);
     pending.push(sent.then((outcome) => ({ ...call, entries, outcome })));
   }
   const results = await time.settled(Promise.all(pending), 3 * LONG_TIMEOUT_MS);
   await time.run(2_000);
   await client.close();
 
+  const inCallOrder = (await Promise.all(firstResults)).flatMap((result) => result?.index ?? []);
+  expect(inCallOrder).toEqual(inCallOrder.toSorted((a, b) => a - b));
   const log = indexesByEntry(cluster);
   for (const { entries, outcome, timeoutMs, retryMs } of results) {
     const indexes = entries.flatMap((entry) => log.get(entry) ?? []);
@@ -182,14 +247,15 @@ async function checkScenario(scenario: Scenario): Promise<void> {
   }
 }
 
-/** Sends entries, and retries once with the request ID if the outcome is unknown. */
-async function sendAndRetry(
+/** Waits for a call, and retries it once with the request ID if the outcome is unknown. */
+async function retryIfUnknown(
   { time }: FakeCluster,
   client: RaftClient,
   entries: readonly string[],
-  { timeoutMs, retryMs }: Scenario["calls"][number],
+  call: Promise<AppendResult>,
+  retryMs: number | null,
 ): Promise<AppendResult | RaftError> {
-  const outcome = await client.send(entries, { timeoutMs }).catch((error: RaftError) => error);
+  const outcome = await call.catch((error: RaftError) => error);
   if (!isRaftError(outcome, "OUTCOME_UNKNOWN") || retryMs === null) return outcome;
   await new Promise<void>((resolve) => time.after(retryMs, resolve));
   const options = { requestId: outcome.requestId!, timeoutMs: LONG_TIMEOUT_MS };
