@@ -281,6 +281,14 @@ export const BUGS: readonly Bug[] = [
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
+    name: "new-client-id-overtakes",
+    description: "After a failed write, later writes overtake the earlier ones that are pending.",
+    file: "src/client/session.ts",
+    find: "isRetired ? requestsInFlight > 0 :",
+    replace: "isRetired ? false :",
+    detectedBy: ["test/simulation/scenarios-write-order.test.ts", SIMULATOR_WITH_REPLICAS],
+  },
+  {
     name: "commands-during-snapshot-skipped",
     description:
       "A new replica skips the commands that were appended while the snapshot was written.",

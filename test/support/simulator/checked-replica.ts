@@ -4,6 +4,7 @@ import type { LogIndex } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
 import type { StateMachineReplica } from "../../../src/client/state-machine/replica.ts";
+import type { WriteLimits } from "./call-order.ts";
 import {
   applyWrite,
   definitionOf,
@@ -54,9 +55,10 @@ export interface ReplicaPlan {
   readonly unknownRegister: number | null;
 }
 
-/** The codes other than the retryable ones with which a fault can make any call fail. */
+/** The codes other than the retryable ones with which a fault or an abort can make a call fail. */
 const FAULT_CODES: ReadonlySet<RaftErrorCode> = new Set([
   "OUTCOME_UNKNOWN",
+  "ABORTED",
   "AMBIGUOUS_CLUSTER",
   "CORRUPT_LOG",
 ]);
@@ -93,12 +95,17 @@ export class CheckedReplica {
     return !this.#isClosing && !this.#hasStopped;
   }
 
-  /** Proposes a command, and checks its result or records that it must never be applied. */
-  async propose(write: Omit<Write, "version">, timeoutMs: number): Promise<void> {
+  /**
+   * Proposes a command, and checks its result or records that it must never be applied.
+   *
+   * @returns The index of the command, or null if the call failed.
+   */
+  async propose(write: Omit<Write, "version">, limits: WriteLimits): Promise<LogIndex | null> {
+    let index: LogIndex | null = null;
     const command = { ...write, version: this.#plan.version };
     const { model, count, refused } = this.#observer;
     await this.#attempt("propose", async () => {
-      const result = await this.#replica.propose(command, { timeoutMs }).catch((error: unknown) => {
+      const result = await this.#replica.propose(command, limits).catch((error: unknown) => {
         if (!(error instanceof RaftError)) throw error;
         const mayBeInLog = error.code === "OUTCOME_UNKNOWN" || error.code === "APPLY_FAILED";
         if (!mayBeInLog) refused.set(command.serial, error.code);
@@ -106,11 +113,13 @@ export class CheckedReplica {
         throw error;
       });
       count("result");
+      ({ index } = result);
       const [actual, expected] = [result, model().commands.get(command.serial)?.result].map(
         (each) => JSON.stringify(each),
       );
       if (actual !== expected) this.#report(`returned ${actual} instead of ${expected}`);
     });
+    return index;
   }
 
   /** Reads and checks the state. Returns whether the read succeeded. */

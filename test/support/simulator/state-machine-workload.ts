@@ -14,6 +14,7 @@ import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { stateMachineChange, type StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
+import { checkCallOrder, type WriteLimits } from "./call-order.ts";
 import { CheckedReplica, type ReplicaEvent, type ReplicaObserver } from "./checked-replica.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
@@ -270,13 +271,17 @@ export class StateMachineWorkload {
       else if (roll < 0.08) await replica.snapshot();
       else if (roll < 0.11) this.#snapshotEverywhere();
       else if (roll < 0.4) await replica.read({ stale: roll < 0.18, timeoutMs });
-      else {
-        // Commands that are proposed together may share a record.
-        const count = roll < 0.5 ? between(random, 2, 4) : 1;
-        const commands = Array.from({ length: count }, () => this.#drawCommand());
-        await Promise.all(commands.map((command) => replica.propose(command, timeoutMs)));
-      }
+      else if (roll < 0.5) await this.#proposeConcurrently(program, replica);
+      else await replica.propose(this.#drawCommand(), { timeoutMs });
     }
+  }
+
+  /** Makes several overlapping proposals, and checks that the successful ones are in call order. */
+  async #proposeConcurrently(program: SimClient, replica: CheckedReplica): Promise<void> {
+    const propose = (limits: WriteLimits) => replica.propose(this.#drawCommand(), limits);
+    const { electionTimeoutMs } = this.#cluster;
+    const violation = await checkCallOrder(program, this.#random, electionTimeoutMs, propose);
+    if (violation !== null) this.#observer.report(violation);
   }
 
   /** Makes all replicas write a snapshot at about the same time, so that their attempts compete. */

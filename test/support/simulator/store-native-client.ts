@@ -11,6 +11,7 @@ import {
   type WatchRecord,
 } from "../../chaos/kv-history.ts";
 import { toTransaction, toVersion } from "../../chaos/kv-native-requests.ts";
+import type { WriteLimits } from "./call-order.ts";
 import type { Outage, StoreObserver } from "./store-servers.ts";
 
 /** One client, with one watch of all keys. */
@@ -35,14 +36,15 @@ export class NativeStoreClient {
     return this.#reachedRevision >= this.#observer.log().store.revision;
   }
 
-  /** Runs `action`, and throws its error unless a fault explains it. */
+  /** Runs `action`, and throws its error unless a fault or an abort explains it. */
   async call<T>(action: (kv: KvClient) => Promise<T>): Promise<T | Outage> {
     try {
       return await action(await this.#kv);
     } catch (error) {
       if (!isRaftError(error)) throw error;
       const isUnknown = error.code === "OUTCOME_UNKNOWN";
-      if (!isUnknown && !error.isRetryable && error.code !== "AMBIGUOUS_CLUSTER") throw error;
+      const isRefused = error.isRetryable || ["AMBIGUOUS_CLUSTER", "ABORTED"].includes(error.code);
+      if (!isUnknown && !isRefused) throw error;
       const outage = isUnknown ? "unknown outcome" : "refused call";
       this.#observer.count(`native ${outage}`);
       return outage;
@@ -52,15 +54,15 @@ export class NativeStoreClient {
   /** Sends a request as a list if it is one, and otherwise as a transaction. */
   send(
     { conditions, steps }: KvRequest,
-    timeoutMs: number,
+    limits: WriteLimits,
   ): Promise<Omit<KvResponse, "returnNs"> | Outage> {
     return this.call(async (kv) => {
       if (conditions.length === 0 && steps.length === 1 && steps[0]!.type === "get") {
-        const { revision, entries } = await kv.list(steps[0]!.key, { timeoutMs });
+        const { revision, entries } = await kv.list(steps[0]!.key, limits);
         return { revision, results: [entries.map(toVersion)] };
       }
       const transaction = toTransaction({ conditions, steps }, null);
-      const { revision, results } = await kv.transaction(transaction, { timeoutMs });
+      const { revision, results } = await kv.transaction(transaction, limits);
       this.#observer.count("native transaction");
       return { revision, results: results.map(({ entries }) => entries.map(toVersion)) };
     });

@@ -29,11 +29,13 @@ import {
 } from "../../chaos/kv-history.ts";
 import { KvRequests, READ_ALL } from "../../chaos/kv-requests.ts";
 import { condition, op, rangeRequest, succeeded, txnRequest } from "../etcd/store-fixture.ts";
+import { checkCallOrder, type WriteLimits } from "./call-order.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { Observations } from "./invariants/invariant.ts";
 import { StoreLog, toVersion } from "./store-log.ts";
 import { NativeStoreClient } from "./store-native-client.ts";
 import {
+  type Outage,
   type RunningServer,
   type StoreEvent,
   type StoreObserver,
@@ -47,6 +49,8 @@ const NATIVE_SHARE = 0.35;
 const LEASE_HOLDERS = 3;
 const MAX_RENEWALS = 4;
 const LEASE_PREFIX = "/lease/";
+/** The key of the overlapping puts whose order is checked. */
+const ORDERED_KEY = "/ordered";
 const WATCHED_PREFIXES = ["/", "/key/", "/key/a", LEASE_PREFIX];
 /** The number of recent revisions at which clients read and compact. */
 const PAST_REVISIONS = 12;
@@ -197,7 +201,9 @@ export class StoreWorkload {
         ? this.#compact(past)
         : roll < 0.13
           ? this.#readAt(past)
-          : this.#send(this.#requests.next());
+          : roll < 0.2
+            ? this.#putConcurrently()
+            : this.#send(this.#requests.next());
     this.#tasks.push(call);
     this.#observer.spawn(call);
     await Promise.race([call, this.#timer.sleep(this.#cluster.electionTimeoutMs)]);
@@ -205,20 +211,51 @@ export class StoreWorkload {
 
   /** Sends a request and records it. Returns true if it got a response. */
   async #send(request: KvRequest, lease = 0n, server?: RunningServer): Promise<boolean> {
+    const isNative = server === undefined && lease === 0n && this.#random() < NATIVE_SHARE;
+    const revision = await this.#record(request, () =>
+      isNative
+        ? this.#native.send(request, { timeoutMs: this.#drawCall().timeoutMs! })
+        : this.#servers.call(({ api }) => send(api, request, lease, this.#drawCall()), server),
+    );
+    return revision !== null;
+  }
+
+  /** Makes overlapping puts through `client.kv`, and checks the order of those that succeed. */
+  async #putConcurrently(): Promise<void> {
+    const put = (limits: WriteLimits): Promise<number | null> => {
+      // The read finds nothing. Its long key makes some requests span several datagrams, so that
+      // others can overtake them, without filling the store's short history.
+      const key = "/padding".padEnd(pick(this.#random, [0, 4_000]), ".");
+      const steps = [this.#requests.put(ORDERED_KEY), { type: "get", key } as const];
+      const request = { conditions: [], steps };
+      return this.#record(request, () => this.#native.send(request, limits));
+    };
+    const { electionTimeoutMs } = this.#cluster;
+    const violation = await checkCallOrder(
+      this.#native.program,
+      this.#random,
+      electionTimeoutMs,
+      put,
+    );
+    if (violation !== null) this.#report(violation);
+  }
+
+  /** Records a call in the history. Returns its response's revision, or null if it got none. */
+  async #record(
+    request: KvRequest,
+    call: () => Promise<Omit<KvResponse, "returnNs"> | Outage>,
+  ): Promise<number | null> {
     const { nowNs, count } = this.#observer;
     const operation = { ...request, callNs: nowNs(), response: null as KvResponse | null };
     this.#operations.add(operation);
-    const isNative = server === undefined && lease === 0n && this.#random() < NATIVE_SHARE;
-    const result = await (isNative
-      ? this.#native.send(request, this.#drawCall().timeoutMs!)
-      : this.#servers.call(({ api }) => send(api, request, lease, this.#drawCall()), server));
+    const result = await call();
     // If a refused write takes effect, the checker finds a revision that no operation explains.
     if (result === "refused call") this.#operations.delete(operation);
-    if (typeof result === "string") return false;
+    if (typeof result === "string") return null;
     operation.response = { ...result, returnNs: nowNs() };
     this.#requests.handleResponse(request, operation.response);
     count(result.results.length === 0 ? "failed condition" : "response");
-    return true;
+    return result.revision;
   }
 
   async #compact(revision: number): Promise<void> {

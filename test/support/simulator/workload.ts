@@ -11,6 +11,7 @@ import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
 import type { LogEntry, AppendResult } from "../../../src/client/types.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
+import { checkCallOrder, type WriteLimits } from "./call-order.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import {
   type Operation,
@@ -57,6 +58,15 @@ interface PlannedAppend {
   readonly historyId: string;
   /** The request ID that the caller chose, or null if the client library should generate one. */
   readonly customRequestId: string | null;
+}
+
+/** The result of one call of `send`. */
+interface SendResult {
+  readonly outcome: Outcome;
+  /** The index of the first entry, or null if the call failed. */
+  readonly index: LogIndex | null;
+  /** The ID with which to retry a failed call, or null if there is none. */
+  readonly requestId: string | null;
 }
 
 /** The target and options of one read. */
@@ -116,7 +126,7 @@ export class Workload {
     const simClient = this.#cluster.addClient();
     const client = await simClient.connect();
     const append = this.#newAppend(1, 16, null, null);
-    const { outcome } = await this.#send(simClient, client, append, null, timeoutMs);
+    const { outcome } = await this.#send(simClient, client, append, null, { timeoutMs });
     return outcome === "ok";
   }
 
@@ -164,8 +174,20 @@ export class Workload {
       const node = this.#random() < 0.5 ? null : between(this.#random, 1, this.#cluster.plan.nodes);
       const mode = { stale: roll < 0.06, follows: roll < 0.02 };
       if (roll < 0.18) await this.#read(simClient, client, { node, ...mode, timeoutMs });
+      else if (roll >= 0.9) await this.#sendConcurrently(simClient, writer);
       else await this.#sendWithRetries(simClient, writer, this.#drawAppend(roll), timeoutMs);
     }
+  }
+
+  /** Makes several overlapping sends, and checks that the successful ones are in call order. */
+  async #sendConcurrently(simClient: SimClient, writer: Writer): Promise<void> {
+    const send = async (limits: WriteLimits): Promise<LogIndex | null> => {
+      const append = this.#newAppend(1, pick(this.#random, [16, 16, 4_000]), null, null);
+      return (await this.#send(simClient, writer, append, null, limits)).index;
+    };
+    const { electionTimeoutMs } = this.#cluster;
+    const violation = await checkCallOrder(simClient, this.#random, electionTimeoutMs, send);
+    if (violation !== null) this.violations.push(violation);
   }
 
   #drawAppend(roll: number): PlannedAppend {
@@ -224,7 +246,8 @@ export class Workload {
     for (let attempt = 0; attempt <= MAX_RETRIES; attempt++) {
       const isCustomIdRetry = attempt > 0 && append.customRequestId !== null;
       const waitMs = isCustomIdRetry ? Math.min(timeoutMs, retryTimeoutMs) : timeoutMs;
-      const result = await this.#send(simClient, writer, append, customRequestId, waitMs);
+      const limits = { timeoutMs: waitMs };
+      const result = await this.#send(simClient, writer, append, customRequestId, limits);
       if (result.outcome !== "unknown") return;
       customRequestId ??= result.requestId;
       const isRemembered =
@@ -244,28 +267,30 @@ export class Workload {
     writer: Writer,
     append: PlannedAppend,
     customRequestId: string | null,
-    timeoutMs: number,
-  ): Promise<{ readonly outcome: Outcome; readonly requestId: string | null }> {
+    limits: WriteLimits,
+  ): Promise<SendResult> {
     const { entries, payloads, ifLast, historyId: requestId } = append;
     this.#ownSessionCount += 1;
     const request = { client: host, requestId, ifLast, payloads };
+    let index: LogIndex | null = null;
     const error = await recordSend(this.#cluster, this.operations, request, async () => {
       const appended = await writer.send(entries, {
-        timeoutMs,
+        ...limits,
         ...(ifLast !== null && { ifLast }),
         ...(customRequestId !== null && { requestId: customRequestId }),
       });
+      ({ index } = appended);
       this.acknowledged += payloads.length;
       this.#lastKnownIndex = Math.max(this.#lastKnownIndex, appended.index + payloads.length - 1);
       return appended;
     });
-    if (error === null) return { outcome: "ok", requestId: null };
+    if (error === null) return { outcome: "ok", index, requestId: null };
     // An earlier call with the same request ID may have succeeded, so a retry must use that ID.
     if (customRequestId !== null && error.isRetryable && error.requestId !== customRequestId)
       this.violations.push(
         `a retryable error did not report the request ID of its call: ${error.message}`,
       );
-    return { outcome: outcomeOf(error), requestId: error.requestId };
+    return { outcome: outcomeOf(error), index, requestId: error.requestId };
   }
 
   /**
