@@ -68,9 +68,17 @@ export function rejoinAdvice(wipe: string, up: string, replace: string): string 
   ].join("\n");
 }
 
-/** The advice for stored data whose format this version of raft does not support. */
-export const UNSUPPORTED_FORMAT_ADVICE =
-  "Nothing was changed. Use a version of raft that supports this data format.";
+/**
+ * Explains that another version of raft wrote the data in a directory.
+ *
+ * @param action - What has failed. It completes "cannot ...", for example "read /mnt/backup".
+ */
+export function formatUnsupportedData(action: string, reason: string, executable: string): string {
+  return advice(
+    `cannot ${action}: ${reason} (UNSUPPORTED_FORMAT)\nNothing was changed. Keep the data, and use it with a version of raft that supports its format. This version needs a directory of its own. To carry data over from an earlier version, see:`,
+    `${executable} help changelog`,
+  );
+}
 
 /** Explains that a file of a running node was deleted or replaced. */
 export function formatFileRemoved(

@@ -14,7 +14,7 @@ import {
   type DirectoryRequest,
   type NodeOfCluster,
   rejoinAdvice,
-  UNSUPPORTED_FORMAT_ADVICE,
+  formatUnsupportedData,
   explainUnusable,
   formatUnusable,
   errorReason,
@@ -59,6 +59,8 @@ import { StartError } from "./start-error.ts";
 
 /** The file system operations that a data directory needs. The simulator supplies its own. */
 export interface StorageEnvironment {
+  /** Returns the reason why another release's data in a directory cannot be read, or null. */
+  readonly unsupportedReasonOf: (path: string) => string | null;
   /**
    * Tries to lock a data directory.
    *
@@ -111,6 +113,8 @@ type LockHolderInfo = Omit<LockHolder, "pid" | "machineBootId">;
  */
 export function openDataDirectory(options: DataDirectoryOptions): DataDirectory {
   const { path, storage } = options;
+  // Check the format first, because even the lock would change the directory.
+  checkSupported(storage.unsupportedReasonOf(path), options);
   const sinceMs = options.clock.wallMs();
   const { user, host } = splitUserHost(options.userHost);
   const holder: LockHolderInfo = { user, host, address: "", sinceMs };
@@ -141,14 +145,21 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   }
 }
 
+function checkSupported(reason: string | null, { path, suggestions }: DirectoryRequest): void {
+  if (reason === null) return;
+  throw new StartError("UNSUPPORTED_FORMAT", formatUnusable(path, reason), {
+    message: formatUnsupportedData(
+      `use the data directory ${path}`,
+      reason,
+      suggestions.executable,
+    ),
+  });
+}
+
 function openLocked(options: DataDirectoryOptions, disk: Disk, lock: DirectoryLock): DataDirectory {
   const { path, cluster, id } = options;
   const before = inspectDisk(disk);
-  const unsupportedReason = before?.unsupportedReason ?? null;
-  if (unsupportedReason !== null)
-    throw new StartError("UNSUPPORTED_FORMAT", formatUnusable(path, unsupportedReason), {
-      message: `${explainUnusable(path, unsupportedReason)}\n${UNSUPPORTED_FORMAT_ADVICE}`,
-    });
+  checkSupported(before?.unsupportedReason ?? null, options);
   const opened = openIdentity(disk, {
     cluster,
     id,

@@ -15,6 +15,7 @@ import {
 } from "../os/host.ts";
 import { hasFullSync, openRealDisk } from "../os/real-disk.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
+import { unsupportedReasonOf } from "../storage/offline/real-directory.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
 import { openUdpSocket } from "../transport/udp-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
@@ -64,6 +65,7 @@ export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
         onDatagram: (...args) => enter(() => options.onDatagram(...args)),
       }),
     storage: {
+      unsupportedReasonOf,
       lock: (path, holder) => {
         const attempt = acquireLock(path, {
           ...holder,

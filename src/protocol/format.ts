@@ -35,13 +35,11 @@ export function formatToVersion(format: number): string {
   return [Math.floor(format / 10_000), Math.floor(format / 100) % 100, format % 100].join(".");
 }
 
-/** Returns a message that names the release that is required to read data of the given format. */
+/** Returns the reason why this executable cannot read data of an unsupported format version. */
 export function unsupportedFormatReason(format: number): string {
-  const release =
-    format < FIRST_FORMAT
-      ? "a pre-release version of raft"
-      : `raft ${formatToVersion(format)} or later`;
-  return `the data requires ${release}`;
+  return format < FIRST_FORMAT
+    ? "the data has the format of an earlier version of raft"
+    : `the data requires raft ${formatToVersion(format)} or later`;
 }
 
 /** Returns the message for intact data that an unknown newer release must have written. */

@@ -193,6 +193,7 @@ export class SimMachine {
       cpuTimeMs: () => 0,
       datagramSizeLimits: (mtuBytes) => () => mtuBytes ?? 1_200,
       storage: {
+        unsupportedReasonOf: () => null,
         lock: () => ({ ok: true, lock: { updateHolder() {}, release() {}, abandon() {} } }),
         openDisk: () => disk,
         isNetworkDisk: () => false,

@@ -73,7 +73,9 @@ export function parseKeyFile(
   if (rest.length === 1) return { ok: true, key };
   if (/^former\s/i.test(rest[1] ?? ""))
     return failure(
-      'an earlier version of raft wrote the line that starts with "former", during a key rotation\nFinish the rotation with that version, or copy the file and replace "former" with "previous" ("former open" with "previous none") in the copy.',
+      'an earlier version of raft wrote the line "former" in a rotation (UNSUPPORTED_FORMAT)\n' +
+        "Finish the rotation with that version. Or use a copy of the file in which you have " +
+        'replaced "former" with "previous", or "former open" with "previous none".',
     );
   const previousSecret = /^previous (none|[0-9a-f]{64})$/i.exec(rest[1] ?? "")?.[1];
   if (previousSecret === undefined || rest.length > 2)

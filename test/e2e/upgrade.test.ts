@@ -70,7 +70,7 @@ describe("an upgrade to a release with a newer data format", () => {
       current,
       ["up", "--id", "2"],
       8,
-      `: the data requires raft ${formatToVersion(NEXT_FORMAT)} or later\n`,
+      `: the data requires raft ${formatToVersion(NEXT_FORMAT)} or later (UNSUPPORTED_FORMAT)\n`,
     );
     expect(hashFiles(current.dataDirOf(2))).toEqual(before);
     await next.up(2).ready();

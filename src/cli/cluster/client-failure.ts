@@ -9,6 +9,7 @@ import { failureJson } from "../../client/json.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import {
   asParagraph,
   formatDayAndTime,
@@ -16,6 +17,7 @@ import {
   shellQuote,
 } from "../../diagnostics/format.ts";
 import { inheritedClusterId } from "../../lookup/variables.ts";
+import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
 import {
@@ -109,9 +111,19 @@ export function summarizeLocalNodes(
     suggestions,
   );
   const suspended = describeSuspendedNodes(nodes, cluster);
+  let hasUnsupportedData = false;
   return nodes.flatMap((node): LocalNodeSummary | [] => {
     const { id, lock, directory, dataDir } = node;
     const name = `node ${id} of cluster "${cluster}" is`;
+    const reason = unsupportedReasonOf(directory);
+    if (reason !== null) {
+      // The advice is the same for all such nodes.
+      if (hasUnsupportedData) return [];
+      hasUnsupportedData = true;
+      const action = `use the data of node ${id} in ${directory}`;
+      const text = formatUnsupportedData(action, reason, suggestions.executable);
+      return { text, startCommand: null, isSuspended: false };
+    }
     if (lock !== null) {
       const state = suspended.get(id) ?? "running on this machine, but does not respond";
       return { text: `${name} ${state}`, startCommand: null, isSuspended: suspended.has(id) };

@@ -4,7 +4,7 @@
  */
 
 import { isRaftError } from "../../client/errors.ts";
-import { formatCorruption, UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
+import { formatCorruption, formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
@@ -19,6 +19,7 @@ import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
+import { checkDataFormat } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import {
   deleteAdvice,
@@ -80,6 +81,7 @@ export const backupCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const directory = absolutePath(context.machine, args.positionals[0] ?? "");
+    checkDataFormat(directory, `back up to ${directory}`, context.executable);
     return withClient(args, context, async (commandClient) => {
       const result = await backUpTo(directory, commandClient, context);
       if (args.isEnabled("json"))
@@ -138,7 +140,7 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
 async function backUpTo(
   directory: string,
   commandClient: CommandClient,
-  { clock, terminal, signal }: CommandContext,
+  { clock, terminal, signal, executable }: CommandContext,
 ): Promise<BackupResult> {
   let wasCreated: boolean | undefined;
   try {
@@ -159,7 +161,7 @@ async function backUpTo(
     throw new CommandError(formatRefusal(outcome, directory, commandClient), exitCode);
   } catch (error) {
     // The advice about an incomplete backup applies only once the directory exists.
-    throw wasCreated === undefined ? error : toCommandError(error, directory);
+    throw wasCreated === undefined ? error : toCommandError(error, directory, executable);
   } finally {
     terminal.showProgress("");
     if (wasCreated === true) maybeRemoveDirectory(directory);
@@ -201,10 +203,10 @@ function formatRefusal(
  * Converts a known backup failure to a `CommandError` with advice for the user. Returns any other
  * error unchanged.
  */
-function toCommandError(error: unknown, directory: string): unknown {
+function toCommandError(error: unknown, directory: string, executable: string): unknown {
   if (error instanceof UnsupportedFormatError)
     return new CommandError(
-      `cannot back up to ${directory}: ${error.message}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+      formatUnsupportedData(`back up to ${directory}`, error.message, executable),
       8,
     );
   if (error instanceof CorruptionError) {

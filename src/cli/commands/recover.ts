@@ -47,6 +47,7 @@ import { type CommandContext, type RaftCommand, formatCommandLine } from "../com
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
+  checkDataFormat,
   tryInspect,
   lockDataDirectory,
   type LocalNode,
@@ -219,8 +220,8 @@ function findSurvivors(
     dataDir === null
       ? [...defaultNodes, ...findRunningElsewhere(defaultNodes)]
       : [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })];
-  return nodes.flatMap((node) => {
-    if (node === null || node.cluster !== cluster) return [];
+  const named = nodes.flatMap((node) => (node?.cluster === cluster ? node : []));
+  const survivors = named.flatMap((node) => {
     const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;
     if (data === null || identity === null || identity.bootstrapRecord === null) return [];
@@ -230,6 +231,10 @@ function findSurvivors(
     const disk = openOfflineDisk(node.directory);
     return { node, identity, data, disk, isRunning: node.lock !== null };
   });
+  if (survivors.length === 0)
+    for (const { directory } of named)
+      checkDataFormat(directory, `recover ${directory}`, executable);
+  return survivors;
 }
 
 function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {

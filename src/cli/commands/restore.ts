@@ -40,6 +40,7 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import {
+  checkDataFormat,
   tryInspect,
   defaultDataDirectory,
   readLocalIdentity,
@@ -107,6 +108,7 @@ export const restoreCommand: RaftCommand = {
         `cannot restore ${source}: it is a file, but a backup of raft is a directory\n${advice("If it is a snapshot of etcd, start a cluster, and import it:", `${context.executable} kv import ${shellQuote(source)}`)}`,
         EXIT.usage,
       );
+    checkDataFormat(absolutePath(machine, source), `restore ${source}`, context.executable);
     const original = readOriginalName(absolutePath(machine, source));
     // The name of an installed service takes precedence, because that service will run the node.
     const candidateClusters =
@@ -143,6 +145,7 @@ async function restoreCluster(
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
   if (isDefault) checkNoPackagedService(machine, cluster, id, directory);
   const node = { id, dataDir: isDefault ? null : directory };
+  checkDataFormat(directory, `restore into ${directory}`, context.executable);
   const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
   let sourceLastIndex: LogIndex;

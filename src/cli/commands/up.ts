@@ -37,6 +37,7 @@ import {
 } from "../command.ts";
 import { CommandError, type ExitCode, exitCodeOf } from "../exit-codes.ts";
 import {
+  checkDataFormat,
   readInitialVoters,
   readLockState,
   readLocalIdentity,
@@ -110,6 +111,9 @@ export const upCommand: RaftCommand = {
     if (isLocalChild(context.machine)) requireSameBuild(context);
     const resolved = resolveOptions(given, logging, context);
     const { args, settings, notice } = resolved;
+    // Check all nodes first, so that `--local` starts none of them and `-d` opens no log file.
+    for (const { dataDir } of settings.nodes)
+      checkDataFormat(dataDir, `use the data directory ${dataDir}`, context.executable);
     if (args.isEnabled("print-systemd-unit")) {
       if (notice !== null) context.terminal.printMessage(`The unit is ${notice}`);
       return printUnit(args, settings, context);

@@ -70,7 +70,7 @@ export const verifyCommand: RaftCommand = {
     const cluster = readSpecifiedCluster(args, context);
     const specifiedDirectory = argument ?? args.text("data-dir");
     let isIntact = true;
-    for (const node of findNodesWithData(specifiedDirectory, cluster, machine)) {
+    for (const node of findNodesWithData(specifiedDirectory, cluster, context)) {
       const report = verifyDirectory(node.directory, node.lock !== null);
       isIntact &&= report.ok;
       const text = formatDirectoryReport(

@@ -174,6 +174,8 @@ function describeNode(node: LocalNode): readonly string[] {
     `  Directory: ${node.directory}`,
   ];
   if (data === null) return [...lines, "  Log:       unreadable"];
+  if (data.unsupportedReason !== null)
+    return [...lines, `  Log:       unknown, because ${data.unsupportedReason}`];
   const { identity, entries, lastUsedMs } = data;
   const createdMs = identity?.createdAtMs ?? null;
   lines.push(`  Log:       ${entries === null ? "unreadable" : formatEntryCount(entries)}`);

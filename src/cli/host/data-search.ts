@@ -1,10 +1,11 @@
 /** Finds the data directories and backups that a directory argument refers to. */
 
 import { join } from "node:path";
-import { UNSUPPORTED_FORMAT_ADVICE } from "../../diagnostics/directory-errors.ts";
+import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { isDirectory, isRegularFile, listDirectories } from "../../os/file-system.ts";
+import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   tryInspect,
@@ -25,7 +26,7 @@ import {
 export function findNodesWithData(
   path: string | null,
   cluster: string | null,
-  machine: HostEnvironment,
+  { machine, executable }: CommandContext,
 ): readonly LocalNode[] {
   const absolute = path === null ? null : absolutePath(machine, path);
   const found =
@@ -37,7 +38,7 @@ export function findNodesWithData(
     const need = tryInspect(directory)?.unsupportedReason ?? null;
     if (need !== null)
       throw new CommandError(
-        `cannot read ${directory}: ${need}\n${UNSUPPORTED_FORMAT_ADVICE}`,
+        formatUnsupportedData(`read ${directory}`, need, executable),
         EXIT.rejected,
       );
   }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import type { NodeOfCluster } from "../../diagnostics/directory-errors.ts";
+import { formatUnsupportedData, type NodeOfCluster } from "../../diagnostics/directory-errors.ts";
 import {
   formatDirectoryLocked,
   isOnAnotherMachine,
@@ -34,7 +34,11 @@ import { tryReadIdentity } from "../../storage/directory/identity.ts";
 import type { LockHolder } from "../../storage/directory/lock-holder.ts";
 import { acquireLock, type DirectoryLock, lockHolder } from "../../storage/directory/lock.ts";
 import type { Inspection } from "../../storage/offline/inspect.ts";
-import { hasNoNodeData, inspect } from "../../storage/offline/real-directory.ts";
+import {
+  hasNoNodeData,
+  inspect,
+  unsupportedReasonOf,
+} from "../../storage/offline/real-directory.ts";
 import { parseNodeId } from "../args/values.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { userDataDirectory } from "./paths.ts";
@@ -289,6 +293,19 @@ export function describeSuspendedNodes(
     if (text !== null) found.set(node.id, text);
   }
   return found;
+}
+
+/**
+ * Refuses a data directory or backup whose format this version cannot read. Call it before a
+ * command locks or changes the directory.
+ *
+ * @param action - Completes "cannot ...", for example "read /mnt/backup".
+ * @throws {CommandError} With exit code 8.
+ */
+export function checkDataFormat(directory: string, action: string, executable: string): void {
+  const reason = unsupportedReasonOf(directory);
+  if (reason === null) return;
+  throw new CommandError(formatUnsupportedData(action, reason, executable), EXIT.rejected);
 }
 
 /**

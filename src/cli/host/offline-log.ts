@@ -48,10 +48,10 @@ const SKIP_CORRUPTION_ADVICE =
  */
 export function openOfflineLog(
   path: string,
-  { machine, executable }: CommandContext,
+  context: CommandContext,
   from?: LogIndex,
 ): OfflineSource {
-  const nodes = findNodesWithData(path, null, machine);
+  const nodes = findNodesWithData(path, null, context);
   const [node] = nodes;
   if (node === undefined || nodes.length > 1) {
     const directories = nodes.map((candidate) => shellQuote(candidate.directory));
@@ -61,7 +61,7 @@ export function openOfflineLog(
     );
   }
   if (node.lock !== null)
-    throw nodeRunningError(`read the log files in ${node.directory}`, node, executable);
+    throw nodeRunningError(`read the log files in ${node.directory}`, node, context.executable);
   const { directory } = node;
   const log = withCorruptionReport(directory, () =>
     OfflineLog.open(openOfflineDisk(directory), from),

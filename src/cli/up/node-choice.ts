@@ -21,7 +21,7 @@ import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { readLocalIdentity } from "../host/local-nodes.ts";
+import { checkDataFormat, readLocalIdentity } from "../host/local-nodes.ts";
 import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { hasOptionsFile, readOptionsFile } from "./options-file.ts";
 
@@ -74,7 +74,7 @@ export function chooseNode(
   if (known === undefined) {
     const directory = userDataDirectory(machine, cluster, id);
     const isNew = !hasOptionsFile(directory) && readLocalIdentity(directory) === null;
-    if (isNew) checkNoDataIsMissing(id, named, machine);
+    if (isNew) checkNoDataIsMissing(id, named, context);
     return { cluster, id, directory };
   }
   if (nodes.length === 1) return known;
@@ -113,7 +113,7 @@ export function belongsToUnit(
 function checkNoDataIsMissing(
   id: NodeId | null,
   named: string | null,
-  machine: HostEnvironment,
+  { machine, executable }: CommandContext,
 ): void {
   for (const record of listOwnRecords(machine)) {
     const { cluster, directory, file } = record;
@@ -122,6 +122,7 @@ function checkNoDataIsMissing(
     const isWiped =
       hasOptionsFile(directory) && fileIdentity(join(directory, IDENTITY_FILE)) === null;
     if (isWiped || readLocalIdentity(directory) !== null) continue;
+    checkDataFormat(directory, `use the data directory ${directory}`, executable);
     const message = advice(
       `cannot start node ${id} of cluster "${cluster}", because its data in ${directory} is missing or unreadable (DATA_DIR_MISSING)\n` +
         "If its disk is not mounted, mount it. If you have moved the data, add --data-dir DIR. To start an empty node instead, first make raft forget that directory:",

@@ -12,7 +12,7 @@ import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-m
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";
-import { SegmentFile } from "../log/segment-file.ts";
+import { hasUnsupportedHeader, readSegmentHeader, SegmentFile } from "../log/segment-file.ts";
 import type { SegmentScan } from "../log/segment-scan.ts";
 import { LOG_LIMITS } from "../types.ts";
 import { isBackupDirectory, type LogOwner, logOwnerOf, OfflineLog } from "./offline-log.ts";
@@ -47,13 +47,38 @@ export function inspectDisk(disk: Disk): Inspection | null {
   const identity = read === null ? null : read.ok ? read.identity : read.found;
   const owner = logOwnerOf(disk, identity);
   const details = {
-    unsupportedReason: read?.ok === false && read.isUnsupported === true ? read.reason : null,
+    unsupportedReason: findUnsupportedReason(disk),
     identity,
     isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
   const predecessor = identity?.bootstrapRecord?.predecessor ?? null;
   return { ...details, ...(owner === null ? EMPTY_LOG : endOfLog(disk, owner, predecessor)) };
+}
+
+/**
+ * Returns the reason why this release cannot read a data directory or backup of another release, or
+ * null. Call it before anything is written to the directory, including the lock file.
+ *
+ * Only the identity file is read if it is valid. Newer records in such a directory are found later,
+ * by {@link inspectDisk}.
+ */
+export function findUnsupportedReason(disk: Disk): string | null {
+  const read = readIdentity(disk);
+  if (read?.ok === true) return null;
+  if (read?.isUnsupported === true) return read.reason;
+  // A backup has no identity file, and a node may have lost it. The oldest intact header decides.
+  for (const name of listSegmentNames(disk)) {
+    const file = disk.open(name, false);
+    try {
+      const header = readSegmentHeader(file, false);
+      if (typeof header !== "string") return null;
+      if (hasUnsupportedHeader(file)) return header;
+    } finally {
+      file.close();
+    }
+  }
+  return null;
 }
 
 /** The table of state machines at the end of a log, and the index at which that log begins. */

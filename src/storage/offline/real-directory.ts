@@ -10,6 +10,7 @@ import { isNodeFile } from "../directory/files.ts";
 import { removeLock } from "../directory/lock.ts";
 import { wipeDisk, WIPING_FILE } from "../directory/wipe.ts";
 import {
+  findUnsupportedReason,
   inspectDisk,
   inspectDiskStateMachines,
   type Inspection,
@@ -22,6 +23,15 @@ import {
  */
 export function inspect(directory: string): Inspection | null {
   return isDirectory(directory) ? inspectDisk(openOfflineDisk(directory)) : null;
+}
+
+/**
+ * Returns the reason why this release cannot read the data of another release in `directory`.
+ * Returns null otherwise, also if the directory is missing or unreadable. Changes nothing.
+ */
+export function unsupportedReasonOf(directory: string): string | null {
+  if (!isDirectory(directory)) return null;
+  return orNull(() => findUnsupportedReason(openOfflineDisk(directory)));
 }
 
 /**

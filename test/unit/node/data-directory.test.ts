@@ -38,6 +38,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     userHost: "ana@lab-07",
     suggestions: new CommandSuggestions("./raft").with({ directoryOf: () => "data" }),
     storage: {
+      unsupportedReasonOf: () => null,
       lock: () => ({
         ok: true,
         lock: { updateHolder: () => {}, release: () => {}, abandon: () => {} },

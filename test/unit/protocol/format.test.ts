@@ -14,7 +14,9 @@ describe("data format numbers", () => {
       20_304, 912, 0, 0,
     ]);
     expect(unsupportedFormatReason(20_304)).toBe("the data requires raft 2.3.4 or later");
-    expect(unsupportedFormatReason(1)).toBe("the data requires a pre-release version of raft");
+    expect(unsupportedFormatReason(1)).toBe(
+      "the data has the format of an earlier version of raft",
+    );
     expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
   });
 });
