@@ -108,7 +108,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "changelog",
-    description: "Changes, renamed commands and upgrade notes",
+    description: "Releases, and how to move data from an earlier build",
     load: () => import("../../docs/changelog.md", { with: { type: "text" } }),
   },
 ];

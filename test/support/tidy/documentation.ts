@@ -56,7 +56,7 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     title: "comments and documents mention only source files that exist",
     check: (files) => {
       const names = new Set(Object.keys(files).map((path) => basename(path)));
-      return forEachFile(/(?<!changelog)\.md$|\.tsx?$/, (text, path) => {
+      return forEachFile(/\.md$|\.tsx?$/, (text, path) => {
         const prose = path.endsWith(".md")
           ? text
           : findAll(text, /^\s*(\/\/|\/?\*).*/gm).join("\n");

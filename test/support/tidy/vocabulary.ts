@@ -29,14 +29,12 @@ const REPLACEMENTS: readonly (readonly [pattern: string, replacement: string])[]
   ["for good|for ever", "permanently, indefinitely"],
 ];
 
-/** Files that must quote the old words. The change log lists the earlier names. */
-const EXEMPT_FILES = /\/(vocabulary\.ts|changelog\.md)$/;
-
 /** The rule that rejects the words. */
 export const VOCABULARY_RULE: Rule = {
   title: "names and text use standard terms",
   check: forEachFile(/\.(ts|md|txt|py|sh|yml)$/, (text, path) => {
-    if (EXEMPT_FILES.test(path)) return [];
+    // This file must quote the rejected words.
+    if (path.endsWith("/vocabulary.ts")) return [];
     const words = `${path} ${text}`
       .replace(/([a-z])([A-Z])/g, "$1 $2")
       .replaceAll("_", " ")
