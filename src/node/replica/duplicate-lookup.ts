@@ -10,10 +10,11 @@ import type { LogIndex } from "../../base/types.ts";
 import {
   encodePayloads,
   payloadsOf,
+  RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
 } from "../../protocol/record.ts";
-import type { AppendRequest } from "../../protocol/requests.ts";
+import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** The number of records that the search for an original record examines before it gives up. */
@@ -68,8 +69,11 @@ export function findOriginalRecord(
 }
 
 /**
- * Reports whether a stored record contains the same payloads as an append request. Returns false if
- * the record cannot be read now.
+ * Reports whether a stored record contains the same payloads as an append request, as the same
+ * kind of entry. Returns false if the record cannot be read now.
+ *
+ * The kind matters because any client can append in another client's session. A user entry with the
+ * bytes of a replica's next chunk must not count as that chunk, or the snapshot would lack it.
  *
  * @param offset - The position of the request's first entry among the entries of the record.
  */
@@ -77,8 +81,10 @@ export function hasSamePayloads(
   log: SearchableLog,
   header: RecordHeader,
   offset: number,
-  { count, payloads }: AppendRequest,
+  request: AppendRequest,
 ): boolean {
+  const { count, payloads } = request;
+  if (header.kind !== RECORD_KIND[appendKindOf(request)]) return false;
   const read = log.read(header.firstIndex, 0);
   const all = read === null ? null : payloadsOf(read.bytes, 0);
   const stored = all?.slice(offset, offset + count) ?? [];
