@@ -342,10 +342,24 @@ export class Peers {
     if (this.#deps.options.key.auth === "key" || isLoopback(host)) return true;
     if (this.#deps.localHosts().includes(host)) return true;
     const members = this.#deps.core()?.configuration.members;
-    const memberConnections =
-      members?.map(({ id, incarnation }) => this.connectionTo(id, incarnation)) ??
-      this.#deps.endpoint.nodes().filter(({ remote: other }) => other.hello.hasJoined);
-    return memberConnections.some((connection) => connection?.remote.address.host === host);
+    if (members !== undefined) return members.some(({ id }) => this.#hostsOf(id).includes(host));
+    return this.#deps.endpoint
+      .nodes()
+      .some(({ remote: other }) => other.hello.hasJoined && other.address.host === host);
+  }
+
+  /**
+   * Returns all known IP addresses of a member's machine. The member's store service may use
+   * another interface than its node, and may reach a new leader before its node does.
+   */
+  #hostsOf(id: NodeId): readonly string[] {
+    const { connection, known } = this.statusOf(id);
+    const addresses = [
+      connection?.remote.address,
+      known?.address ?? this.#deps.directory.rememberedAddress(id),
+      ...(known?.hello.addresses ?? []),
+    ];
+    return addresses.flatMap((address) => address?.host ?? []);
   }
 
   /**

@@ -56,7 +56,7 @@ function setUp(
     clock: { monotonicMs: () => NOW_MS, wallMs: () => NOW_MS },
     endpoint: { nodes: () => connections, nodeConnection },
     directory: {
-      identity: { bootstrapRecord: null },
+      identity: { bootstrapRecord: null, successorMembers: [] },
       rememberAddress: () => {},
       rememberSuccessorMember: () => {},
       rememberedAddress: () => remembered,
@@ -84,6 +84,19 @@ describe("Peers.isAdmin", () => {
       expect(isAdmin).toEqual([true, true, true, false, false]);
     },
   );
+
+  it("accepts every address of a member's machine, also while the member is not connected", () => {
+    const members = [{ id: 2, incarnation: "2a" }];
+    const { peers } = setUp([], members, "10.0.0.22");
+    const adminHosts = () =>
+      ["10.0.0.22", "10.0.0.2", "192.168.56.2", "10.0.0.11"].filter((host) =>
+        peers.isAdmin(connectionOf(9, host)),
+      );
+    expect(adminHosts()).toEqual(["10.0.0.22"]);
+    const hello = helloOf({ id: 2, addresses: [{ host: "192.168.56.2", port: 7_402 }] });
+    peers.handleHello(hello, { host: "10.0.0.2", port: 7_402 }, NOW_MS);
+    expect(adminHosts()).toEqual(["10.0.0.2", "192.168.56.2"]);
+  });
 
   it.each([true, false])(
     "allows admin requests from a remote machine only if the client has the cluster key (has the key: %s)",
