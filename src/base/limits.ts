@@ -23,6 +23,12 @@ export const MAX_ENTRIES_PER_RECORD = 16_384;
 /** The maximum size in bytes of all encoded entries in one append request or record. */
 export const MAX_PAYLOADS_BYTES = MAX_ENTRY_BYTES + 65_536;
 
+/**
+ * The largest size of a request into which a client has merged several calls, in bytes. A larger
+ * call gets a request of its own.
+ */
+export const MAX_BATCH_BYTES = 256 << 10;
+
 /** Returns the number of bytes that a node leaves free on a disk: 5%, but at most 512 MB. */
 export function diskReserveBytes(diskBytes: number): number {
   return Math.min(diskBytes / 20, 512e6);

@@ -1,6 +1,11 @@
 /** Queues the `send` calls of a session until they can be sent, and merges them into batches. */
 
-import { MAX_ENTRIES_PER_RECORD, MAX_ENTRY_BYTES, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
+import {
+  MAX_BATCH_BYTES,
+  MAX_ENTRIES_PER_RECORD,
+  MAX_ENTRY_BYTES,
+  MAX_PAYLOADS_BYTES,
+} from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { HeldLock } from "../protocol/leases.ts";
@@ -14,8 +19,6 @@ import type { AppendResult } from "./types.ts";
  * of its own.
  */
 const MAX_BATCH_ENTRIES = 1_000;
-/** The largest size of a merged request. A larger `send` call gets a request of its own. */
-const MAX_BATCH_BYTES = 256 << 10;
 /**
  * The number of consumed slots at the front of the queue's array beyond which the array is
  * compacted.

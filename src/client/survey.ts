@@ -9,8 +9,9 @@
 import type { ClusterId } from "../base/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
+import { isAdminRequest } from "../protocol/permissions.ts";
 import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
-import { isAdminRequest, type Request } from "../protocol/requests.ts";
+import type { Request } from "../protocol/requests.ts";
 import type { Response } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { NodeConnection } from "../transport/types.ts";

@@ -153,7 +153,10 @@ export class StoreService implements Service {
     return service;
   }
 
-  /** Resolves after `close`, or when the store of a standalone service has been deleted. */
+  /**
+   * Resolves after `close`, or when the store of a standalone service has been deleted. Rejects with
+   * `PERMISSION_DENIED` if a standalone service lacks administrative permission.
+   */
   get ended(): Promise<void> {
     return this.#serving;
   }
@@ -283,6 +286,7 @@ export class StoreService implements Service {
       } catch (error) {
         if (signal.aborted) break;
         if (!(error instanceof RaftError)) throw error;
+        if (isStandalone && error.code === "PERMISSION_DENIED") throw error;
         await this.#handleFailure(error);
         if (isClusterReplaced(error)) return "replaced";
         if (isStandalone && isDeletion(error)) break;
@@ -336,8 +340,10 @@ export class StoreService implements Service {
   }
 
   #handleFailedStart(error: RaftError): void {
-    const isTemporary = error.isRetryable || isClusterReplaced(error);
-    if (isTemporary) this.#absence = { state: "waiting", problem: null };
+    // In a cluster without a key, a node's service gets its permission when the node is added.
+    const isDenied = error.code === "PERMISSION_DENIED";
+    const isTemporary = error.isRetryable || isClusterReplaced(error) || isDenied;
+    if (isTemporary) this.#absence = { state: "waiting", problem: isDenied ? error.summary : null };
     else this.#refuse(error.message);
     if (this.#reportedCode !== error.code)
       this.#options.onEvent({ type: "waiting", error, isTemporary });

@@ -2,7 +2,8 @@
 
 import type { RetentionPolicy, MonotonicMs } from "../base/types.ts";
 import type { RequestFrame } from "../protocol/frames.ts";
-import { type AdminRequest, isAdminRequest, type Request } from "../protocol/requests.ts";
+import { type AdminRequest, isAdminRequest } from "../protocol/permissions.ts";
+import type { Request } from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
 import type { Connection } from "../transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";

@@ -4,19 +4,14 @@
  */
 
 import { splitUserHost } from "../base/hosts.ts";
-import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
+import type { ClusterId, LogIndex, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
+import { isAdminRequest, permissionOf } from "../protocol/permissions.ts";
 import { decodeRequest, encodeResponse, packedPage } from "../protocol/request-codec.ts";
-import {
-  type AppendRequest,
-  isAdminRequest,
-  isAppendRequest,
-  type Request,
-} from "../protocol/requests.ts";
+import { isAppendRequest, type Request } from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
-import { reservedIdOf } from "../protocol/state-machines.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member, MembershipChange } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
@@ -29,7 +24,6 @@ import type { DataDirectory } from "./data-directory.ts";
 import type { Caller, Emit } from "./events.ts";
 import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
-import { mayAdministerStore } from "./replica/append-validation.ts";
 import type { Replica } from "./replica/replica.ts";
 import { type Respond, rejection } from "./responses.ts";
 import type { SelfDescription } from "./self-description.ts";
@@ -48,16 +42,9 @@ const PEER_STATUS_TIMEOUT_MS = 1_000;
  */
 const MAX_NOTIFIED_CLIENTS = 1_000;
 
-/** The request types that the leader accepts from clients without administrative permission. */
-const NON_ADMIN_REQUESTS: ReadonlySet<Request["type"]> = new Set([
-  "append",
-  "lockedAppend",
-  "leases",
-  "listStateMachines",
-  "createStateMachine",
-  "upgradeStateMachine",
-  "stateMachineAppend",
-]);
+/** The requests that a node serves by itself, even without a replica or during its shutdown. */
+const NODE_REQUESTS = ["status", "leader", "trace", "stop", "resume"] as const;
+type ReplicaRequest = Exclude<Request, { type: (typeof NODE_REQUESTS)[number] }>;
 
 /**
  * The attempt ID of a response that no client has requested. Clients number their requests from 1.
@@ -136,6 +123,9 @@ export class RequestRouter {
     const isPrevious = request.type === "retention" && policy?.index === request.replacesIndex;
     const previousPolicy = isPrevious ? policy.policy : undefined;
     const respond = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
+    const refusal =
+      this.#checkAvailability(replica, request) ?? this.#checkPermission(replica, from, request);
+    if (refusal !== null) return respond(refusal);
     switch (request.type) {
       case "status":
         if (request.targetId !== null)
@@ -148,11 +138,11 @@ export class RequestRouter {
       case "stop":
         return this.#handleStop(from, request, respond);
       case "resume":
-        return respond(this.#handleResume(from, request.successors, nowMs));
+        return respond(this.#handleResume(request.successors, nowMs));
       default: {
         // Bypass the audit log when forwarding, because the leader logs the outcome of the request.
         const forward = (): void => this.#forward(request, caller, hops, sendResponse, nowMs);
-        return this.#routeToReplica(replica, from, request, forward, respond, nowMs);
+        return this.#routeToReplica(replica!, from, request, forward, respond, nowMs);
       }
     }
   }
@@ -175,24 +165,54 @@ export class RequestRouter {
       });
   }
 
+  /** Returns a rejection if a request needs the log, and this node cannot serve it now. */
+  #checkAvailability(replica: Replica | null, { type }: Request): Response | null {
+    if ((NODE_REQUESTS as readonly string[]).includes(type)) return null;
+    if (replica === null) {
+      const isNonMember = this.#deps.bootstrapState.phase === "non-member";
+      return rejection(isNonMember ? "not member" : "not bootstrapped");
+    }
+    if (!this.#deps.shutdown.isShuttingDown) return null;
+    return rejection("stopping", "the node is shutting down");
+  }
+
+  /**
+   * Returns a rejection if the sender lacks the permission for a request. The node that the client
+   * has contacted must check, because the leader trusts a request that a member has forwarded.
+   */
+  #checkPermission(replica: Replica | null, from: Connection, request: Request): Response | null {
+    if (this.#deps.peers.isAdmin(from)) return null;
+    // Only a committed create record proves which name belongs to an ID.
+    const findCommitted = (id: LogIndex) =>
+      replica === null || id > replica.core.commitIndex
+        ? undefined
+        : replica.log.state
+            .summaryAt(replica.core.commitIndex)
+            .stateMachines.rows.find((row) => row.id === id);
+    switch (permissionOf(request, findCommitted)) {
+      case "client":
+        return null;
+      case "admin":
+        return this.#forbidden(from);
+      case "invalid":
+        return rejection("bad request", "the request is malformed, or not valid for the store");
+      case "unknown":
+        return rejection("busy", "the node does not know the state machine");
+    }
+  }
+
   /**
    * Handles a request that needs the log. Any member serves reads, but only the leader serves
    * writes.
    */
   #routeToReplica(
-    replica: Replica | null,
+    replica: Replica,
     from: Connection,
-    request: Exclude<Request, { type: "status" | "leader" | "trace" | "stop" | "resume" }>,
+    request: ReplicaRequest,
     forward: () => void,
     respond: Respond,
     nowMs: MonotonicMs,
   ): void {
-    if (replica === null) {
-      const isNonMember = this.#deps.bootstrapState.phase === "non-member";
-      return respond(rejection(isNonMember ? "not member" : "not bootstrapped"));
-    }
-    if (this.#deps.shutdown.isShuttingDown)
-      return respond(rejection("stopping", "the node is shutting down"));
     if (request.type === "read") return replica.reads.handleRequest(request, respond, nowMs, from);
     if (request.type === "readEntries")
       return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs, from);
@@ -204,11 +224,6 @@ export class RequestRouter {
       return replica.reads.handleSessionsRequest(respond, nowMs, from);
     if (request.type === "store")
       return this.#deps.storeRelay.handleRequest(replica, request, respond, nowMs, from);
-    const needsAdmin = !NON_ADMIN_REQUESTS.has(request.type);
-    if (needsAdmin && !this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
-    const refusal =
-      request.type === "stateMachineAppend" ? this.#checkStoreAccess(replica, from, request) : null;
-    if (refusal !== null) return respond(refusal);
     if (replica.core.role !== "leader") return forward();
     switch (request.type) {
       case "append":
@@ -236,22 +251,6 @@ export class RequestRouter {
       case "trim":
         return replica.handleRetentionRequest(request, respond);
     }
-  }
-
-  /** Returns a rejection if the sender lacks the permission for a command of the store, or null. */
-  #checkStoreAccess(
-    { core, log }: Replica,
-    from: Connection,
-    request: AppendRequest,
-  ): Response | null {
-    const storeId = reservedIdOf(log.state.summaryAt(core.commitIndex).stateMachines);
-    const isStore = (id: number): boolean => id === storeId;
-    // The leader does not check the permissions of a forwarded request, so this node must. An ID is
-    // the index that created the state machine, so any ID above our commit index may be the
-    // store's.
-    const mayBeStore = (id: number): boolean => isStore(id) || id > core.commitIndex;
-    if (!mayAdministerStore(request, mayBeStore) || this.#deps.peers.isAdmin(from)) return null;
-    return mayAdministerStore(request, isStore) ? this.#forbidden(from) : rejection("busy");
   }
 
   /**
@@ -318,7 +317,6 @@ export class RequestRouter {
     request: Extract<Request, { type: "stop" }>,
     respond: Respond,
   ): void {
-    if (!this.#deps.peers.isAdmin(from)) return respond(this.#forbidden(from));
     if (request.bootId !== this.#deps.self.bootId) {
       return respond(rejection("outdated", "the node's process has already exited"));
     }
@@ -326,8 +324,7 @@ export class RequestRouter {
     this.#deps.shutdown.handleStopRequest(request, from.remote.address);
   }
 
-  #handleResume(from: Connection, successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
-    if (!this.#deps.peers.isAdmin(from)) return this.#forbidden(from);
+  #handleResume(successors: readonly ClusterId[], nowMs: MonotonicMs): Response {
     const running = this.#deps.bootstrapper.resume(successors, nowMs);
     if (running === null) return { type: "done", text: "", configuration: null };
     return rejection("busy", `it is still in contact with cluster ${shortId(running)}`);

@@ -247,19 +247,16 @@ export function firstPayloadOf(payloads: Uint8Array): Uint8Array {
   return payloads.subarray(start, start + length);
 }
 
-/** Reports whether `test` accepts the offsets of any payload in an untrusted payload array. */
-export function somePayload(
-  payloads: Uint8Array,
-  test: (from: number, to: number) => boolean,
-): boolean {
+/** Returns views of all payloads in a valid payload array. */
+export function payloadsIn(payloads: Uint8Array): Uint8Array[] {
+  const views: Uint8Array[] = [];
   for (let at = 5; at < payloads.length;) {
     const length = payloadLength(payloads, at);
     const from = at + payloadHeaderBytes(length);
     at = from + length;
-    if (length < 0 || at > payloads.length) return false;
-    if (test(from, at)) return true;
+    views.push(payloads.subarray(from, at));
   }
-  return false;
+  return views;
 }
 
 /** Returns the length of the payload at `offset`, or -1 if its header is not canonical. */

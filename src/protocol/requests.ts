@@ -192,18 +192,6 @@ export type StateMachineRequest = Extract<
   }
 >;
 
-const ADMIN_TYPES = [
-  "members",
-  "transfer",
-  "retention",
-  "trim",
-  "resume",
-  "stop",
-  "deleteStateMachine",
-] as const;
-/** A request that needs administrative permission. See {@link isAdminRequest}. */
-export type AdminRequest = Extract<Request, { type: (typeof ADMIN_TYPES)[number] }>;
-
 /** Reports whether a request appends in a client session. */
 export function isAppendRequest(request: Request): request is AppendRequest {
   return "payloads" in request;
@@ -212,9 +200,4 @@ export function isAppendRequest(request: Request): request is AppendRequest {
 /** Returns the kind of record that an append request creates. */
 export function appendKindOf(request: AppendRequest): AppendKind {
   return request.type === "stateMachineAppend" ? request.kind : "client";
-}
-
-/** Reports whether a request needs administrative permission and is logged with its sender. */
-export function isAdminRequest(request: Request): request is AdminRequest {
-  return (ADMIN_TYPES as readonly string[]).includes(request.type);
 }

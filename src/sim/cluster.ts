@@ -6,12 +6,12 @@ import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { CURRENT_FORMAT, formatToVersion } from "../protocol/format.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
-import { unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
+import { generateKey, unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
 import { SimClient, type SimClientSettings } from "./client.ts";
 import { Fingerprint } from "./fingerprint.ts";
 import { SimMachine, type MachineOptions, type MachineObserver } from "./machine.ts";
 import { type LinkQuality, SimNetwork, type NetworkFault } from "./network.ts";
-import { createRandomStream } from "./random-streams.ts";
+import { createRandomStream, entropyOf } from "./random-streams.ts";
 import { Scheduler } from "./scheduler.ts";
 
 const CLUSTER_NAME = "sim";
@@ -66,7 +66,7 @@ export class SimCluster {
   readonly plan: ClusterPlan;
   readonly scheduler = new Scheduler();
   readonly network: SimNetwork;
-  readonly key: ClusterKey = unauthenticatedKey(CLUSTER_NAME);
+  readonly key: ClusterKey;
   /**
    * The machines by node ID. The initial members exist from the start, and `addMachine` adds more.
    */
@@ -80,8 +80,12 @@ export class SimCluster {
   readonly #observer: ClusterObserver;
   #hasPendingMicrotasks = true;
 
-  constructor(plan: ClusterPlan, observer: ClusterObserver = {}) {
+  /** @param hasKey - Whether the cluster has a secret key. By default, it is unauthenticated. */
+  constructor(plan: ClusterPlan, observer: ClusterObserver = {}, hasKey = false) {
     this.plan = plan;
+    this.key = hasKey
+      ? generateKey(CLUSTER_NAME, entropyOf(this.randomStream("cluster key")))
+      : unauthenticatedKey(CLUSTER_NAME);
     this.#observer = observer;
     const { scheduler, fingerprint } = this;
     this.network = new SimNetwork(scheduler, this.randomStream("network"), {

@@ -1,18 +1,10 @@
-/** Tests large writes, and the permission to change the quota, on a simulated cluster. */
+/** Tests large writes on a simulated cluster. */
 
 import { describe, expect, it } from "vitest";
-import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
-import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
-import { toClientKey } from "../../src/transport/key.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
-import type { Program } from "../support/simulator/journal-fixture.ts";
 
 const LARGE = "start".padEnd(MAX_REQUEST_BYTES - 100, "0123456");
-
-function replicateStore({ client }: Program) {
-  return client.replicate("etcd", createStoreDefinition(), { allowReserved: true });
-}
 
 describe("a write of 1.5 MiB", () => {
   it("can create the store, keeps its order, and reaches reads and watches", async () => {
@@ -45,54 +37,5 @@ describe("a write of 1.5 MiB", () => {
     expect(await sim.wait(put)).toEqual({ revision: 4 });
     const entry = (await sim.wait(kv.get("a")))!;
     expect([entry.version, entry.value === LARGE]).toEqual([1, true]);
-  });
-});
-
-describe("a change of the quota", () => {
-  it.each(["the leader", "a follower"])("is refused to a client key by %s", async (node) => {
-    const { sim } = await SimulatedKvFixture.start();
-    const { cluster } = sim.scenario;
-    const program = await sim.connect({ key: toClientKey(cluster.key) });
-    if (node === "a follower") cluster.partition([program.simClient], [sim.scenario.leader()!]);
-    const { kv } = program.client;
-    const replica = await sim.wait(replicateStore(program));
-    const command = encodeCommand({ type: "setQuota", quotaBytes: 2e9 });
-    const harmless = encodeCommand({ type: "renew", id: 1n });
-    const attempts = {
-      plain: () => kv.setQuota(2e9),
-      "second in a batch": () => Promise.all([replica.propose(harmless), replica.propose(command)]),
-      "another MessagePack type": () => replica.propose(Buffer.from(command)),
-      "a padded code": () =>
-        replica.propose(Uint8Array.of(command[0]! | 0x80, 0, ...command.subarray(1))),
-    };
-    for (const [name, attempt] of Object.entries(attempts))
-      expect((await sim.failure(attempt())).code, name).toBe("PERMISSION_DENIED");
-    await sim.wait(kv.put("a", "1"));
-    expect(await sim.wait(kv.quota())).toEqual({
-      quotaBytes: 512e6,
-      dataBytes: 102,
-      historyBytes: 0,
-    });
-    await sim.wait(sim.admin.kv.setQuota(2e9));
-    expect(await sim.wait(kv.quota())).toMatchObject({ quotaBytes: 2e9 });
-  });
-
-  it("is not forwarded for a client key by a follower that does not know the store yet", async () => {
-    const fixture = await SimulatedKvFixture.withoutStore();
-    const { sim } = fixture;
-    const { cluster } = sim.scenario;
-    const lagging = sim.scenario.follower();
-    // The follower stays connected to the leader, but behaves as if it had committed no store.
-    const { core, log } = sim.scenario.replica(lagging.id);
-    const { summary } = log.state;
-    log.state.summaryAt = () => summary;
-    Object.defineProperty(core, "commitIndex", { value: core.commitIndex });
-    const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
-    await fixture.startServices([others[0]!.id]);
-    const { client, simClient } = await sim.connect({ key: toClientKey(cluster.key) });
-    await sim.wait(client.kv.put("a", "1"));
-    cluster.partition([simClient], others);
-    await sim.failure(client.kv.setQuota(2e9));
-    expect(await sim.wait(fixture.kv.quota())).toMatchObject({ quotaBytes: 512e6 });
   });
 });

@@ -27,7 +27,7 @@ import { startTls } from "../up/service-tls.ts";
 export const etcdCommand: RaftCommand = {
   name: "etcd",
   notes: [
-    "Serves version 3 of etcd's API until you press Ctrl-C. This machine needs no node. To start a server together with a node, use `raft up --etcd`.",
+    "Serves version 3 of etcd's API until you press Ctrl-C. It needs the cluster key, but no node on this machine. In a cluster without a key, it must run on the machine of a member. To start a server together with a node, use `raft up --etcd`.",
     "Without HOST, only this machine can connect. The port is then plain, so every user of this machine can read and write all keys, even if there is a cluster key.",
     "With a HOST such as 0.0.0.0, the port requires mutual TLS. PORT 0 means any free port. See `raft help etcd`.",
   ],

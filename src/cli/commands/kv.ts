@@ -40,7 +40,7 @@ export const kvCommand: RaftCommand = {
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd`.",
-    "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. The cluster also does this automatically.",
+    "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {

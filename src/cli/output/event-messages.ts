@@ -29,7 +29,7 @@ import {
 } from "../../diagnostics/format.ts";
 import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
-import type { AdminRequest } from "../../protocol/requests.ts";
+import type { AdminRequest } from "../../protocol/permissions.ts";
 import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogMessage } from "./logger.ts";

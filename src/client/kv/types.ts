@@ -354,7 +354,7 @@ export interface KvClient {
    * does this by itself. The default timeout is one minute, and a retry is always safe.
    *
    * @returns False if the cluster has no store.
-   * @throws {RaftError} `DISK_FULL`.
+   * @throws {RaftError} `DISK_FULL`, or `PERMISSION_DENIED` with a client key.
    *
    * @example
    * await client.kv.defragment();

@@ -97,6 +97,9 @@ export class ReplicaSet {
         options.mustExist,
       );
       if (row.version > version) throw upgradedError(row, version);
+      // An upgrade to the current version appends nothing, but needs the permission.
+      if (options.mustHaveFullAccess === true)
+        await upgradeStateMachine(access, row.id, row.version);
       // Entries that were missing stay missing, unless a newer snapshot has replaced them.
       if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))
         throw failed.error;

@@ -199,6 +199,13 @@ export interface ReplicateOptions {
    */
   readonly mustExist?: boolean;
   /**
+   * Fails with `PERMISSION_DENIED` unless the client may write all records of the state machine. A
+   * server of the store sets this option, because it must write snapshots and expire leases.
+   *
+   * @internal
+   */
+  readonly mustHaveFullAccess?: boolean;
+  /**
    * Reports whether the replica may currently apply the commands of other replicas up to 20 ms
    * late, to save polls. Proposals and linearizable reads are not delayed. By default it may not,
    * because a program may be watching the state. The key-value store knows its watches, and sets
@@ -283,6 +290,7 @@ export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
   onSnapshotError: RULES.function,
   allowReserved: RULES.boolean,
   mustExist: RULES.boolean,
+  mustHaveFullAccess: RULES.boolean,
   canLag: RULES.function,
   onUnusableEntry: RULES.function,
 };

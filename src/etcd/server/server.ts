@@ -223,6 +223,7 @@ export class EtcdServer implements EtcdApi {
     const replica = await client.replicate(RESERVED_NAME, definition, {
       ...replicateOptions,
       allowReserved: true,
+      mustHaveFullAccess: true,
       canLag: () => server !== null && server.#canLag(),
     });
     try {

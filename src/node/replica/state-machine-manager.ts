@@ -64,7 +64,6 @@ export class StateMachineManager {
     request: Exclude<StateMachineRequest, { type: "listStateMachines" }>,
   ): PendingResponse {
     if (request.type === "deleteStateMachine") return this.#handleDeleteRequest(request.id);
-    if (!this.#deps.log.acceptsEntries) return immediateRejection("disk full");
     if (request.type === "upgradeStateMachine")
       return this.#append({ ...request, type: "upgrade" });
     return this.#append({ ...request, type: "create" });
@@ -88,6 +87,7 @@ export class StateMachineManager {
     // Wait for the end of the log, because the entry that made this request redundant may not be
     // committed yet.
     if (!hasEffect) return { index: log.lastIndex, response: DONE };
+    if (change.type !== "delete" && !log.acceptsEntries) return immediateRejection("disk full");
     const index = append(RECORD_KIND[change.type], encode(stateMachineChange, change));
     return index === null ? immediateRejection("busy") : { index, response: DONE };
   }

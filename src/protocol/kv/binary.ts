@@ -146,6 +146,8 @@ export class BinaryReader {
   leaseId(): LeaseId {
     const high = this.integer();
     const low = this.integer();
+    if ((high | 0) !== high || low >>> 0 !== low)
+      throw new RangeError("an ID has more than 64 bits");
     return high === 0 && low === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low);
   }
 

@@ -97,9 +97,6 @@ const CODE = {
 /** The codes of the operations inside a transaction. */
 const OPERATION_CODE = { put: 1, deleteRange: 2, txn: 3, range: 4 } as const;
 
-/** The codes of the commands that a node accepts only from a client with the cluster key. */
-const ADMIN_CODES: ReadonlySet<number> = new Set([CODE.setQuota, CODE.import]);
-
 /**
  * The limit on the integers that `tryDecodeCommand` decodes. It allows 16 for each item in the
  * three lists of a transaction: the comparisons, and the operations on success and on failure.
@@ -267,19 +264,9 @@ export function decodeCommand(encoded: Uint8Array): StoreCommand {
   return command;
 }
 
-/** Reports whether untrusted bytes may be a command that needs the cluster key. */
-export function isAdminCommand(encoded: Uint8Array): boolean {
-  return ADMIN_CODES.has(codeOf(encoded));
-}
-
-/** Returns the code of a command. Every code fits into the six low bits of the first byte. */
-function codeOf(encoded: Uint8Array): number {
-  return (encoded[0] ?? 0) & 0x3f;
-}
-
 /**
  * Decodes untrusted bytes in bounded time. Returns null if they are not exactly one command, or if
- * they have more integers than a transaction without nested transactions can have.
+ * they have more integers than a valid transaction can have.
  */
 export function tryDecodeCommand(encoded: Uint8Array): StoreCommand | null {
   try {

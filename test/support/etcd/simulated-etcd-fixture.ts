@@ -16,6 +16,7 @@ import { EtcdServer } from "../../../src/etcd/server/server.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
+import type { Invariant } from "../simulator/invariants/invariant.ts";
 import { recoverOn } from "../simulator/recovery-commands.ts";
 import { JournalFixture, type Program } from "../simulator/journal-fixture.ts";
 import { FakeResponseStream } from "./fake-response-stream.ts";
@@ -49,8 +50,8 @@ export class SimulatedEtcdFixture {
   }
 
   /** Starts the cluster, without any server. */
-  static async start(): Promise<SimulatedEtcdFixture> {
-    return new SimulatedEtcdFixture(await JournalFixture.start());
+  static async start(invariants?: readonly Invariant[]): Promise<SimulatedEtcdFixture> {
+    return new SimulatedEtcdFixture(await JournalFixture.start({ store: true }, invariants));
   }
 
   /** The simulated time. */

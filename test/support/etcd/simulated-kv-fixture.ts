@@ -6,6 +6,7 @@ import type { RaftError } from "../../../src/client/errors.ts";
 import type { KvClient, KvSelector, KvWatchOptions } from "../../../src/client/kv/types.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
+import type { Invariant } from "../simulator/invariants/invariant.ts";
 import type { JournalFixture, Program } from "../simulator/journal-fixture.ts";
 import { attachStoreService } from "../../../src/testing/store-pipe.ts";
 import { SimulatedEtcdFixture, type SimulatedServer } from "./simulated-etcd-fixture.ts";
@@ -28,8 +29,8 @@ export class SimulatedKvFixture {
   }
 
   /** Starts a cluster that has no store. */
-  static async withoutStore(): Promise<SimulatedKvFixture> {
-    const etcd = await SimulatedEtcdFixture.start();
+  static async withoutStore(invariants?: readonly Invariant[]): Promise<SimulatedKvFixture> {
+    const etcd = await SimulatedEtcdFixture.start(invariants);
     const fixture = new SimulatedKvFixture(etcd, await etcd.sim.connect());
     for (const machine of etcd.sim.scenario.cluster.machines.values()) fixture.attach(machine);
     await fixture.sim.wait(fixture.program.client.status());

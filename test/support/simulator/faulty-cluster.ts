@@ -48,7 +48,8 @@ export class FaultyCluster extends SimCluster {
   readonly #observer: FaultyClusterObserver;
 
   constructor(plan: RunPlan, observer: FaultyClusterObserver = {}) {
-    super(plan, observer);
+    // The store's servers run on machines of their own, where only a key gives them permission.
+    super(plan, observer, plan.store);
     this.#observer = observer;
   }
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { AdminAudit, callerOf } from "../../../src/node/admin-audit.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { rejection } from "../../../src/node/responses.ts";
-import type { AdminRequest } from "../../../src/protocol/requests.ts";
+import type { AdminRequest } from "../../../src/protocol/permissions.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import type { Connection } from "../../../src/transport/types.ts";
 

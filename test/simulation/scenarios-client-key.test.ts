@@ -1,0 +1,173 @@
+/** Tests what a client without administrative permission can do to the key-value store. */
+
+import { describe, expect, it } from "vitest";
+import { encode } from "../../src/base/schema.ts";
+import { encodeValue } from "../../src/client/state-machine/plain-data.ts";
+import { EtcdServer } from "../../src/etcd/server/server.ts";
+import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
+import { encodeCommand } from "../../src/protocol/kv/commands.ts";
+import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
+import { encodePayloads } from "../../src/protocol/record.ts";
+import type { AppendKind, Request } from "../../src/protocol/requests.ts";
+import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
+import { toClientKey } from "../../src/transport/key.ts";
+import { identityOn } from "../support/etcd/server-identity.ts";
+import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+import { op, putRequest, txnRequest } from "../support/etcd/store-fixture.ts";
+import { JOURNAL, JournalFixture, type Program } from "../support/simulator/journal-fixture.ts";
+
+const AS_STORE = { allowReserved: true };
+const PUT = encodeCommand({ type: "put", request: putRequest("a", "1") });
+
+/** Returns a request that appends one payload as the first entry of the session `clientId`. */
+function appendRequest(kind: AppendKind, payload: Uint8Array, clientId = "e".repeat(32)): Request {
+  const session = { clientId, firstSequence: 1, sessionStartIndex: 0, ifLast: null };
+  const fields = { ...session, count: 1, payloads: encodePayloads([payload]) };
+  return kind === "client"
+    ? { type: "append", ...fields }
+    : { type: "stateMachineAppend", kind, ...fields };
+}
+
+function send({ client }: Program, request: Request): Promise<unknown> {
+  const rpc = client["rpc"];
+  return rpc.request(request, "leader", rpc.clock.monotonicMs() + 2_000);
+}
+
+describe("a client key", () => {
+  it.each(["the leader", "a follower"])("gets only data commands past %s", async (node) => {
+    const { sim, etcd } = await SimulatedKvFixture.start();
+    const { cluster } = sim.scenario;
+    const program = await sim.connect({ key: toClientKey(cluster.key) });
+    if (node === "a follower") cluster.partition([program.simClient], [sim.scenario.leader()!]);
+    const { kv } = program.client;
+    const replica = await sim.wait(
+      program.client.replicate("etcd", createStoreDefinition(), AS_STORE),
+    );
+    await sim.wait(kv.put("a", "1"));
+    await sim.runFor(5_000);
+    const { id } = replica;
+    const { lastIndex } = etcd;
+    const setQuota = encodeCommand({ type: "setQuota", quotaBytes: 2e9 });
+    const member = { ...identityOn("10.9.9.9"), id: 7n, clientUrls: ["http://10.9.9.9:2379"] };
+    const prefix = { id, senderId: 1, version: 1, counter: 0 };
+    const snapshot = { id, attemptId: 1, lastIncludedIndex: lastIndex, bytes: 0, version: 1 };
+    const forbidden = {
+      "a quota": () => kv.setQuota(2e9),
+      "a quota after a put in one request": () =>
+        Promise.all([replica.propose(PUT), replica.propose(setQuota)]),
+      "a quota with a padded code": () =>
+        replica.propose(Uint8Array.of(setQuota[0]! | 0x80, 0, ...setQuota.subarray(1))),
+      "a member": () => replica.propose(encodeCommand({ type: "register", member })),
+      "a chunk": () => send(program, appendRequest("chunk", encodePrefixed(prefix, PUT))),
+      "a snapshot record": () =>
+        send(
+          program,
+          appendRequest("snapshot", encode(stateMachineChange, { type: "snapshot", ...snapshot })),
+        ),
+      "a new version": () => send(program, { type: "upgradeStateMachine", id, version: 2 }),
+      "a request for a snapshot": () => kv.defragment(),
+    };
+    const invalid = {
+      "a truncated command": () => replica.propose(Uint8Array.of(1)),
+      "another MessagePack type": () => replica.propose(Buffer.from(PUT)),
+      "an empty key": () =>
+        replica.propose(encodeCommand({ type: "put", request: putRequest("") })),
+      "a key that is put twice": () =>
+        replica.propose(
+          encodeCommand({ type: "txn", request: txnRequest([op.put("a"), op.put("a")]) }),
+        ),
+      "a lease ID of 65 bits": () =>
+        replica.propose(encodeCommand({ type: "grant", id: 2n ** 64n, ttl: 5 })),
+      "a value above the limit": () =>
+        replica.propose(
+          encodeCommand({ type: "put", request: putRequest("a", "x".repeat(MAX_REQUEST_BYTES)) }),
+        ),
+      "another version in the prefix": () =>
+        send(
+          program,
+          appendRequest(
+            "command",
+            encodePrefixed({ ...prefix, version: 2 }, encodeValue("command", PUT)),
+          ),
+        ),
+    };
+    for (const [name, attempt] of Object.entries(forbidden))
+      expect((await sim.failure(attempt())).code, name).toBe("PERMISSION_DENIED");
+    for (const [name, attempt] of Object.entries(invalid))
+      expect((await sim.failure(attempt())).code, name).toBe("REJECTED");
+    expect(etcd.lastIndex).toBe(lastIndex);
+    await sim.wait(sim.admin.kv.setQuota(2e9));
+    expect(await sim.wait(kv.quota())).toMatchObject({ quotaBytes: 2e9 });
+  });
+
+  it("may batch commands as the library does, but not more than a node can quickly check", async () => {
+    const { sim } = await SimulatedKvFixture.start();
+    const program = await sim.connect({ key: toClientKey(sim.scenario.cluster.key) });
+    const value = "x".repeat(1_000);
+    await sim.wait(
+      Promise.all(Array.from({ length: 600 }, () => program.client.kv.put("a", value))),
+    );
+    const [store] = await sim.wait(sim.admin.stateMachines());
+    const prefix = { id: store!.id, senderId: 1, version: 1, counter: 0 };
+    const put = encodeCommand({ type: "put", request: putRequest("a", value) });
+    const payload = encodePrefixed(prefix, encodeValue("command", put));
+    const batch = { count: 300, payloads: encodePayloads(Array(300).fill(payload)) };
+    const request = { ...appendRequest("command", payload), ...batch };
+    expect((await sim.failure(send(program, request))).code).toBe("REJECTED");
+  });
+
+  it("has full use of the other state machines", async () => {
+    const { sim } = await SimulatedKvFixture.start();
+    const key = toClientKey(sim.scenario.cluster.key);
+    const { replica } = await sim.replicate({ ...JOURNAL, version: 2 }, { key });
+    await sim.propose(replica, "a");
+    await sim.wait(replica.snapshot());
+    expect(sim.row).toMatchObject({ version: 2, snapshot: expect.any(Object) });
+  });
+
+  it("cannot change the quota through a follower that does not know the store yet", async () => {
+    const fixture = await SimulatedKvFixture.withoutStore();
+    const { sim } = fixture;
+    const { cluster } = sim.scenario;
+    const lagging = sim.scenario.follower();
+    // The follower stays connected to the leader, but behaves as if it had committed no store.
+    const { core, log } = sim.scenario.replica(lagging.id);
+    const { summary } = log.state;
+    log.state.summaryAt = () => summary;
+    Object.defineProperty(core, "commitIndex", { value: core.commitIndex });
+    const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
+    await fixture.startServices([others[0]!.id]);
+    const { client, simClient } = await sim.connect({ key: toClientKey(cluster.key) });
+    await sim.wait(client.kv.put("a", "1"));
+    cluster.partition([simClient], others);
+    await sim.failure(client.kv.setQuota(2e9));
+    expect(await sim.wait(fixture.kv.quota())).toMatchObject({ quotaBytes: 512e6 });
+  });
+
+  it("cannot pass off a user entry as the chunk of a store service", async () => {
+    const { sim, program: service } = await SimulatedKvFixture.start();
+    const attacker = await sim.connect({ key: toClientKey(sim.scenario.cluster.key) });
+    const [store] = await sim.wait(sim.admin.stateMachines());
+    const chunk = encodePrefixed({ id: store!.id, senderId: 1, version: 1, counter: 0 }, PUT);
+    await sim.wait(send(attacker, appendRequest("client", chunk)));
+    const error = await sim.failure(send(service, appendRequest("chunk", chunk)));
+    expect(error.summary).toContain("already used for a different entry");
+  });
+});
+
+describe("a server of the store in a cluster without a key", () => {
+  it("starts only on the machine of a member, because it must write snapshots", async () => {
+    const sim = await JournalFixture.start();
+    const startOn = async (host: string) => {
+      const simClient = sim.scenario.cluster.addClient({}, host);
+      const { clock } = simClient.process;
+      return EtcdServer.start({
+        client: await simClient.connect(),
+        clock,
+        identity: identityOn(host),
+      });
+    };
+    expect((await sim.failure(startOn("10.0.9.9"))).code).toBe("PERMISSION_DENIED");
+    await sim.wait(startOn(sim.scenario.follower().host));
+  });
+});
