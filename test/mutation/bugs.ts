@@ -548,6 +548,14 @@ export const BUGS: readonly Bug[] = [
     replace: "if (!isRunning && !isBackup && hasLog)",
     detectedBy: ["test/unit/storage/offline/backup.test.ts"],
   },
+  {
+    name: "client-key-skips-validation",
+    description: "A node accepts a store command from a client key although it cannot decode it.",
+    file: "src/protocol/permissions.ts",
+    find: 'return command === null ? "invalid" :',
+    replace: 'return command === null ? "client" :',
+    detectedBy: ["test/fuzz/client-key.test.ts"],
+  },
 ];
 
 /** Returns all edits of a bug, in the order in which they must be applied. */

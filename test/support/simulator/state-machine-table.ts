@@ -27,11 +27,11 @@ export function rowsAfter(rows: Rows, { header, stateMachineChange: change }: Du
     return change.version > row.version
       ? rows.with(position, { ...row, version: change.version })
       : rows;
-  if (change.version !== row.version) return rows;
+  if (change.version < row.version) return rows;
   const { lastIncludedIndex, attemptId, bytes } = change;
   if (lastIncludedIndex < firstNeededIndexOf(row) || lastIncludedIndex >= index) return rows;
   const snapshot = { lastIncludedIndex, recordIndex: index, attemptId, bytes, timeMs };
-  return rows.with(position, { ...row, snapshot });
+  return rows.with(position, { ...row, version: change.version, snapshot });
 }
 
 /** Returns the first index that a new replica of a state machine reads (S + 1). */
