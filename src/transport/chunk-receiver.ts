@@ -5,7 +5,6 @@ import type { MonotonicMs } from "../base/types.ts";
 import { MAX_FRAME_BYTES } from "../protocol/frames.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
 import {
-  ACCEPTS_RUNS_BIT,
   ALL_CHUNKS,
   type Chunk,
   type ChunkAck,
@@ -19,8 +18,6 @@ import {
 } from "./chunks.ts";
 import type { FlowControl, InboundStream } from "./flow-control.ts";
 
-/** The flags in the acknowledgment of a finished stream. */
-const FINAL_ACK_FLAGS = Uint8Array.of(1 << ACCEPTS_RUNS_BIT);
 const EMPTY = new Uint8Array(0);
 
 /** The state of a frame whose chunks are still arriving. */
@@ -153,7 +150,7 @@ export class ChunkReceiver {
           stream: id,
           base: ALL_CHUNKS,
           windowBytes: 0,
-          bits: FINAL_ACK_FLAGS,
+          bits: EMPTY,
         });
     }
     this.#toAcknowledge.clear();

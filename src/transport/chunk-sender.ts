@@ -13,8 +13,6 @@ import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { releaseBuffer } from "./buffer-pool.ts";
 import {
-  ACCEPTS_RUNS_BIT,
-  ALL_CHUNKS,
   type Chunk,
   type ChunkAck,
   FINISHED_STREAM_WINDOW,
@@ -170,8 +168,6 @@ export class ChunkSender {
   #sendCount = 0;
   /** The transmission number up to which the chunks of small frames are sent twice. */
   #duplicateUntilSend = 0;
-  /** Whether the receiver has announced that it accepts runs (several chunks in one message). */
-  #acceptsRuns = false;
   /** The transmission number up to which chunks are sent singly because of a loss. */
   #singlyUntilSend = 0;
   /** The round-trip time of the most recently sent chunk that has been acknowledged. */
@@ -353,7 +349,7 @@ export class ChunkSender {
 
   /** Whether new chunks are currently sent in runs (several chunks in one message). */
   get #usesRuns(): boolean {
-    return this.#acceptsRuns && this.#sendCount >= this.#singlyUntilSend;
+    return this.#sendCount >= this.#singlyUntilSend;
   }
 
   /** Returns the number of chunks from index `first` on to send as a run, or 1 for no run. */
@@ -395,7 +391,6 @@ export class ChunkSender {
   handleAck(ack: ChunkAck, nowMs: MonotonicMs, rttMs: number): void {
     const stream = this.#streams.get(ack.stream);
     if (stream === undefined) return;
-    if (ack.base === ALL_CHUNKS) this.#acceptsRuns = hasBit(ack.bits, ACCEPTS_RUNS_BIT);
     let newlyAcked = 0;
     const bitsEnd = Math.min(stream.chunkCount, ack.base + ack.bits.length * 8);
     for (let index = stream.base; index < bitsEnd; index++) {

@@ -31,14 +31,9 @@ export const MIN_PROBE_WINDOW_BYTES = 9_600;
 
 /**
  * The `base` value that acknowledges an entire stream. The receiver uses it for finished streams,
- * whose chunk count it no longer stores. The bitmap of such an acknowledgment holds flags.
+ * whose chunk count it no longer stores.
  */
 export const ALL_CHUNKS = 0xffff_ffff;
-/**
- * The bit of an acknowledgment by which a receiver announces that it accepts runs (several chunks
- * in one message). Release 1.1.0 neither sets nor reads it.
- */
-export const ACCEPTS_RUNS_BIT = 0;
 
 /**
  * The time for which a node may withhold the acknowledgment of a frame that has arrived as one run,

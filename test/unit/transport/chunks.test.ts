@@ -7,6 +7,7 @@ import type { LinkFrame } from "../../../src/protocol/frames.ts";
 import { acquireBuffer } from "../../../src/transport/buffer-pool.ts";
 import { ChunkReceiver } from "../../../src/transport/chunk-receiver.ts";
 import { ChunkSender } from "../../../src/transport/chunk-sender.ts";
+import { MAX_FRAGMENTS } from "../../../src/transport/fragments.ts";
 import { FlowControl } from "../../../src/transport/flow-control.ts";
 import { appendFrame, connectedPair } from "../../support/transport/transport-fixture.ts";
 
@@ -173,7 +174,8 @@ describe("sending a large message in chunks", () => {
     const { sender, emit, injectAck } = createChunkFixture(5_000);
     sender.add(new Uint8Array(40_000), "first", 1_000, 0);
     sender.add(new Uint8Array(40_000), null, 1_000, 0);
-    expect(emit(1)).toEqual(["1:0", "1:1", "1:2", "1:3", "1:4"]);
+    // The second message is a run of the chunks 1 to 4.
+    expect(emit(1)).toEqual(["1:0", "1:1"]);
     injectAck(2, 1, 0);
     expect(emit(2)).toEqual([]);
     expect(sender.nextDeadlineMs()).toBeLessThanOrEqual(252);
@@ -202,7 +204,8 @@ describe("sending a large message in chunks", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     const largeWindowBytes = 1_000_000;
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
-    expect(emit(0, largeWindowBytes)).toEqual(["1:0", "1:1", "1:2"]);
+    // The three chunks are first sent as one run.
+    expect(emit(0, largeWindowBytes)).toEqual(["1:0"]);
     injectAck(2, 1, 0, [0b100]);
     expect(emit(4, largeWindowBytes)).toEqual(["1:0", "1:1", "1:0", "1:1"]);
     injectAck(6, 1, 3);
@@ -256,9 +259,9 @@ describe("sending a large message in chunks", () => {
 });
 
 describe("Endpoint.flushBackground", () => {
-  it("sends a large low-priority message gradually, at most 16 datagrams per call", () => {
+  it("sends a large low-priority message gradually, at most 16 chunks and one run per call", () => {
     const { network, a, b, toB } = connectedPair({ delayMs: [0.2, 0.2] });
-    const bytes = Uint8Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
+    const bytes = Uint8Array.from({ length: 90_000 }, (_, i) => (i * 31 + (i >> 8)) & 255);
     a.endpoint.send(toB, appendFrame(4, bytes), true);
     const { counters } = a.endpoint;
     const datagramsSentBy = (run: () => void): number => {
@@ -271,11 +274,11 @@ describe("Endpoint.flushBackground", () => {
     const flushBackground = (): void => {
       hasMore.push(a.endpoint.flushBackground(network.nowMs));
     };
-    for (let count = 0; count < 4; count++) {
-      expect(datagramsSentBy(flushBackground)).toBeLessThanOrEqual(16);
+    for (let count = 0; count < 3; count++) {
+      expect(datagramsSentBy(flushBackground)).toBeLessThanOrEqual(16 + MAX_FRAGMENTS);
       expect(datagramsSentBy(() => network.run(5))).toBe(0);
     }
-    expect(hasMore).toEqual([true, true, true, false]);
+    expect(hasMore).toEqual([true, true, false]);
     expect(a.endpoint.flushBackground(network.nowMs)).toBe(false);
     const arrived = b.frames.flatMap(({ frame }) => (frame.type === "raft" ? [frame.bytes] : []));
     expect(

@@ -1,8 +1,6 @@
 /** Tests runs of chunks and the fragments that carry them (WIRE.md, rule 14). */
 
 import { describe, expect, it } from "vitest";
-import { ChunkSender } from "../../../src/transport/chunk-sender.ts";
-import { ALL_CHUNKS, type Chunk, isRun } from "../../../src/transport/chunks.ts";
 import { MESSAGE_TYPE, readHeader, TYPE_OFFSET } from "../../../src/transport/datagram.ts";
 import { FragmentAssembler } from "../../../src/transport/fragments.ts";
 import type { FakeNetworkOptions } from "../../support/transport/fake-network.ts";
@@ -17,7 +15,7 @@ function headerOf(datagram: Uint8Array) {
   return header;
 }
 
-/** Connects two nodes, and lets node `a` learn that node `b` accepts runs. */
+/** Connects two nodes, and returns a function that sends a frame from `a` to `b`. */
 function pairWithRuns(options: FakeNetworkOptions = {}) {
   const pair = connectedPair(options);
   const { network, a, b } = pair;
@@ -32,7 +30,6 @@ function pairWithRuns(options: FakeNetworkOptions = {}) {
     expect(received.map((copy) => Buffer.compare(copy!, bytes))).toEqual([0]);
     return network.sent.splice(0).map(({ datagram }) => datagram);
   };
-  expect(transfer(30_000).some(isFragment)).toBe(false);
   network.run(100);
   return { ...pair, transfer };
 }
@@ -53,18 +50,6 @@ describe("a run of chunks", () => {
       expect(datagrams.filter(({ length }) => length > maxDatagramBytes)).toEqual([]);
     },
   );
-
-  it("is never sent to a receiver that acknowledges as release 1.1.0 does", () => {
-    const sender = new ChunkSender();
-    const chunks: Chunk[] = [];
-    for (const stream of [1, 2]) {
-      sender.add(new Uint8Array(10_000), null, 1_000, 0);
-      sender.emitChunks(0, 2, Infinity, (chunk) => chunks.push(chunk));
-      const ack = { stream, base: ALL_CHUNKS, windowBytes: 0, bits: new Uint8Array(0) };
-      sender.handleAck({ type: "chunkAck", ...ack }, 0, 0);
-    }
-    expect(chunks.map(isRun)).toEqual(Array(20).fill(false));
-  });
 
   it.each([3_000, 30_000])(
     "gives way to single chunks for a while after a fragment of a %i-byte frame is lost",
