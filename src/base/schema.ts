@@ -221,34 +221,9 @@ export function optional<T>(schema: Schema<T>): Schema<T | undefined> {
   return { ...schema, read: (input) => (input === undefined ? undefined : schema.read(input)) };
 }
 
-/** The schema of one field of a {@link struct}. */
-interface Field<T> extends Schema<T> {
-  /** Whether a MessagePack array may end before this field. See {@link addedField}. */
-  readonly isAdded?: boolean;
-}
-
 /** The fields of a struct by property name, in the order in which MessagePack stores them. */
-type Fields = Readonly<Record<string, Field<unknown>>>;
+type Fields = Readonly<Record<string, Schema<unknown>>>;
 type Values<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
-
-/**
- * Defines a field that a later release added to the end of a {@link struct}. In input from an older
- * release, it has `defaultValue`. Fields at the end that have their default are not written, so a
- * value that does not use them has the same bytes as before. An older release can decode any other
- * value only if the struct is extensible.
- */
-export function addedField<T, Default extends T | undefined = undefined>(
-  schema: Schema<T>,
-  defaultValue?: Default,
-): Field<T | NoInfer<Default>> {
-  return {
-    isAdded: true,
-    write: (value) => (value === defaultValue ? null : schema.write(value as T)),
-    writeJson: (value) => (value === defaultValue ? undefined : toJsonValue(schema, value as T)),
-    read: (input) =>
-      input === undefined || input === null ? (defaultValue as Default) : schema.read(input),
-  };
-}
 
 /** A schema whose MessagePack form is an array. */
 export interface ArraySchema<T> extends Schema<T> {
@@ -265,13 +240,8 @@ export interface ArraySchema<T> extends Schema<T> {
 export function struct<F extends Fields>(fields: F, isExtensible = false): ArraySchema<Values<F>> {
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
-  const minLength = schemas.findLastIndex(({ isAdded }) => isAdded !== true) + 1;
   return {
-    write(value) {
-      const row = schemas.map((schema, i) => schema.write(value[names[i]!]));
-      while (row.length > minLength && row.at(-1) === null) row.pop();
-      return row;
-    },
+    write: (value) => schemas.map((schema, i) => schema.write(value[names[i]!])),
     writeJson(value) {
       const object: Record<string, unknown> = {};
       for (const [name, fieldValue] of Object.entries(value)) {
@@ -285,7 +255,7 @@ export function struct<F extends Fields>(fields: F, isExtensible = false): Array
       const row: readonly unknown[] = Array.isArray(input)
         ? input
         : names.map((key) => (input as Readonly<Record<string, unknown>>)[key]);
-      if (row.length < minLength || (row.length > names.length && !isExtensible))
+      if (row.length < names.length || (row.length > names.length && !isExtensible))
         return new DecodeError("wrong length");
       const values: Record<string, unknown> = {};
       for (let i = 0; i < names.length; i++) {

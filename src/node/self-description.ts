@@ -109,7 +109,7 @@ export class SelfDescription {
       uptimeMs: Math.floor(this.#deps.clock.monotonicMs() - this.#startedMs),
       dataDir: advertisedDataDir(options),
       successors: directory.identity.successors,
-      mtuBytes: options.mtuBytes ?? undefined,
+      mtuBytes: options.mtuBytes,
     };
   }
 

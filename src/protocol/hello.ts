@@ -9,7 +9,6 @@
 import { ipv4Number } from "../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../base/limits.ts";
 import {
-  addedField,
   transform,
   uint,
   bool,
@@ -111,10 +110,10 @@ const helloFields = struct(
      */
     successors: list(successorCluster, MAX_SUCCESSOR_CLUSTERS),
     /**
-     * The node's `--mtu`, or undefined if it has none. While a process is connected to the node, it
-     * sends no larger datagram to any peer. Added in release 1.2.0.
+     * The node's `--mtu`, or null if it has none. While a process is connected to the node, it
+     * sends no larger datagram to any peer.
      */
-    mtuBytes: addedField(integer(MIN_MTU_BYTES, 65_535)),
+    mtuBytes: nullable(integer(MIN_MTU_BYTES, 65_535)),
   },
   true,
 );

@@ -8,6 +8,7 @@
 
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
 import {
+  bytes,
   choice,
   transform,
   uint,
@@ -32,6 +33,8 @@ import { printable } from "../base/text.ts";
  */
 const MAX_NAME_BYTES = 64;
 const MAX_USER_HOST_BYTES = 40;
+/** The size limit of an encoded lease, whose length a segment header stores in 2 bytes. */
+const MAX_STORED_LEASE_BYTES = 65_535;
 
 /**
  * The number of finished run-once jobs that the cluster remembers. The key of an older job can run
@@ -114,7 +117,7 @@ const ttlMs = integer(DEFAULT_TTL_MS, MAX_TTL_MS);
 const exit = integer(0, 255);
 const tookMs = u32;
 
-const leaseSchema = struct({
+const storedLease = struct({
   name,
   /**
    * A lock, a consumer (a lock with an offset), or a run-once job (which cannot be acquired again).
@@ -137,24 +140,38 @@ const leaseSchema = struct({
   sinceMs: uint,
   /** The exit code and duration of a finished job. Null for any other lease. */
   done: nullable(struct({ exit, tookMs })),
-  /**
-   * Details about a held lease that only the leader knows. They appear in responses and are null on
-   * disk.
-   */
-  live: nullable(
-    struct({
-      /**
-       * The time since the holder last renewed the lease, or since the leader was elected if that
-       * is later.
-       */
-      lastContactMs: uint,
-      /** The number of clients that are waiting for the lease. Set only in a list of all leases. */
-      waiting: uint,
-    }),
-  ),
 });
+
+const liveDetails = nullable(
+  struct({
+    /**
+     * The time since the holder last renewed the lease, or since the leader was elected if that is
+     * later.
+     */
+    lastContactMs: uint,
+    /** The number of clients that are waiting for the lease. Set only in a list of all leases. */
+    waiting: uint,
+  }),
+);
+
 /** The state of one lock, run-once job or consumer. */
-export type Lease = ValueOf<typeof leaseSchema>;
+export type Lease = ValueOf<typeof storedLease> & {
+  /** Details about a held lease that only the leader knows. They are never stored. */
+  readonly live: ValueOf<typeof liveDetails>;
+};
+
+/**
+ * The schema of a lease in a response. The stored part is a byte string of its own, because a full
+ * table would have more values than one message may, and because its encoding is cached.
+ */
+export const reportedLease = transform(
+  struct({ stored: bytes(MAX_STORED_LEASE_BYTES), live: liveDetails }),
+  ({ stored, live }): Lease | undefined => {
+    const lease = decode(storedLease, stored);
+    return typeof lease === "string" ? undefined : { ...lease, live };
+  },
+  (lease) => ({ stored: encodeLease(lease), live: lease.live }),
+);
 
 /** The schema of `HeldLock`. */
 export const heldLock = struct({ name, token });
@@ -244,13 +261,14 @@ const encodedLeases = new WeakMap<Lease, Uint8Array>();
 function encodeLease(value: Lease): Uint8Array {
   const cached = encodedLeases.get(value);
   if (cached !== undefined) return cached;
-  const bytes = encode(leaseSchema, value).slice();
+  const bytes = encode(storedLease, value).slice();
   encodedLeases.set(value, bytes);
   return bytes;
 }
 
 /**
- * Encodes a list of leases. Each lease is preceded by its length as a 2-byte big-endian integer.
+ * Encodes leases for a segment header. Each is preceded by its length as a 2-byte big-endian
+ * integer.
  */
 export function encodeLeases(leases: readonly Lease[]): Uint8Array {
   const parts = leases.map(encodeLease);
@@ -271,9 +289,9 @@ export function decodeLeases(bytes: Uint8Array): readonly Lease[] | undefined {
   for (let offset = 0; offset < bytes.length;) {
     const end = offset + 2 + bytes[offset]! * 256 + (bytes[offset + 1] ?? 0);
     const value =
-      end > bytes.length ? "truncated" : decode(leaseSchema, bytes.subarray(offset + 2, end));
+      end > bytes.length ? "truncated" : decode(storedLease, bytes.subarray(offset + 2, end));
     if (typeof value === "string") return undefined;
-    leases.push(value);
+    leases.push({ ...value, live: null });
     offset = end;
   }
   return leases;

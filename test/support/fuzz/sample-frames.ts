@@ -93,7 +93,7 @@ const hello: NodeHello = {
   uptimeMs: 12_345,
   dataDir: "/home/zoë/d2",
   successors: [{ clusterId: hex16(0xdd), resumed: true }],
-  mtuBytes: undefined,
+  mtuBytes: null,
 };
 
 /** At least one sample of every frame type and of every Raft message type. */

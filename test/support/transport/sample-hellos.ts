@@ -33,7 +33,7 @@ export function helloOf(
     uptimeMs: 12,
     dataDir: "/home/ana/d1",
     successors: [],
-    mtuBytes: undefined,
+    mtuBytes: null,
   };
 }
 

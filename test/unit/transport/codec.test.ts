@@ -147,7 +147,7 @@ describe("decoding of a node's metadata in a handshake", () => {
     (directory) => {
       const peerInfo = peerInfoOf({ ...HELLO, dataDir: null });
       const [bootId, window, fields] = peerInfoSchema.write(peerInfo) as MsgpackValue[];
-      const invalidFields = [...(fields as MsgpackValue[]).slice(0, -2), directory, []];
+      const invalidFields = [...(fields as MsgpackValue[]).slice(0, -3), directory, [], null];
       expect(decode(peerInfoSchema, pack([bootId!, window!, invalidFields]))).toEqual(peerInfo);
     },
   );
