@@ -101,7 +101,6 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   STORE_REPLACED: EXIT.rejected,
   COMPACTED: EXIT.rejected,
   FUTURE_REVISION: EXIT.rejected,
-  UPGRADE_REQUIRED: EXIT.rejected,
   CLIENT_TOO_OLD: EXIT.rejected,
   PERMISSION_DENIED: EXIT.rejected,
   REJECTED: EXIT.rejected,

@@ -15,7 +15,7 @@ import { DiskFailure, isDiskFull } from "../os/disk.ts";
 import { checkParentBuild, restoreProcessName } from "../os/same-build.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
 import { ListenError } from "../service/listen.ts";
-import { OLD_WATCHDOG_ARGUMENT, WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
+import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
@@ -108,8 +108,7 @@ function exit(code: number): never {
 async function dispatch(argv: readonly string[]): Promise<number> {
   const [first, ...rest] = argv;
   try {
-    if (first === WATCHDOG_ARGUMENT || first === OLD_WATCHDOG_ARGUMENT)
-      return await runAsWatchdog();
+    if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatShortHelp(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview());

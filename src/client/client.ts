@@ -16,7 +16,7 @@ import { resolveConnectOptions } from "./connect-options.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
-import { delayReason, rejectionOf } from "./failures.ts";
+import { delayReason } from "./failures.ts";
 import { StoreClient } from "./kv/store-client.ts";
 import type { KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./system.ts";
@@ -312,15 +312,8 @@ export class RaftClient extends AdminClient {
   }
 
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
-    try {
-      const request = { type: "readEntries", indexes } as const;
-      return (await this.rpc.request(request, "leader", this.deadlineMs())).payloads;
-    } catch (error) {
-      // A leader that runs an older version rejects "readEntries", so fall back to reading a range.
-      if (rejectionOf(error)?.code !== "bad request") throw error;
-      for await (const { bytes } of this.log({ from: indexes[0], to: indexes[0] })) return [bytes];
-      return [null];
-    }
+    const request = { type: "readEntries", indexes } as const;
+    return (await this.rpc.request(request, "leader", this.deadlineMs())).payloads;
   }
 
   /**
@@ -435,19 +428,13 @@ export class RaftClient extends AdminClient {
 
   /**
    * Returns the cluster's table of client sessions, encoded as in a segment header, for backups.
-   * The result is empty if the responding node runs a version that cannot provide the table.
    *
    * @throws {RaftError} If no leader responds before the timeout.
    * @internal
    */
   async sessionTable(): Promise<Uint8Array> {
-    try {
-      const { rows } = await this.rpc.request({ type: "sessions" }, "leader", this.deadlineMs());
-      return rows;
-    } catch (error) {
-      if (rejectionOf(error)?.code === "bad request") return new Uint8Array(0);
-      throw error;
-    }
+    const { rows } = await this.rpc.request({ type: "sessions" }, "leader", this.deadlineMs());
+    return rows;
   }
 
   /**
@@ -461,25 +448,18 @@ export class RaftClient extends AdminClient {
    * pause if `hasMore` is true. A page has about 100 events. If the node has restarted, the report
    * has another `bootId` and starts with the oldest event of the new process.
    *
-   * @returns The report, or null if the node's release does not support the request. Such a node
-   *   rejects the request within one round trip and logs nothing, so it is safe to keep polling it.
    * @throws {RaftError} If the node sends no valid report before the timeout. `CORRUPT_RESPONSE` if
    *   the report claims to be from another node.
    * @internal
    */
-  async trace(id: NodeId, options: TraceOptions = {}): Promise<TraceReport | null> {
+  async trace(id: NodeId, options: TraceOptions = {}): Promise<TraceReport> {
     checkArgument("id", id, RULES.nodeId);
     const { bootId = null, fromSequence = 0 } = options;
-    try {
-      const request = { type: "trace", bootId, fromSequence } as const;
-      const { report } = await this.rpc.request(request, id, this.deadlineMs(options));
-      if (report.node === id) return report;
-      const message = `node ${id} responded with the events of node ${report.node}`;
-      throw new RaftError("CORRUPT_RESPONSE", message, { advice: SAFE_TO_RETRY });
-    } catch (error) {
-      if (rejectionOf(error)?.code === "bad request") return null;
-      throw error;
-    }
+    const request = { type: "trace", bootId, fromSequence } as const;
+    const { report } = await this.rpc.request(request, id, this.deadlineMs(options));
+    if (report.node === id) return report;
+    const message = `node ${id} responded with the events of node ${report.node}`;
+    throw new RaftError("CORRUPT_RESPONSE", message, { advice: SAFE_TO_RETRY });
   }
 
   /**

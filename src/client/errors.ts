@@ -162,11 +162,6 @@ export interface RaftErrorDetails {
     /** The newest revision that can be read. */
     readonly currentRevision: number;
   };
-  /** The call needs a newer release of raft on every member of the cluster. */
-  UPGRADE_REQUIRED: {
-    /** The members that are known to run an older release. */
-    readonly nodes: readonly { readonly id: NodeId; readonly version: string }[];
-  };
   /** The log contains an intact record that only a newer release of the client can read. */
   CLIENT_TOO_OLD: {
     /** The index of the first entry that could not be read. */

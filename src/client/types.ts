@@ -158,7 +158,7 @@ export interface NodeStatus {
   readonly fsyncMs: number | null;
   /** The longest stall of the node's event loop since the node started, in milliseconds. */
   readonly longestPauseMs: number | null;
-  /** The election timeout in effect on the node, in milliseconds. Null before release 1.2.0. */
+  /** The election timeout in effect on the node, in milliseconds. Null if it is unknown. */
   readonly electionTimeoutMs: number | null;
   /**
    * The reason why the node uses a longer election timeout than the configured one, such as "a

@@ -3,7 +3,7 @@
  * address that the machine does not have yet.
  */
 
-import { type Address, DISCOVERY_PORT, fallbackPorts, isLoopback } from "../base/hosts.ts";
+import { type Address, defaultPort, fallbackPorts, isLoopback } from "../base/hosts.ts";
 import { keyTagOf } from "../transport/key.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { UdpSocketOptions } from "../transport/udp-socket.ts";
@@ -39,7 +39,7 @@ export async function openDataSocket(
   onDatagram: (datagram: Uint8Array, from: Address) => void,
 ): Promise<DataSocket> {
   const host = options.listen ?? (options.loopbackOnly ? "127.0.0.1" : "0.0.0.0");
-  const preferredPort = options.port ?? lastPort ?? DISCOVERY_PORT + options.id;
+  const preferredPort = options.port ?? lastPort ?? defaultPort(options.id);
   const fallbacks = options.port === null ? fallbackPorts(keyTagOf(options.key) + options.id) : [];
   for (const port of [preferredPort, ...fallbacks]) {
     const socketOptions = { host, port, onDatagram };

@@ -1,6 +1,6 @@
 /** Starts a node: locks its data directory, opens its sockets and starts its event loop. */
 
-import { formatAddress, DISCOVERY_PORT, isLoopback } from "../base/hosts.ts";
+import { formatAddress, defaultPort, isLoopback } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
@@ -53,7 +53,7 @@ export async function startNodeIn(
     const { socket } = dataSocket;
     const { port } = socket.address;
     if (options.port === null)
-      directory.rememberPort(port === DISCOVERY_PORT + options.id ? null : port);
+      directory.rememberPort(port === defaultPort(options.id) ? null : port);
     const self = { id: options.id, incarnation: directory.identity.incarnation, bootId };
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;

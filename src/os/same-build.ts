@@ -15,13 +15,11 @@ declare const RAFT_COMMIT: string | undefined;
 /** The Git commit, which the build compiles in. Null if raft runs from source. */
 export const BUILD_COMMIT = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
 
-/** The environment variable in which a parent names its build. Release 1.1.0 does not set it. */
+/** The environment variable in which a parent names its build. */
 const PARENT_BUILD_VARIABLE = "RAFT_PARENT_BUILD";
 
 /** Linux's link to the file that a process runs, which works even after the file is deleted. */
 const EXECUTABLE_LINK = "/proc/self/exe";
-
-const SIZE_AT_START_BYTES = executableSize(process.execPath);
 
 /** The running program. */
 export interface OwnProgram {
@@ -76,16 +74,6 @@ export function ownExecutable(): string {
   const isReliable = orNull(() => fs.fstatSync(fd).ino === fs.statSync(EXECUTABLE_LINK).ino);
   fs.closeSync(fd);
   return isReliable === true ? EXECUTABLE_LINK : process.execPath;
-}
-
-/** Reports whether a child would certainly be another build, because its file has another size. */
-export function isExecutableReplaced(): boolean {
-  const path = ownExecutable();
-  return path !== EXECUTABLE_LINK && executableSize(path) !== SIZE_AT_START_BYTES;
-}
-
-function executableSize(path: string): number | null {
-  return orNull(() => fs.statSync(path).size);
 }
 
 /** Names a child of {@link spawnSameBuild} after its `argv0`, because ps(1) would show "exe". */

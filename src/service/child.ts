@@ -11,9 +11,9 @@ import type { Service } from "./service.ts";
 
 /**
  * The environment variable in which a child receives its {@link ParentInfo} as JSON. The name must
- * not change, because a child recognizes a parent of an older release by it.
+ * not change, because a child recognizes a parent of another release by it.
  */
-export const PARENT_VARIABLE = "RAFT_GATEWAY_OF";
+export const PARENT_VARIABLE = "RAFT_SERVICE_OF";
 
 /** The node in the parent process. All IDs are null for `up --local`, which runs no node. */
 export interface ParentInfo {

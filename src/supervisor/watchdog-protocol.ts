@@ -6,12 +6,6 @@ import type { RunResult } from "./types.ts";
 /** The hidden command-line argument that makes the raft executable run as a watchdog. */
 export const WATCHDOG_ARGUMENT = "_watchdog";
 
-/**
- * The argument that release 1.1.0 passes instead. The two differ because a watchdog of 1.1.0 does
- * not check its parent's build, and so must not start after a downgrade.
- */
-export const OLD_WATCHDOG_ARGUMENT = "_guard";
-
 /** The watchdog's process name. It omits "raft", so that `pkill -9 raft` spares the watchdog. */
 export const WATCHDOG_NAME = "lock-watchdog";
 

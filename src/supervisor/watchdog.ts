@@ -65,7 +65,7 @@ export async function runWatchdog(clock: Clock): Promise<void> {
 
 /**
  * Takes the place of {@link runWatchdog} if the parent is another build. It runs nothing, and fails
- * each request with `startError`, which the parent prints. Parents since release 1.1.0 understand
+ * each request with `startError`, which the parent prints. Parents of every release understand
  * this one exchange, so it must not change.
  */
 export async function refuseCommands(startError: string): Promise<void> {

@@ -288,7 +288,6 @@ export class Collector {
         .trace(tracker.id, { ...position, timeoutMs: TRACE_TIMEOUT_MS })
         .catch(asResult);
       if (report instanceof RaftError) return;
-      if (report === null) return tracker.handleTraceUnsupported(position.bootId);
       // Only a status report tells a restarted member from a wiped node with the same ID.
       if (report.bootId !== position.bootId) return this.refresh();
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();

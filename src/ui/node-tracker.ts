@@ -35,8 +35,6 @@ interface TrackedProcess {
   nextSequence: number;
   /** The collector's clock minus the node's clock. Null until the first trace report. */
   offsetMs: number | null;
-  /** True if the process has rejected the trace request as unknown. */
-  lacksTrace: boolean;
   /** How the process has agreed to exit at the request of the page, if it has. */
   exitCause: "stopped" | "killed" | null;
 }
@@ -71,11 +69,11 @@ export class NodeTracker {
   }
 
   /**
-   * Whether a trace request is worth sending. It is not while the node is down or runs an older
-   * release, and only a status report can show that this has changed.
+   * Whether a trace request is worth sending. It is not while the node is down, and only a
+   * status report can show that this has changed.
    */
   get isTraceable(): boolean {
-    return this.#down === null && this.#process?.lacksTrace === false;
+    return this.#down === null && this.#process !== null;
   }
 
   /** Reports whether the node has recently been too busy to record every event. */
@@ -109,11 +107,6 @@ export class NodeTracker {
     this.#isAdmin = report.isAdmin;
     this.tail = report.tail;
     return this.#summary() !== before;
-  }
-
-  /** Notes that the process with this boot ID runs a release without the trace request. */
-  handleTraceUnsupported(bootId: string): void {
-    if (this.#process?.bootId === bootId) this.#process.lacksTrace = true;
   }
 
   /**
@@ -174,8 +167,6 @@ export class NodeTracker {
   #noEventsReason(nowMs: MonotonicMs): string | null {
     const process = this.#process;
     if (process === null) return null;
-    if (process.lacksTrace)
-      return `Node ${this.id} runs an older release of raft (${this.#row?.version}), which records no events. Upgrade the node to see its log, its timer and its messages.`;
     const silentMs = this.#lastContactMs - Math.max(this.#lastTraceMs, process.firstContactMs);
     return silentMs >= TRACE_STALE_MS && nowMs - this.#lastContactMs < TRACE_STALE_MS
       ? `Node ${this.id} is running, but its events do not reach this machine. A firewall may be in the way.`
@@ -191,9 +182,7 @@ export class NodeTracker {
     if (process?.bootId !== bootId) {
       if (process !== null && process.firstContactMs > sentMs) return null;
       if (process !== null) this.#markDown(process.exitCause ?? "unreachable", this.#lastContactMs);
-      // The "start" event of the new process ends the downtime, unless the process has no events.
-      if (process?.lacksTrace === true) this.#record({ type: "up", node: this.id, timeMs: nowMs });
-      const known = { nextSequence: 0, offsetMs: null, lacksTrace: false, exitCause: null };
+      const known = { nextSequence: 0, offsetMs: null, exitCause: null };
       process = this.#process = { bootId, firstContactMs: nowMs, ...known };
       this.#down = null;
       this.#lastTraceMs = -Infinity;

@@ -58,9 +58,9 @@ describe("raft etcd", () => {
     const occupant = createServer().listen(0, "127.0.0.1");
     onTestFinished(() => void occupant.close());
     await once(occupant, "listening");
-    const env = { RAFT_ETCD_PORT: String((occupant.address() as AddressInfo).port) };
-    const fixture = createFixture({ env });
-    const { code, stderr } = await fixture.run(["etcd"]);
+    const port = String((occupant.address() as AddressInfo).port);
+    const fixture = createFixture({ env: { RAFT_ETCD: port } });
+    const { code, stderr } = await fixture.run(["etcd", port]);
     expect([code, stderr]).toEqual([8, expect.stringContaining("the port is already in use")]);
     const node = fixture.up(1, "--size", "1");
     await node.waitForLine(/etcd\.failed.*the port is already in use/);

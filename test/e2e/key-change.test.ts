@@ -1,9 +1,8 @@
 /** Tests `raft key rotate` on a running cluster, which gets its first key and then a second one. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { expectFailure } from "../support/e2e/assertions.ts";
-import { startCluster, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
 const PREVIOUS_KEY_LINE = /^previous .*\n/m;
 
@@ -48,17 +47,5 @@ describe("raft key rotate", () => {
     expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
     const log = await fixture.mustRun(["log", "--raw"], { env });
     expect(log).toBe(Array.from({ length: sent }, (_, i) => `entry ${i + 1}\n`).join(""));
-  });
-
-  it("is suggested if the user runs the obsolete command raft key new --add", async () => {
-    const fixture = createFixture();
-    const path = join(fixture.directory, "raft.key");
-    await expectFailure(
-      fixture,
-      ["key", "new", "--add", "--key-file", path],
-      2,
-      /Did you mean .*key rotate/,
-    );
-    expect(existsSync(path)).toBe(false);
   });
 });

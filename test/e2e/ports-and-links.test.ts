@@ -1,7 +1,5 @@
 /** Tests which UDP port a node chooses, and what the node logs while its network link is down. */
 import { describe, expect, it } from "vitest";
-import { openRealDisk } from "../../src/os/real-disk.ts";
-import { readIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import type { RunningProcess } from "../support/e2e/cluster-fixture.ts";
 import { createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
@@ -23,16 +21,6 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
 
     const large = await portOf(machine.up(999, "--voters", "999", "--cluster", "large"));
     expect(large).toBe(7_409);
-  });
-
-  it("keeps the UDP port that an older version of raft chose for a node with a large ID", async () => {
-    const machine = createLan(1)[0]!;
-    await machine.up(150, "--voters", "150").ready();
-    await machine.node(150).stop();
-    const disk = openRealDisk(machine.dataDirOf(150), false);
-    const stored = readIdentity(disk);
-    if (stored?.ok === true) writeIdentity(disk, { ...stored.identity, port: null });
-    expect(await portOf(machine.restart(150))).toBe(7_550);
   });
 
   it("starts without a network connection, and logs when the network comes up", async () => {

@@ -38,30 +38,19 @@ describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
     expect(readFileSync(`/proc/${watchdog}/comm`, "utf8")).toBe("lock-watchdog\n");
   });
 
-  it("is known to be another build before it starts, on a system without /proc", () => {
-    const script = `
-      import * as build from "${join(import.meta.dirname, "../../src/os/same-build.ts")}";
-      Object.defineProperty(process, "platform", { value: "darwin" });
-      const before = build.isExecutableReplaced();
-      process.execPath = "/bin/sh";
-      console.log(JSON.stringify([before, build.isExecutableReplaced()]));`;
-    const { stdout } = spawnSync(process.execPath, ["-e", script]);
-    expect(JSON.parse(String(stdout))).toEqual([false, true]);
-  });
-
   it("has its parent's name, and accepts only its parent's version, when run from source", () => {
     const script = `
       import * as build from "${join(import.meta.dirname, "../../src/os/same-build.ts")}";
       if (process.argv.at(-1) === "child") {
         build.restoreProcessName();
-        const checks = ["1.2.0", "1.2.1"].map((v) => build.checkParentBuild(v, process.env, "it"));
+        const checks = ["2.0.0", "2.0.1"].map((v) => build.checkParentBuild(v, process.env, "it"));
         console.log(JSON.stringify([fs.readFileSync("/proc/self/comm", "utf8"), ...checks]));
       } else {
-        const program = { selfCommand: [process.execPath, ...process.execArgv], version: "1.2.0" };
+        const program = { selfCommand: [process.execPath, ...process.execArgv], version: "2.0.0" };
         build.spawnSameBuild(program, ["child"], { env: {}, stdio: "inherit" });
       }`;
     const { stdout } = spawnSync(process.execPath, ["-e", script], { argv0: "/opt/raft" });
-    const refusal = expect.stringContaining("replaced with raft 1.2.1 (from source)");
+    const refusal = expect.stringContaining("replaced with raft 2.0.1 (from source)");
     expect(JSON.parse(String(stdout))).toEqual(["raft\n", null, refusal]);
   });
 });

@@ -1,4 +1,4 @@
-/** Tests the "Did you mean" suggestions for typos, obsolete names and names from other tools. */
+/** Tests the "Did you mean" suggestions for typos, near misses and names from other tools. */
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
@@ -10,15 +10,10 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["members replce 2", "raft members replace"],
   ["log --folow", "--follow"],
   ["help opertions", "raft help operations"],
-  // Names of earlier versions.
-  ["keep 30GB", "raft retention", "raft trim --before INDEX"],
-  ["keep --from 5", "raft trim --before INDEX"],
+  // Near misses.
+  ["keep 30GB", "raft retention"],
   ["retention --from=5", "raft trim --before INDEX"],
-  ["each mailer -- true", "raft consume NAME -- COMMAND"],
   ["transfer 3", "raft transfer-leader"],
-  ["key new --add", "raft key rotate"],
-  ["help running", "raft help operations"],
-  ["help each", "raft help consume"],
   ["up --id 1 --election 1s", "--election-timeout"],
   ["up --id 1 --heartbeat 60ms", "--heartbeat-interval"],
   ["up --id 1 --unit", "--print-systemd-unit"],

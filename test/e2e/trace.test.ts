@@ -7,10 +7,10 @@ import { createFixture, startCluster, until } from "../support/e2e/cluster-fixtu
 
 /** Returns all events of node `id`, by following the pages of its reports. */
 async function eventsOf(client: RaftClient, id: number): Promise<readonly NodeTraceEvent[]> {
-  let report = (await client.trace(id))!;
+  let report = await client.trace(id);
   const events = [...report.events];
   while (report.hasMore) {
-    report = (await client.trace(id, { bootId: report.bootId, fromSequence: events.length }))!;
+    report = await client.trace(id, { bootId: report.bootId, fromSequence: events.length });
     events.push(...report.events);
   }
   return events;
@@ -23,7 +23,7 @@ describe("the trace request", () => {
     const client = await fixture.client();
     const texts = Array.from({ length: 40 }, (_, i) => `entry ${i}`);
     for (const text of texts) await client.send(text);
-    const before = (await client.trace(first))!;
+    const before = await client.trace(first);
     expect(before.hasMore).toBe(true);
     expect(before.tail.at(-1)).toMatchObject({ kind: "entry", text: "entry 39" });
     const labels = (await eventsOf(client, first)).flatMap(({ entries }) => entries);
@@ -34,7 +34,7 @@ describe("the trace request", () => {
     const voter = followers.find((id) => id !== leader)!;
     await fixture.node(leader).kill();
     await until("the last node campaigns", async () => {
-      return (await client.trace(voter))!.state!.role === "pre-candidate";
+      return (await client.trace(voter)).state!.role === "pre-candidate";
     });
     const vote = { type: "vote", isPreVote: false, candidate: leader, term, result: "granted" };
     expect((await eventsOf(client, voter)).flatMap(({ changes }) => changes)).toContainEqual(
@@ -45,7 +45,7 @@ describe("the trace request", () => {
     });
 
     await fixture.restart(first).ready();
-    const after = (await client.trace(first, { bootId: before.bootId, fromSequence: 100 }))!;
+    const after = await client.trace(first, { bootId: before.bootId, fromSequence: 100 });
     expect(after.bootId).not.toBe(before.bootId);
     expect(after.firstSequence).toBe(0);
     expect(after.events[0]).toMatchObject({ type: "start", node: first });

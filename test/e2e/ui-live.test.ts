@@ -485,7 +485,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const fixture = await startCluster(2, ...STABLE);
     const client = await fixture.client();
     // A node never samples elections, so they fill its buffer fastest.
-    while ((await client.trace(1))!.firstSequence === 0)
+    while ((await client.trace(1)).firstSequence === 0)
       for (let count = 0; count < 20; count++) await client.transferLeadership();
     // With an empty buffer in node 2, the page has room for all the events of node 1.
     await fixture.node(2).kill();

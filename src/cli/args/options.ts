@@ -429,8 +429,6 @@ export const FLAG_VARIABLES: Readonly<Record<string, string>> = {
   peers: PEERS_VARIABLE,
   timeout: "RAFT_TIMEOUT",
   "data-dir": "RAFT_DATA_DIR",
-  // The name from release 1.1.0. `raft up` prefers RAFT_ETCD, which follows `variableOf`.
-  etcd: "RAFT_ETCD_PORT",
   "log-level": "RAFT_LOG_LEVEL",
   "log-format": "RAFT_LOG_FORMAT",
 };

@@ -1,6 +1,6 @@
 /**
- * "Did you mean" for commands, subcommands, options and help topics. It covers typos, the names of
- * earlier versions, and the names that users of etcdctl, Consul, Docker, Kafka and systemd try
+ * "Did you mean" for commands, subcommands, options and help topics. It covers typos, and the
+ * names that users of etcdctl, Consul, Docker, Kafka and systemd try
  * first. None of these is an alias: the command still fails with exit code 2. Performs no I/O.
  */
 
@@ -43,12 +43,12 @@ export const COMMAND_GUESSES: Guesses = {
     "transfer, move-leader, step-down, stepdown, failover, switchover, transfer-leadership",
   clusters: "discover, scan, cluster",
   "key new": "keygen, auth, keyring, key generate, key create, key gen, key init",
-  "key rotate": "rotate, keyring, key --add, key add, key change, key renew",
+  "key rotate": "rotate, keyring, key add, key change, key renew",
   "key show": "key list, key get, key info",
   "key cert NAME": "cert, certs, certificate, certificates, tls, key certificate, key tls",
   retention: "keep, retain, compact, compaction",
   "trim --before INDEX":
-    "keep, keep --from, retention --from, retention --before, compact, compaction, truncate, prune, purge, delete, del, delete-records",
+    "retention --from, retention --before, compact, compaction, truncate, prune, purge, delete, del, delete-records",
   "backup DIR": "snapshot, snapshot save, save, export",
   "restore DIR --id N": "snapshot, snapshot restore, import, load",
   "kv import FILE": "snapshot restore, import, load, migrate",
@@ -58,7 +58,7 @@ export const COMMAND_GUESSES: Guesses = {
   "wipe ID": "reset, clean, clear, destroy, erase, rm",
   "lock NAME -- COMMAND": "locks, lease, elect, mutex, flock, exec, run",
   "once KEY -- COMMAND": "job, jobs, cron",
-  "consume NAME -- COMMAND": "each, consumer, consumers, consumer-groups, subscribe, sub",
+  "consume NAME -- COMMAND": "consumer, consumers, consumer-groups, subscribe, sub",
   "state-machine list":
     "state-machines, statemachine, statemachines, sm, fsm, replicas, state-machine ls, state-machine show",
   "state-machine delete NAME":
@@ -67,7 +67,6 @@ export const COMMAND_GUESSES: Guesses = {
   "simulate --scenario NAME --ui": "ui --scenario",
   "http PORT": "gateway, proxy, api, serve",
   bench: "benchmark, perf, check perf",
-  "help operations": "running",
   "help state-machines": "state-machines, statemachine, statemachines, fsm, replicate",
   "help metrics": "prometheus",
   "help etcd": "etcdctl, kubernetes, k8s, patroni, tls, certificates",

@@ -174,7 +174,6 @@ async function sendResume(
   survey: Survey,
   { signal }: CommandContext,
 ): Promise<void> {
-  let failure: CommandError | null = null;
   for (const node of nodes.filter((candidate) => awaitedSuccessorIds(candidate).length > 0)) {
     let response: Response | null = null;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
@@ -190,10 +189,6 @@ async function sendResume(
         `node ${id} did not respond, so it is unknown whether the cluster has resumed\nIt is safe to run this command again.`,
         5,
       );
-    if (response.code !== "bad request")
-      throw new CommandError(`cannot resume: node ${id} rejected the request: ${response.text}`, 8);
-    const reason = `node ${id} runs an older version of raft\nUpgrade and restart one node of the original cluster, then run this command again.`;
-    failure = new CommandError(`cannot resume: ${reason}`, 8);
+    throw new CommandError(`cannot resume: node ${id} rejected the request: ${response.text}`, 8);
   }
-  if (failure !== null) throw failure;
 }

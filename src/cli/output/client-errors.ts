@@ -40,11 +40,6 @@ export function formatErrorSummary(error: RaftError, suggestions = DEFAULT_SUGGE
 function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): string | null {
   if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, suggestions);
   if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, suggestions);
-  if (error.code === "UPGRADE_REQUIRED")
-    return advice(
-      'For the procedure, see "Upgrade" in:',
-      `${suggestions.executable} help operations`,
-    );
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
   if (error.code === "TRIM_BLOCKED")
     return deleteStateMachineAdvice(error.details.stateMachine, suggestions);

@@ -12,7 +12,7 @@ import type { ParentStatus } from "../../http/parent-node.ts";
 import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
 import type { NodeServices, RunningNode } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
-import { isExecutableReplaced, spawnSameBuild } from "../../os/same-build.ts";
+import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
@@ -160,8 +160,6 @@ function spawnService(
   node: RunningNode | null,
   context: CommandContext,
 ): ChildProcessWithoutNullStreams {
-  // Release 1.1.0 does not check its parent, and would open the etcd port without being asked.
-  if (isExecutableReplaced()) throw new Error("the executable was replaced (restart 'raft up')");
   const peerArgs = peers.length === 0 ? [] : [`--peers=${peers.join(",")}`];
   const report = node?.report();
   const parent: ParentInfo = {

@@ -77,7 +77,7 @@ export const identityFields = struct({
   successorMembers: list(successorMember, MAX_MEMBERS),
   /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
   addresses: stringMap,
-  /** The port to use at the next start. Null stands for 7400 + ID, even if that exceeds 7499. */
+  /** The port to use at the next start. Null stands for the default port of the node's ID. */
   port: nullable(uint),
   /** The wall-clock time of the node's latest start or clean shutdown. */
   lastUsedMs: finiteNumber,

@@ -9,7 +9,6 @@
  * it.
  */
 
-import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { toJsonValue } from "../../base/schema.ts";
 import type { Incarnation, NodeId, WallMs } from "../../base/types.ts";
 import {
@@ -123,7 +122,7 @@ export function freshIdentity(options: IdentityOptions): Identity {
     successors: [],
     successorMembers: [],
     addresses: {},
-    port: defaultPort(options.id) === DISCOVERY_PORT + options.id ? null : defaultPort(options.id),
+    port: null,
     lastUsedMs: options.nowMs,
   };
 }

@@ -7,8 +7,7 @@
  *
  *     [the bytes of the header][CRC-32 of those bytes, seeded like the segment's batches]
  *
- * The seed ties a copy to one segment of one data directory. The leading dot makes older releases
- * ignore the file.
+ * The seed ties a copy to one segment of one data directory.
  *
  * Crash safety. A copy is written only after its header is durable, and nothing waits for it: a
  * missing or torn copy is written again. A header is repaired in place with the bytes that it had

@@ -221,7 +221,7 @@ export class BackupWriter {
    * Stores the request IDs of entries that were trimmed before this backup was started. Call it
    * before the first `add` to an empty backup.
    *
-   * @param rows - The cluster's encoded session table; empty if it is not available.
+   * @param rows - The cluster's encoded session table.
    * @param firstIndex - The index at which the backup starts.
    */
   setTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {

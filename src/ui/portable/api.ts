@@ -95,7 +95,7 @@ export interface LiveNode {
   /** The reason why the node is not taking part, or null if it is running. */
   readonly down: DownCause | null;
   /**
-   * Sentences that explain why a running node contributes no events, such as an old release. Its
+   * Sentences that explain why a running node contributes no events, such as a firewall. Its
    * `state` then has no timer, and only the term of the last entry. Null for all other nodes.
    */
   readonly noEventsReason: string | null;

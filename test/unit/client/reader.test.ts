@@ -133,14 +133,6 @@ describe("RaftClient.entry", () => {
     );
     expect(sent).toEqual([[2, 3, 4, 5], [3, 4, 5], [5]]);
   });
-
-  it("falls back to a range read if the leader does not support reading individual entries", async () => {
-    const { cluster, client } = await setUp(5);
-    cluster.intercept("readEntries", () => rejectionOf("bad request", "unknown type"));
-    const bytes = await cluster.time.settled(client.entry(4));
-    expect(new TextDecoder().decode(bytes!)).toBe("e2");
-    for (const index of [1, 7]) expect(await cluster.time.settled(client.entry(index))).toBeNull();
-  });
 });
 
 describe("RaftClient.follow", () => {
