@@ -352,8 +352,8 @@ export const BUGS: readonly Bug[] = [
     description:
       "A segment header lacks the state machines, so a node forgets them when it restarts.",
     file: "src/storage/log/segment-header.ts",
-    find: "encode(stateMachineTable, summary.stateMachines)",
-    replace: "encode(stateMachineTable, { ...summary.stateMachines, rows: [] })",
+    find: "encode(stateMachineTable, snapshot.summary.stateMachines)",
+    replace: "encode(stateMachineTable, { ...snapshot.summary.stateMachines, rows: [] })",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {

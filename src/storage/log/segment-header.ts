@@ -28,11 +28,37 @@ import type { LogSummary } from "../../state/summary.ts";
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 /** The size of the fields that precede the variable-length lists of a segment header. */
 const FIXED_BYTES = 200;
-/**
- * The offset of the checksum over the brief header. A stored value of 0 means that the header has
- * no snapshot.
- */
-const BRIEF_CHECKSUM_OFFSET = 68;
+/** The offsets of those fields. The fields from `lastClientIndex` on belong to the snapshot. */
+const OFFSET = {
+  format: 8,
+  headerBytes: 12,
+  segmentBytes: 16,
+  segmentNumber: 24,
+  logId: 32,
+  firstIndex: 48,
+  termBefore: 56,
+  checksumBefore: 64,
+  /** The checksum over the brief header, or 0 if the header has no snapshot. */
+  briefChecksum: 68,
+  firstBatch: 72,
+  firstStoredIndex: 80,
+  firstReadableIndex: 88,
+  previousSegment: 96,
+  lastClientIndex: 104,
+  evictedUpTo: 112,
+  trimIndex: 120,
+  trimFirstEntry: 128,
+  retentionIndex: 136,
+  retentionBytes: 144,
+  retentionAgeMs: 152,
+  recordBytes: 160,
+  newestTimeMs: 168,
+  maxReleasedToken: 176,
+  termCount: 184,
+  configurationCount: 188,
+  sessionCount: 192,
+  leasesBytes: 196,
+} as const;
 /** The stored value for a retention limit that is not set. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 /**
@@ -110,23 +136,23 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   for (const payload of members) size += 12 + payload.length;
   const bytes = new Uint8Array(size);
   bytes.set(MAGIC);
-  writeU32(bytes, 8, snapshot?.summary.format ?? FIRST_FORMAT);
-  writeU32(bytes, 12, size);
-  writeU64(bytes, 16, header.segmentBytes);
-  writeU64(bytes, 24, header.segmentNumber);
-  writeId(bytes, 32, header.logId);
-  writeU64(bytes, 48, header.firstIndex);
-  writeU64(bytes, 56, header.termBefore);
-  writeU32(bytes, 64, header.checksumBefore);
-  writeU64(bytes, 72, header.firstBatch);
-  writeU64(bytes, 80, header.firstStoredIndex);
-  writeU32(bytes, 104, termRuns.length);
-  writeU32(bytes, 108, members.length);
-  writeU32(bytes, 112, sessions.length / SESSION_ROW_BYTES);
-  writeU64(bytes, 116, header.previousSegment);
-  writeU64(bytes, 124, header.firstReadableIndex);
-  writeU32(bytes, 188, leases.length);
-  writeU64(bytes, 192, snapshot?.leases.maxReleasedToken ?? 0);
+  writeU32(bytes, OFFSET.format, snapshot?.summary.format ?? FIRST_FORMAT);
+  writeU32(bytes, OFFSET.headerBytes, size);
+  writeU64(bytes, OFFSET.segmentBytes, header.segmentBytes);
+  writeU64(bytes, OFFSET.segmentNumber, header.segmentNumber);
+  writeId(bytes, OFFSET.logId, header.logId);
+  writeU64(bytes, OFFSET.firstIndex, header.firstIndex);
+  writeU64(bytes, OFFSET.termBefore, header.termBefore);
+  writeU32(bytes, OFFSET.checksumBefore, header.checksumBefore);
+  writeU64(bytes, OFFSET.firstBatch, header.firstBatch);
+  writeU64(bytes, OFFSET.firstStoredIndex, header.firstStoredIndex);
+  writeU32(bytes, OFFSET.termCount, termRuns.length);
+  writeU32(bytes, OFFSET.configurationCount, members.length);
+  writeU32(bytes, OFFSET.sessionCount, sessions.length / SESSION_ROW_BYTES);
+  writeU64(bytes, OFFSET.previousSegment, header.previousSegment);
+  writeU64(bytes, OFFSET.firstReadableIndex, header.firstReadableIndex);
+  writeU32(bytes, OFFSET.leasesBytes, leases.length);
+  writeU64(bytes, OFFSET.maxReleasedToken, snapshot?.leases.maxReleasedToken ?? 0);
   if (snapshot !== null) writeSummary(bytes, snapshot.summary);
   let offset = FIXED_BYTES;
   for (const run of termRuns) {
@@ -142,7 +168,7 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   }
   bytes.set(stateMachines, offset);
   offset += stateMachines.length;
-  if (snapshot !== null) writeU32(bytes, BRIEF_CHECKSUM_OFFSET, briefChecksum(bytes, offset));
+  if (snapshot !== null) writeU32(bytes, OFFSET.briefChecksum, briefChecksum(bytes, offset));
   bytes.set(sessions, offset);
   bytes.set(leases, offset + sessions.length);
   writeU32(bytes, size - 4, crc32(bytes.subarray(0, size - 4), 0));
@@ -150,15 +176,15 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
 }
 
 function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSummary): void {
-  writeU64(bytes, 88, summary.lastClientIndex);
-  writeU64(bytes, 96, summary.evictedUpTo);
-  writeU64(bytes, 132, trim.index);
-  writeU64(bytes, 140, trim.firstEntry);
-  writeU64(bytes, 148, retention.index);
-  writeU64(bytes, 156, retention.policy.bytes ?? NO_LIMIT);
-  writeU64(bytes, 164, retention.policy.ageMs ?? NO_LIMIT);
-  writeU64(bytes, 172, summary.recordBytes);
-  writeU64(bytes, 180, summary.newestTimeMs);
+  writeU64(bytes, OFFSET.lastClientIndex, summary.lastClientIndex);
+  writeU64(bytes, OFFSET.evictedUpTo, summary.evictedUpTo);
+  writeU64(bytes, OFFSET.trimIndex, trim.index);
+  writeU64(bytes, OFFSET.trimFirstEntry, trim.firstEntry);
+  writeU64(bytes, OFFSET.retentionIndex, retention.index);
+  writeU64(bytes, OFFSET.retentionBytes, retention.policy.bytes ?? NO_LIMIT);
+  writeU64(bytes, OFFSET.retentionAgeMs, retention.policy.ageMs ?? NO_LIMIT);
+  writeU64(bytes, OFFSET.recordBytes, summary.recordBytes);
+  writeU64(bytes, OFFSET.newestTimeMs, summary.newestTimeMs);
 }
 
 function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSummary {
@@ -167,16 +193,19 @@ function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSu
     return limit === NO_LIMIT ? null : limit;
   };
   return {
-    lastClientIndex: readU64(bytes, 88),
-    evictedUpTo: readU64(bytes, 96),
-    trim: { index: readU64(bytes, 132), firstEntry: readU64(bytes, 140) },
-    retention: {
-      index: readU64(bytes, 148),
-      policy: { bytes: readLimit(156), ageMs: readLimit(164) },
+    lastClientIndex: readU64(bytes, OFFSET.lastClientIndex),
+    evictedUpTo: readU64(bytes, OFFSET.evictedUpTo),
+    trim: {
+      index: readU64(bytes, OFFSET.trimIndex),
+      firstEntry: readU64(bytes, OFFSET.trimFirstEntry),
     },
-    recordBytes: readU64(bytes, 172),
-    newestTimeMs: readU64(bytes, 180),
-    format: readU32(bytes, 8),
+    retention: {
+      index: readU64(bytes, OFFSET.retentionIndex),
+      policy: { bytes: readLimit(OFFSET.retentionBytes), ageMs: readLimit(OFFSET.retentionAgeMs) },
+    },
+    recordBytes: readU64(bytes, OFFSET.recordBytes),
+    newestTimeMs: readU64(bytes, OFFSET.newestTimeMs),
+    format: readU32(bytes, OFFSET.format),
     stateMachines,
   };
 }
@@ -187,7 +216,7 @@ function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSu
  */
 export function segmentHeaderBytes(bytes: Uint8Array): number {
   if (bytes.length < 16 || Buffer.compare(bytes.subarray(0, 8), MAGIC) !== 0) return 0;
-  const size = readU32(bytes, 12);
+  const size = readU32(bytes, OFFSET.headerBytes);
   return size < MIN_HEADER_BYTES || size > MAX_HEADER_BYTES ? 0 : size;
 }
 
@@ -207,7 +236,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   const sessions = bytes.slice(sessionsOffset(bytes, size), leasesOffset(bytes, size));
   const rows = decodeLeases(bytes.subarray(leasesOffset(bytes, size), size - 4));
   if (rows === undefined) return "malformed lease in the segment header";
-  const leases = { rows, maxReleasedToken: readU64(bytes, 192) };
+  const leases = { rows, maxReleasedToken: readU64(bytes, OFFSET.maxReleasedToken) };
   return { ...brief, snapshot: { ...brief.snapshot, sessions, leases } };
 }
 
@@ -217,7 +246,7 @@ export function isUnsupportedHeader(bytes: Uint8Array): boolean {
   return (
     size > 0 &&
     size <= bytes.length &&
-    !isSupportedFormat(readU32(bytes, 8)) &&
+    !isSupportedFormat(readU32(bytes, OFFSET.format)) &&
     readU32(bytes, size - 4) === crc32(bytes.subarray(0, size - 4), 0)
   );
 }
@@ -228,8 +257,8 @@ export function isHeaderOf(bytes: Uint8Array, header: BriefHeader): boolean {
   return (
     bytes.length === size &&
     segmentHeaderBytes(bytes) === size &&
-    readU64(bytes, 24) === header.segmentNumber &&
-    readU64(bytes, 48) === header.firstIndex &&
+    readU64(bytes, OFFSET.segmentNumber) === header.segmentNumber &&
+    readU64(bytes, OFFSET.firstIndex) === header.firstIndex &&
     readU32(bytes, size - 4) === crc32(bytes.subarray(0, size - 4), 0)
   );
 }
@@ -243,7 +272,7 @@ export function briefHeaderBytes(start: Uint8Array): number {
   const size = segmentHeaderBytes(start);
   const briefEnd = sessionsOffset(start, size);
   const isBrief =
-    isSupportedFormat(readU32(start, 8)) && readU32(start, BRIEF_CHECKSUM_OFFSET) !== 0;
+    isSupportedFormat(readU32(start, OFFSET.format)) && readU32(start, OFFSET.briefChecksum) !== 0;
   return isBrief && briefEnd >= FIXED_BYTES ? briefEnd : size;
 }
 
@@ -258,7 +287,7 @@ export function decodeBriefHeader(bytes: Uint8Array): BriefHeader | string {
   const briefEnd = briefHeaderBytes(bytes);
   if (size === briefEnd) return decodeSegmentHeader(bytes);
   if (briefEnd > bytes.length) return "truncated segment header";
-  if (readU32(bytes, BRIEF_CHECKSUM_OFFSET) !== briefChecksum(bytes, briefEnd)) return BAD_CHECKSUM;
+  if (readU32(bytes, OFFSET.briefChecksum) !== briefChecksum(bytes, briefEnd)) return BAD_CHECKSUM;
   return decodeFields(bytes, size);
 }
 
@@ -267,38 +296,38 @@ export function decodeBriefHeader(bytes: Uint8Array): BriefHeader | string {
  * "no snapshot".
  */
 function briefChecksum(bytes: Uint8Array, end: number): number {
-  const prefixChecksum = crc32(bytes.subarray(0, BRIEF_CHECKSUM_OFFSET), 0);
-  return Math.max(crc32(bytes.subarray(BRIEF_CHECKSUM_OFFSET + 4, end), prefixChecksum), 1);
+  const prefixChecksum = crc32(bytes.subarray(0, OFFSET.briefChecksum), 0);
+  return Math.max(crc32(bytes.subarray(OFFSET.briefChecksum + 4, end), prefixChecksum), 1);
 }
 
 function sessionsOffset(bytes: Uint8Array, size: number): number {
-  return leasesOffset(bytes, size) - readU32(bytes, 112) * SESSION_ROW_BYTES;
+  return leasesOffset(bytes, size) - readU32(bytes, OFFSET.sessionCount) * SESSION_ROW_BYTES;
 }
 
 function leasesOffset(bytes: Uint8Array, size: number): number {
-  return size - 4 - readU32(bytes, 188);
+  return size - 4 - readU32(bytes, OFFSET.leasesBytes);
 }
 
 function decodeFields(bytes: Uint8Array, size: number): BriefHeader | string {
-  const format = readU32(bytes, 8);
+  const format = readU32(bytes, OFFSET.format);
   if (!isSupportedFormat(format)) return unsupportedFormatReason(format);
   const header = {
-    segmentBytes: readU64(bytes, 16),
-    segmentNumber: readU64(bytes, 24),
-    logId: readId(bytes, 32),
-    firstIndex: readU64(bytes, 48),
-    termBefore: readU64(bytes, 56),
-    checksumBefore: readU32(bytes, 64),
-    firstBatch: readU64(bytes, 72),
-    firstStoredIndex: readU64(bytes, 80),
-    previousSegment: readU64(bytes, 116),
-    firstReadableIndex: readU64(bytes, 124),
+    segmentBytes: readU64(bytes, OFFSET.segmentBytes),
+    segmentNumber: readU64(bytes, OFFSET.segmentNumber),
+    logId: readId(bytes, OFFSET.logId),
+    firstIndex: readU64(bytes, OFFSET.firstIndex),
+    termBefore: readU64(bytes, OFFSET.termBefore),
+    checksumBefore: readU32(bytes, OFFSET.checksumBefore),
+    firstBatch: readU64(bytes, OFFSET.firstBatch),
+    firstStoredIndex: readU64(bytes, OFFSET.firstStoredIndex),
+    previousSegment: readU64(bytes, OFFSET.previousSegment),
+    firstReadableIndex: readU64(bytes, OFFSET.firstReadableIndex),
     headerBytes: size,
   };
   const numbers = Object.values(header).filter((value) => typeof value === "number");
   if (!numbers.every(Number.isSafeInteger) || header.firstIndex < 1)
     return "invalid values in the segment header";
-  if (readU32(bytes, BRIEF_CHECKSUM_OFFSET) === 0) return { ...header, snapshot: null };
+  if (readU32(bytes, OFFSET.briefChecksum) === 0) return { ...header, snapshot: null };
   const snapshot = decodeBriefSnapshot(bytes, size);
   return typeof snapshot === "string" ? snapshot : { ...header, snapshot };
 }
@@ -308,12 +337,12 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
   const configurations: Configuration[] = [];
   const end = sessionsOffset(bytes, size);
   let offset = FIXED_BYTES;
-  for (let remaining = readU32(bytes, 104); remaining > 0; remaining -= 1) {
+  for (let remaining = readU32(bytes, OFFSET.termCount); remaining > 0; remaining -= 1) {
     if (offset + 16 > end) return "truncated list of terms in the segment header";
     termRuns.push({ firstIndex: readU64(bytes, offset), term: readU64(bytes, offset + 8) });
     offset += 16;
   }
-  for (let remaining = readU32(bytes, 108); remaining > 0; remaining -= 1) {
+  for (let remaining = readU32(bytes, OFFSET.configurationCount); remaining > 0; remaining -= 1) {
     if (offset + 12 > end) return "truncated list of configurations in the segment header";
     const length = readU32(bytes, offset + 8);
     if (offset + 12 + length > end) return "truncated list of configurations in the segment header";
@@ -322,7 +351,7 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
     configurations.push({ index: readU64(bytes, offset), members });
     offset += 12 + length;
   }
-  if (offset >= end || readU32(bytes, 112) > MAX_SESSIONS)
+  if (offset >= end || readU32(bytes, OFFSET.sessionCount) > MAX_SESSIONS)
     return "inconsistent lengths in the segment header";
   const table = decode(stateMachineTable, bytes.subarray(offset, end));
   if (typeof table === "string") return "malformed state machine in the segment header";
