@@ -167,7 +167,7 @@ describe("a server of the store in a cluster without a key", () => {
         identity: identityOn(host),
       });
     };
-    expect((await sim.failure(startOn("10.0.9.9"))).code).toBe("PERMISSION_DENIED");
     await sim.wait(startOn(sim.scenario.follower().host));
+    expect((await sim.failure(startOn("10.0.9.9"))).code).toBe("PERMISSION_DENIED");
   });
 });
