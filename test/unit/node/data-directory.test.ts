@@ -13,6 +13,7 @@ import { systemClock } from "../../../src/os/clock.ts";
 import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
 import { systemEntropy } from "../../../src/os/entropy.ts";
 import { openRealDisk } from "../../../src/os/real-disk.ts";
+import { textChecksum } from "../../../src/protocol/bytes.ts";
 import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { boundSocket } from "../../support/sockets.ts";
@@ -221,5 +222,18 @@ describe("startNode", () => {
       "theirs: it contains unrelated files, such as notes.txt",
     );
     expect(readdirSync(foreignDir)).toEqual(["notes.txt"]);
+  });
+});
+
+describe("startNode on the data of an earlier build", () => {
+  it("fails with UNSUPPORTED_FORMAT before it locks the directory", async () => {
+    const dataDir = temporaryDirectory("earlier-build");
+    const identity = '{"format":10000}';
+    writeFileSync(join(dataDir, "identity"), `${identity}\n${textChecksum(identity)}\n`);
+    // Taking the lock would replace this file, and releasing the lock would delete it.
+    writeFileSync(join(dataDir, "lock.holder"), "{}");
+    const starting = startNode({ id: 1, key: unauthenticatedKey("raft"), dataDir });
+    await expect(starting).rejects.toMatchObject({ code: "UNSUPPORTED_FORMAT" });
+    expect(readdirSync(dataDir).toSorted()).toEqual(["identity", "lock.holder"]);
   });
 });
