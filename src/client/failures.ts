@@ -577,6 +577,8 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
   const members = status.reports.filter(({ state }) => state === "member");
   const isLeaderDenied = members.some(({ leader }) => leader === null);
   const leader = members[0]?.leader ?? tracker.leader?.id ?? null;
+  if (rejection?.code === "out of order" && !isLeaderDenied)
+    return new RaftError("BUSY", "the leader is still waiting for an earlier write of this client");
   if (rejection === null && !isLeaderDenied && leader !== null)
     return new RaftError(
       "NO_RESPONSE",

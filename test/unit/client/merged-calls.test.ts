@@ -83,6 +83,14 @@ describe("RaftClient.send after another call of its session has failed", () => {
     expect(cluster.committed()).toEqual(["first", "old", "new"]);
   });
 
+  it("blames the earlier call, and not a missing leader, if a blocked call times out", async () => {
+    const { cluster, client } = await createClientWithEntry("first");
+    interceptEntry(cluster, "blocked", rejectionOf("out of order"));
+    const failure = await expectFailure(cluster, client.send("blocked", { timeoutMs: 500 }));
+    expect(failure).toMatchObject({ code: "BUSY", isRetryable: true });
+    expect(failure.summary).toContain("waiting for an earlier write");
+  });
+
   it("keeps the order after a permanent rejection and a leader change", async () => {
     const { cluster, client } = await createClientWithEntry("first");
     const { restore } = interceptEntry(cluster, "old", "drop");
