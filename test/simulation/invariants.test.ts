@@ -236,11 +236,13 @@ describe("the simulator's check that network traffic is bounded", () => {
     const follower = new FakeReplica();
     expect([sampleAfter(follower, 0, 0), sampleAfter(follower, 3_000, 500)]).toEqual([null, null]);
     expect(sampleAfter(follower, 3_000, 100_000)).toContain("sent 99500 datagrams in 3000 ms");
-    const leader = new FakeReplica({ role: "leader", checksums: [1] });
-    expect(sampleAfter(leader, 0, 0)).toBeNull();
-    leader.commitIndex = 1;
-    expect(sampleAfter(leader, 3_000, 6_000)).toBeNull();
-    expect(sampleAfter(leader, 3_000, 12_000)).toContain("idle, sent 6000 datagrams");
+    for (const role of ["leader", "follower"] as const) {
+      const replica = new FakeReplica({ role, checksums: [1] });
+      expect(sampleAfter(replica, 0, 0)).toBeNull();
+      replica.commitIndex = 1;
+      expect(sampleAfter(replica, 3_000, 6_000)).toBeNull();
+      expect(sampleAfter(replica, 3_000, 12_000)).toContain("idle, sent 6000 datagrams");
+    }
   });
 });
 

@@ -136,10 +136,10 @@ interface TrafficWindow {
   readonly term: Term;
   readonly lastIndex: LogIndex;
   /**
-   * Whether the node was a leader with uncommitted entries at the start of the window. Such entries
-   * are still being sent to the peers.
+   * Whether the node was a leader or follower with uncommitted entries at the start of the window.
+   * The leader may still be sending them, and a follower acknowledges the chunks of every copy.
    */
-  readonly isSending: boolean;
+  readonly isReplicating: boolean;
   connections: number;
 }
 
@@ -163,13 +163,13 @@ export const boundedTraffic: Invariant = {
           window.connections = Math.max(window.connections, connections);
           return null;
         }
-        const isSending = role === "leader" && commitIndex < lastIndex;
-        const current = { role, term, lastIndex, isSending, connections };
+        const isReplicating = (role === "leader" || role === "follower") && commitIndex < lastIndex;
+        const current = { role, term, lastIndex, isReplicating, connections };
         windows.set(core, { startMs: nowMs, datagramsOut, ...current });
         if (window === undefined) return null;
         const isSame =
           window.role === role && window.term === term && window.lastIndex === lastIndex;
-        const isIdle = isSame && !window.isSending;
+        const isIdle = isSame && !window.isReplicating;
         const perConnection = isIdle
           ? (elapsedMs / heartbeatMs) * IDLE_DATAGRAMS_PER_HEARTBEAT +
             elapsedMs * IDLE_DATAGRAMS_PER_MS
