@@ -219,9 +219,9 @@ export class RaftClient extends AdminClient {
    *
    * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit. The
    *   name "etcd" is reserved for the key-value store.
-   * @throws {RaftError} `STATE_MACHINE_UPGRADED` if the definition's version is too low. `TOO_MANY_STATE_MACHINES`,
-   *   `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` or `migrate` throws, or
-   *   `APPLY_FAILED` if `apply` throws.
+   * @throws {RaftError} `STATE_MACHINE_UPGRADED` if the definition's version is too low.
+   *   `TOO_MANY_STATE_MACHINES`, `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` or
+   *   `migrate` throws, or `APPLY_FAILED` if `apply` throws.
    *
    * @example
    * const counter = await client.replicate("counter", {

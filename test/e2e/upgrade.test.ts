@@ -46,7 +46,7 @@ function hashFiles(directory: string): readonly (readonly [string, string])[] {
 }
 
 describe("an upgrade to a release with a newer data format", () => {
-  it("can be rolled back until the last node is upgraded", async () => {
+  it("can be rolled back until the last node is upgraded, and then keeps old nodes out", async () => {
     const current = await startCluster(3);
     const next = createNextRelease(current);
     const writer = new BackgroundWriter(await current.client());
@@ -74,6 +74,18 @@ describe("an upgrade to a release with a newer data format", () => {
     );
     expect(hashFiles(current.dataDirOf(2))).toEqual(before);
     await next.up(2).ready();
+
+    const newcomer = current.up(4);
+    await current.runUntil(["status"], /^ *4 /m);
+    await expectFailure(
+      next,
+      ["members", "add", "4"],
+      8,
+      /requires raft [\d.]+ or later; upgrade node 4/,
+    );
+    await newcomer.stop();
+    next.up(4);
+    await next.runUntil(["members", "add", "4"], 0);
     await writer.stop();
     const log = (await current.mustRun(["log", "--raw"])).trimEnd().split("\n");
     expect(log).toEqual([...writer.acknowledged.keys()]);

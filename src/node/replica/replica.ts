@@ -551,7 +551,7 @@ export class Replica {
     return proposed.firstIndex;
   }
 
-  /** Stores an entry that the Raft core has created: a new leader's no-op or a new configuration. */
+  /** Stores an entry that the Raft core has created: a leader's no-op or a new configuration. */
   appendCoreEntry({ index, term, members }: CoreEntry): void {
     if (members !== null)
       this.#appendInternalRecord(RECORD_KIND.configuration, index, term, encodeMembers(members));
