@@ -154,8 +154,8 @@ export class StoreService implements Service {
   }
 
   /**
-   * Resolves after `close`, or when the store of a standalone service has been deleted. Rejects with
-   * `PERMISSION_DENIED` if a standalone service lacks administrative permission.
+   * Resolves after `close`, or when the store of a standalone service has been deleted. Rejects
+   * with `PERMISSION_DENIED` if a standalone service lacks administrative permission.
    */
   get ended(): Promise<void> {
     return this.#serving;

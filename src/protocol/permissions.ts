@@ -116,7 +116,7 @@ type AdminType = {
 /** A request that always needs administrative permission. See {@link isAdminRequest}. */
 export type AdminRequest = Extract<Request, { type: AdminType }>;
 
-/** Reports whether a request always needs administrative permission, and is logged with its sender. */
+/** Reports whether a request always needs administrative permission. Nodes log its sender. */
 export function isAdminRequest(request: Request): request is AdminRequest {
   return REQUESTS[request.type] === "admin";
 }
@@ -127,7 +127,7 @@ function lookUp<Union extends { readonly type: string }>(
   find: FindStateMachine,
 ): Permission {
   const row: Table<Union>[Union["type"]] = table[value.type as Union["type"]];
-  return typeof row === "string" ? (row as Permission) : row(value as never, find);
+  return typeof row === "string" ? row : row(value as never, find);
 }
 
 /** Returns "client" if every item has that permission, and otherwise the first other permission. */

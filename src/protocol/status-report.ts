@@ -41,7 +41,7 @@ const multilineText = transform(rawText(MAX_TEXT_CHARACTERS), toReportText, (val
   value.slice(0, MAX_TEXT_CHARACTERS),
 );
 
-/** Escapes the control characters of a text, except line breaks, and cuts it to fit into a report. */
+/** Escapes all control characters except line breaks, and cuts the text to fit into a report. */
 export function toReportText(value: string): string {
   const lines = value.slice(0, MAX_TEXT_CHARACTERS).split("\n");
   return lines.map(printable).join("\n").slice(0, MAX_TEXT_CHARACTERS);

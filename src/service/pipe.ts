@@ -80,8 +80,8 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
 
   /**
    * @param methods - The handlers for the requests of the other process. They must not throw.
-   * @param onInvalid - Called once if the input is not a sequence of messages. The pipe then ignores
-   *   all further input.
+   * @param onInvalid - Called once if the input is not a sequence of messages. The pipe then
+   *   ignores all further input.
    */
   constructor(
     input: Readable,

@@ -34,7 +34,7 @@ async function start(size: number) {
 describe("raft status", () => {
   it("names a command that has stopped the store, and a restore that brings the keys back", async () => {
     const { fixture, client, waitForStatus } = await start(1);
-    const ignoring = { initial: () => ({}), apply: (_: object, _command: Uint8Array) => null };
+    const ignoring = { initial: () => ({}), apply: (_state: object, _command: Uint8Array) => null };
     const replica = await client.replicate("etcd", ignoring, AS_STORE);
     const before = await client.send("before");
     // Both commands enter one record, which a restore cannot split.

@@ -123,8 +123,8 @@ export interface StateMachine<State extends object, Command, Result> {
    */
   migrate?(state: object, version: number): State;
   /**
-   * Reports whether a loaded snapshot is a state of this definition. The key-value store defines it,
-   * because the snapshot of a whole state does not pass through `createLoader`.
+   * Reports whether a loaded snapshot is a state of this definition. The key-value store defines
+   * it, because the snapshot of a whole state does not pass through `createLoader`.
    *
    * @internal
    */

@@ -232,7 +232,7 @@ describe("a snapshot", () => {
     ["no state of the imports", { imports: undefined }],
   ])("is rejected if it has %s", (_, fields) => {
     const [header, ...blocks] = GOLDEN_SNAPSHOT;
-    const values = [{ ...header, ...fields }, ...blocks];
+    const values = [{ ...(header as object), ...fields }, ...blocks];
     expect(() => new StoreFixture().restore(values)).toThrow(/invalid|beyond its revision/);
   });
 
