@@ -2,13 +2,12 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
-import { RaftError, isRaftError } from "../client/errors.ts";
+import { RaftError } from "../client/errors.ts";
 import type { RecordsResponse } from "../client/read-cursor.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { type Disk, DiskFailure, UnsupportedFormatError } from "../os/disk.ts";
 import { clusterIdOf } from "../protocol/cluster-id.ts";
-import type { StateMachineRow } from "../protocol/state-machines.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
 import { maybeWriteClusterName } from "../storage/offline/backup-name.ts";
 import {

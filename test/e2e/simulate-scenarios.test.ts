@@ -34,7 +34,7 @@ describe("raft simulate --scenario", () => {
         "          node 1       node 2       node 3       node 4       node 5",
         "          leader       follower     follower     follower     crashed",
         "  index   term 4       term 4       term 4       term 4       term 3",
-        "      1   1 format    [1 format]   [1 format]   [1 format]   [1 format]",
+        "      1   1 no-op     [1 no-op]    [1 no-op]    [1 no-op]    [1 no-op]",
         "      2   2 no-op     [2 no-op]    [2 no-op]    [2 no-op]    [2 no-op]",
         "      3   2 ant        2 ant        2 ant                     3 no-op",
         "      4   2 bee        2 bee",

@@ -3,8 +3,6 @@ import { describe, expect, it } from "vitest";
 import { OFFLOAD_VARIABLE } from "../../src/os/udp-offload.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
-/** A load whose entries `raft bench` reads back and verifies. */
-const LOAD = ["bench", "--yes", "--seconds", "0.5", "--entry-size", "30000", "--outstanding", "2"];
 const TIMEOUT = ["--timeout", "20s"];
 
 /** Returns a counter of a host's network stack, by its names in /proc/net/snmp. */

@@ -3,7 +3,7 @@
 
 import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { advice, lines } from "../../diagnostics/format.ts";
+import { lines } from "../../diagnostics/format.ts";
 import {
   deleteStateMachineAdvice,
   diskFullAdvice,

@@ -187,7 +187,7 @@ def main(entry, cluster, *addresses):
     nodes = [(host, int(port)) for host, port in (address.rsplit(":", 1) for address in addresses)]
     payloads = b"\xdd" + (1).to_bytes(4, "big") + pack(entry.encode())
     index = call_cluster(nodes, keys, [0, os.urandom(16), 1, 1, 0, None, payloads])[1]
-    records = call_cluster(nodes, keys, [20, index, 1000, 0, 0])[1]
+    records = call_cluster(nodes, keys, [1, index, 1000, 0, 0])[1]
     first, _term, _kind, _time, _client, _sequence, entries = unpack(records, 8)[0]
     print(index, entries[index - first].decode())
 
