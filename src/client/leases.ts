@@ -18,8 +18,8 @@ import {
   type LeaseChange,
   type LeaseKind,
   type Lease,
+  MAX_JOB_DURATION_MS,
   truncateUserHost,
-  UNKNOWN_OUTCOME,
 } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
@@ -309,8 +309,7 @@ export class LeaseClientBase {
     checkArgument("token", token, RULES.token);
     checkOptions(result, JOB_RESULT_RULES, "result");
     const { exit, tookMs } = result;
-    // A job's duration is stored in 32 bits (49 days), and the largest value means "unknown".
-    const recordedMs = Math.min(Math.round(tookMs), UNKNOWN_OUTCOME.tookMs - 1);
+    const recordedMs = Math.min(Math.round(tookMs), MAX_JOB_DURATION_MS);
     const change = { type: "done", name, token, exit, tookMs: recordedMs } as const;
     return this.#recordProgress(change, (lease) => lease.done !== null);
   }

@@ -21,7 +21,6 @@ import {
   nullable,
   rawText,
   struct,
-  u32,
   type ValueOf,
   variants,
 } from "../base/schema.ts";
@@ -42,17 +41,8 @@ const MAX_STORED_LEASE_BYTES = 65_535;
  */
 export const MAX_FINISHED_JOBS = 10_000;
 
-/**
- * The outcome that the leader records when it ends an unfinished job to make room for a new job.
- * The leader writes an ordinary `done` entry, so nodes of every release apply it in the same way.
- * Clients never report this duration.
- */
-export const UNKNOWN_OUTCOME = { exit: 255, tookMs: 2 ** 32 - 1 } as const;
-
-/** Reports whether the leader has ended this job without knowing its outcome. */
-export function hasUnknownOutcome({ done }: Lease): boolean {
-  return done?.exit === UNKNOWN_OUTCOME.exit && done.tookMs === UNKNOWN_OUTCOME.tookMs;
-}
+/** The longest duration that the outcome of a run-once job can have. It is about 49 days. */
+export const MAX_JOB_DURATION_MS = 2 ** 32 - 1;
 
 const UTF8 = new TextEncoder();
 
@@ -110,12 +100,20 @@ const holder = struct({
  * long.
  */
 const ttlMs = integer(DEFAULT_TTL_MS, MAX_TTL_MS);
+
 /**
- * The exit code of a job's command. A command that was killed by a signal has 128 plus the signal
- * number.
+ * The outcome of a run-once job. Both fields are null if it is unknown, because the leader has
+ * ended the unfinished job to make room for a new one.
  */
-const exit = integer(0, 255);
-const tookMs = u32;
+const outcomeFields = {
+  /**
+   * The exit code of the job's command, or null if it is unknown. A command that was killed by a
+   * signal has 128 plus the signal number.
+   */
+  exit: nullable(integer(0, 255)),
+  /** The duration of the job in milliseconds, or null if it is unknown. */
+  tookMs: nullable(integer(0, MAX_JOB_DURATION_MS)),
+};
 
 const storedLease = struct({
   name,
@@ -139,7 +137,7 @@ const storedLease = struct({
    */
   sinceMs: uint,
   /** The exit code and duration of a finished job. Null for any other lease. */
-  done: nullable(struct({ exit, tookMs })),
+  done: nullable(struct(outcomeFields)),
 });
 
 const liveDetails = nullable(
@@ -226,7 +224,7 @@ const CHANGES = {
    */
   release: [6, { name, token, deletes: bool }],
   /** Records the outcome of a run-once job. */
-  done: [7, { name, token, exit, tookMs }],
+  done: [7, { name, token, ...outcomeFields }],
   /** Saves the index up to which a consumer has processed the log. */
   offset: [8, { name, token, offset: uint }],
 } as const;

@@ -14,12 +14,7 @@ import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { holderJson } from "../../client/json.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatDayAndTime, labeled, formatPastTime } from "../../diagnostics/format.ts";
-import {
-  formatLease,
-  hasUnknownOutcome,
-  type LeaseKind,
-  type Lease,
-} from "../../protocol/leases.ts";
+import { formatLease, type LeaseKind, type Lease } from "../../protocol/leases.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { moveConsumer, runConsumer } from "../../supervisor/consumer.ts";
 import { runWithLock } from "../../supervisor/lock.ts";
@@ -325,14 +320,13 @@ function isUnresponsive({ done, live, ttlMs }: Lease): boolean {
 }
 
 function formatJobDuration({ lease, nowMs }: LeaseView): string {
-  return isUnresponsive(lease) || hasUnknownOutcome(lease)
+  return isUnresponsive(lease) || lease.done?.tookMs === null
     ? "-"
     : formatDuration(lease.done?.tookMs ?? nowMs - lease.sinceMs, "compact");
 }
 
 function formatJobOutcome({ lease, nowMs }: LeaseView): string {
-  if (hasUnknownOutcome(lease)) return "unknown";
-  if (lease.done !== null) return String(lease.done.exit);
+  if (lease.done !== null) return String(lease.done.exit ?? "unknown");
   if (!isUnresponsive(lease)) return "still running";
   return `no contact since ${formatPastTime(nowMs - (lease.live?.lastContactMs ?? 0), nowMs)}`;
 }
@@ -356,7 +350,7 @@ function leaseJson(lease: Lease): object {
     token,
     offset,
     sinceMs,
-    done: hasUnknownOutcome(lease) ? { exit: null, tookMs: null } : done,
+    done,
     lastContactMs: live?.lastContactMs ?? null,
     waiting: live?.waiting ?? null,
   };

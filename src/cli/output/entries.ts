@@ -9,7 +9,7 @@ import { formatCount, formatEntryCount, formatRetentionPolicy } from "../../diag
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { formatCommand } from "../../protocol/command-text/command.ts";
 import { formatToVersion } from "../../protocol/format.ts";
-import { type LeaseChange, UNKNOWN_OUTCOME } from "../../protocol/leases.ts";
+import type { LeaseChange } from "../../protocol/leases.ts";
 import { PREFIX_BYTES, readPrefix, RESERVED_NAME } from "../../protocol/state-machines.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
@@ -150,7 +150,7 @@ function formatLeaseChange(change: LeaseChange): string {
     case "release":
       return `lease ${name} ${change.deletes ? "deleted" : "released"}, fencing token ${change.token}`;
     case "done":
-      return change.tookMs === UNKNOWN_OUTCOME.tookMs
+      return change.exit === null
         ? `run-once job ${name} closed with an unknown outcome`
         : `run-once job ${name} finished with exit code ${change.exit}`;
     case "offset":

@@ -31,7 +31,6 @@ import {
   type LeaseChange,
   leaseChange,
   type Lease,
-  UNKNOWN_OUTCOME,
 } from "../../protocol/leases.ts";
 import { RECORD_KIND } from "../../protocol/record.ts";
 import type { Response } from "../../protocol/responses.ts";
@@ -300,7 +299,7 @@ export class LeaseManager {
         this.#lastRenewalMs(a.token) - this.#lastRenewalMs(b.token) || a.token - b.token;
       return order < 0 ? a : b;
     });
-    this.#maybeAppendChange({ type: "done", name, token, ...UNKNOWN_OUTCOME }, nowMs);
+    this.#maybeAppendChange({ type: "done", name, token, exit: null, tookMs: null }, nowMs);
   }
 
   /**

@@ -118,6 +118,11 @@ describe("raft log output", () => {
       { type: "done", ...lease, exit: 3, tookMs: 5 },
     ],
     [
+      { type: "done", ...lease, exit: null, tookMs: null },
+      'run-once job "x" closed with an unknown outcome',
+      { type: "done", ...lease, exit: null, tookMs: null },
+    ],
+    [
       { type: "offset", ...lease, offset: 9 },
       'consumer "x" saved offset 9',
       { type: "offset", ...lease, offset: 9 },

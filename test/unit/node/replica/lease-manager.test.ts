@@ -10,7 +10,6 @@ import {
 import { type Respond, rejection } from "../../../../src/node/responses.ts";
 import { decodeControlCommand } from "../../../../src/protocol/control-command.ts";
 import {
-  hasUnknownOutcome,
   type LeaseRequest,
   leaseChange,
   type LeaseKind,
@@ -368,7 +367,7 @@ describe("LeaseManager at its limit of 1,024 unfinished run-once jobs", () => {
 
     expect(leases.get("new")).toMatchObject({ holder: ANA, done: null });
     expect(leases.get("job 0")?.done).toBeNull();
-    expect(hasUnknownOutcome(leases.get("job 1")!)).toBe(true);
+    expect(leases.get("job 1")?.done).toEqual({ exit: null, tookMs: null });
     const { lastIndex } = leader.log;
     for (const name of ["job 1", "job 2", "new"]) expect(startJob(leader, name)).toBeNull();
     expect(leader.log.lastIndex).toBe(lastIndex);
