@@ -267,10 +267,15 @@ function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
     const lockLost = `${heading}: the append requires a lock that has been lost\nCurrently, ${withSinceTime(text, number)}.`;
     return new RaftError("LEASE_LOST", lockLost, { advice: LOCK_LOST_ADVICE });
   }
+  // Only the store's records can be forbidden, and a user of the store does not think of appends.
+  if (code === "forbidden")
+    return new RaftError("PERMISSION_DENIED", rejectionReason(rejection), {
+      advice: RETRY_WILL_FAIL,
+    });
   // The client sends only well-formed appends, so only a reused request ID makes one invalid.
   const isIdReused = code === "bad request" && append.requestId !== null;
   const summary = `${formatNotAppended(append)}: ${rejectionReason(rejection)}`;
-  return new RaftError(isIdReused ? "REQUEST_ID_REUSED" : rejectionCode(rejection), summary, {
+  return new RaftError(isIdReused ? "REQUEST_ID_REUSED" : "REJECTED", summary, {
     requestId: append.requestId,
     advice: "Retrying the same request will not help.",
   });

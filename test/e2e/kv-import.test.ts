@@ -176,6 +176,10 @@ describe("raft kv import", () => {
     );
     expect(await fixture.mustRun(["kv", "import", good])).toContain("Imported 3 keys");
     await expectFailure(fixture, ["kv", "import", good], 8, "it has 3 keys");
+    const asClient = ["kv", "import", good, "--key-file", path("client.key")];
+    const refusal = await expectFailure(fixture, asClient, 8, /^error: a client key only allows/);
+    expect(refusal).toContain("Nothing was changed.");
+    expect(refusal).not.toContain("kv delete");
     expect(await fixture.mustRun(["kv", "list"])).toBe("k0\tv\nk1\tv\nk2\tv\n");
   });
 

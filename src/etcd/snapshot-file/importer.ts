@@ -73,9 +73,9 @@ export class Importer {
   /** Imports the file that `check` has summarized, and returns the revisions of the store. */
   async run(summary: SnapshotSummary): Promise<RevisionRange> {
     const { kv, id, onProgress } = this.#options;
-    await this.#checkStore(summary);
     const { revision, compactRevision } = summary;
     try {
+      await this.#checkStore(summary);
       const storeRevision = await this.#apply([
         { step: IMPORT_STEP.begin, revision, compactRevision },
       ]);
@@ -86,9 +86,12 @@ export class Importer {
       await this.#apply([{ step: IMPORT_STEP.commit, sequence }]);
       return revisionsAfterImport(summary, storeRevision);
     } catch (error) {
-      // If this fails too, the next write or import discards the chunks.
+      // If this fails too, the next write or import discards the chunks. A lack of permission takes
+      // precedence, so that the user does not delete keys for an import that cannot succeed.
       const cancel = { ...EMPTY_IMPORT, id, step: IMPORT_STEP.cancel };
-      await kv.importStep(cancel, { timeoutMs: CANCEL_TIMEOUT_MS }).catch(() => {});
+      await kv.importStep(cancel, { timeoutMs: CANCEL_TIMEOUT_MS }).catch((cause: unknown) => {
+        if (isRaftError(cause, "PERMISSION_DENIED")) throw cause;
+      });
       throw error;
     }
   }
