@@ -181,7 +181,7 @@ async function readInput({ terminal }: CommandContext): Promise<Uint8Array> {
     bytes += chunk.length;
     if (bytes > MAX_REQUEST_BYTES)
       throw new CommandError(
-        `the value is too large: a key and its value are limited to ${MAX_REQUEST_BYTES} bytes\nNothing was changed. Split the value among several keys.`,
+        `the value is too large: a request is limited to ${MAX_REQUEST_BYTES} bytes, including the key and a few bytes of encoding\nNothing was changed. Split the value among several keys.`,
         EXIT.rejected,
         { code: "TOO_LARGE" },
       );

@@ -96,7 +96,7 @@ export function storeReplacedError(): RaftError {
 
 /** Returns the error for a request of `bytes` bytes that exceeds the limit. */
 export function requestTooLargeError(bytes: number): RaftError {
-  const summary = `the request is too large: its keys and values take ${bytes} bytes, but the limit is ${MAX_REQUEST_BYTES} bytes`;
+  const summary = `the request is too large: its keys and values take ${bytes} bytes with their encoding, but the limit is ${MAX_REQUEST_BYTES} bytes`;
   const advice =
     "Nothing was changed. Split the data among several keys, and write them separately.";
   return new RaftError("TOO_LARGE", summary, { advice });
