@@ -402,7 +402,7 @@ export class RequestRouter {
       "forbidden",
       hasClientKey
         ? "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)"
-        : `a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on ${host}, or set up a cluster key`,
+        : `a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on ${host} (${this.#deps.peers.localAddress().host}), or set up a cluster key`,
     );
   }
 }

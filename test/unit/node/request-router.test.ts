@@ -47,7 +47,12 @@ function responseTo(request: Request, options: RouterOptions): Response | string
       send: (_: Connection, frame: OutgoingFrame) => void frames.push(frame),
       helloChanged: () => {},
     },
-    peers: { isAdmin: () => true, leaderHint: () => null, ...options.peers },
+    peers: {
+      isAdmin: () => true,
+      leaderHint: () => null,
+      localAddress: () => ({ host: "10.0.0.2", port: 7402 }),
+      ...options.peers,
+    },
     replica: () => ({ core: { role: "leader" }, ...options.replica }),
     shutdown: { isShuttingDown: false },
     emit: () => {},
@@ -194,7 +199,7 @@ describe("RequestRouter", () => {
     [
       "from an untrusted machine, and names a machine that may send it",
       true,
-      "a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on lab-a, or set up a cluster key",
+      "a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on lab-a (10.0.0.2), or set up a cluster key",
     ],
     [
       "with a client key, and explains that the cluster key is required",
