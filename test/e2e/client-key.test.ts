@@ -43,11 +43,19 @@ describe("a client key", () => {
         /requires the cluster key/,
       );
 
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup, ...asClient]);
+
     await server(1).kill();
     await server(1).ready();
     const list = await server(1).post("cluster/member/list");
     expect(JSON.stringify(list)).not.toContain("eve");
     expect(await fixture.mustRun(["kv", "get", "color", ...asClient])).toBe("blue\n");
     await fixture.waitUntilHealthy();
+
+    for (const id of fixture.ids) await fixture.node(id).stop();
+    const target = ["--id", "1", "--data-dir", join(fixture.directory, "restored")];
+    const restored = await fixture.mustRun(["restore", backup, ...target, ...asClient]);
+    expect(restored).toContain(`${path} is a client key`);
   });
 });

@@ -15,7 +15,7 @@ import { explainClientError } from "../cluster/client-failure.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import { type CommandContext, formatCommandLine, type RaftCommand } from "../command.ts";
-import { EXIT } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import { formatErrorSummary } from "../output/client-errors.ts";
 import type { EventName } from "../output/log-events.ts";
 import type { Logger } from "../output/logger.ts";
@@ -60,6 +60,11 @@ export const etcdCommand: RaftCommand = {
     const port = readPorts(args, { etcd, http: null }, context).etcd;
     const defaultTimeoutMs = DEFAULT_SEND_TIMEOUT_MS;
     const { target, connect } = readClientSettings(args, context, { defaultTimeoutMs });
+    if (target.key.node === null)
+      throw new CommandError(
+        `cannot serve the store with ${target.suggestions.keyFile}, because it is a client key\nA server requires the cluster key, because it writes snapshots and expires leases. Copy raft.key from the machine of a node.`,
+        EXIT.rejected,
+      );
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
     // Import lazily, because `raft help --all` and the shell completion load every command.

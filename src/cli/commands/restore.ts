@@ -120,7 +120,7 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   { id, to }: { readonly id: NodeId; readonly to: LogIndex | null },
   args: ArgumentReader,
-  { client, cluster, keyPath, suggestions: defaultSuggestions }: CommandClient,
+  { client, cluster, keyPath, target, suggestions: defaultSuggestions }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
@@ -179,7 +179,9 @@ async function restoreCluster(
   const access =
     keyPath === null
       ? "It has no authentication."
-      : `Nodes and clients authenticate with the cluster key in ${keyPath}.`;
+      : target.key.node === null
+        ? `The node needs the cluster key, but ${keyPath} is a client key. Copy raft.key from the machine of a node first.`
+        : `Nodes and clients authenticate with the cluster key in ${keyPath}.`;
   const stored = inspectStateMachines(directory);
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
