@@ -3,6 +3,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join, posix } from "node:path";
 import { describe, expect, it } from "vitest";
+import { version } from "../../package.json";
 import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
 import { GUIDE_NAMES, HELP_TOPICS } from "../../src/cli/help/guides.ts";
 import { loadCommand } from "../../src/cli/registry.ts";
@@ -62,6 +63,11 @@ describe.each(["README.md", ...guidePaths])("the document %s", (path) => {
   it("mentions only commands and options that exist", async () => {
     for (const args of partsOf(markdown).codeSpans.flatMap(raftCommandsIn))
       expect.soft(await problemsOf(args, false), args.join(" ")).toEqual([]);
+  });
+
+  it("names only release files of the current version", () => {
+    const files = markdown.match(/\braft(-lan)?[-_]\d\S*\.(deb|tar\.gz|tgz|zip)\b/g) ?? [];
+    expect(files.filter((file) => !file.includes(version))).toEqual([]);
   });
 
   it("links only to files and headings that exist", () => {
