@@ -44,6 +44,7 @@ const MAX_NOTIFIED_CLIENTS = 1_000;
 
 /** The requests that a node serves by itself, even without a replica or during its shutdown. */
 const NODE_REQUESTS = ["status", "leader", "trace", "stop", "resume"] as const;
+/** A request that only a member can serve, because it needs the log. */
 type ReplicaRequest = Exclude<Request, { type: (typeof NODE_REQUESTS)[number] }>;
 
 /**

@@ -47,6 +47,7 @@ type Table<Union extends { readonly type: string }> = {
     | ((value: Extract<Union, { type: Type }>, find: FindStateMachine) => Permission);
 };
 
+/** The permission that each type of request needs. */
 const REQUESTS = {
   append: "client",
   lockedAppend: "client",
@@ -77,7 +78,7 @@ const REQUESTS = {
   stop: "admin",
 } as const satisfies Table<Request>;
 
-/** The commands that a client may send are the store's *data commands*. */
+/** The permission that each store command needs. Those open to clients are the *data commands*. */
 const STORE_COMMANDS: Table<StoreCommand> = {
   put: ({ request }) => (validatePut(request) === null ? "client" : "invalid"),
   deleteRange: ({ request }) => (validateDeleteRange(request) === null ? "client" : "invalid"),
@@ -95,6 +96,7 @@ const STORE_COMMANDS: Table<StoreCommand> = {
   import: "admin",
 };
 
+/** The permission that each query in a `store` request needs. */
 const STORE_QUERIES: Table<StoreQuery> = {
   range: "client",
   txn: "client",
@@ -121,6 +123,7 @@ export function isAdminRequest(request: Request): request is AdminRequest {
   return REQUESTS[request.type] === "admin";
 }
 
+/** Returns the permission that a table gives to a request, command or query. */
 function lookUp<Union extends { readonly type: string }>(
   table: Table<Union>,
   value: Union,
@@ -149,6 +152,7 @@ function permissionForStateMachine(id: LogIndex, find: FindStateMachine): Permis
   return row.name === RESERVED_NAME ? "admin" : "client";
 }
 
+/** Returns who may append these commands, chunks or this snapshot record to a state machine. */
 function permissionToAppend(
   { kind, payloads }: Extract<Request, { type: "stateMachineAppend" }>,
   find: FindStateMachine,
@@ -177,7 +181,11 @@ function permissionToAppend(
   });
 }
 
-/** @param value - A command as the library encodes it, which for the store is a byte array. */
+/**
+ * Returns who may append one command to the store.
+ *
+ * @param value - The command as the library encodes it, which for the store is a byte array.
+ */
 function permissionForStoreCommand(value: Uint8Array, find: FindStateMachine): Permission {
   const bytes = byteArrayIn(value);
   const command = bytes && bytes.length <= MAX_REQUEST_BYTES ? tryDecodeCommand(bytes) : null;

@@ -7,7 +7,7 @@ import { serviceStatusFields, storeRequestStats, toReportText } from "../protoco
 /** The limit on the methods for which a service reports statistics. The store has about 40. */
 const MAX_METHODS = 256;
 
-/** The schema for a text that may quote a path or an error, and so has no limit of its own. */
+/** The schema for a text that may quote a long path or error. The text is cut, not rejected. */
 const anyText = nullable(transform(rawText(Infinity), toReportText, (text) => text));
 
 /** The schema with which a node validates the status of its service. */

@@ -163,8 +163,8 @@ export interface EntryLabel {
   readonly kind: string;
   /**
    * The beginning of a client entry, decoded as UTF-8, or a command such as "put color = blue".
-   * Empty for the other kinds. The text comes from a client, so it may
-   * contain markup and control characters.
+   * Empty for the other kinds. The text comes from a client, so it may contain markup and control
+   * characters.
    */
   readonly text: string;
 }

@@ -74,7 +74,7 @@ describe("a node with a custom --data-dir", () => {
     await fixture.up(2).waitForLine(/using the remembered options --data-dir \S+d2$/);
     await fixture.node(2).waitForLine(/node\.started/);
     await fixture.node(2).stop();
-    // The directory of an earlier release has no options file.
+    // Without its options file, the node no longer starts in the remembered directory.
     rmSync(join(fixture.directory, "work", "d2", ".options.json"));
     const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);

@@ -100,7 +100,7 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
       if (hasUserData) await startAndStop({ env, wrapper: AS_UNPRIVILEGED_USER });
       await startAndStop({ env });
       await startAndStop({ env, wrapper: AS_UNPRIVILEGED_USER });
-      // Imitate earlier versions of raft, which left the files that they created owned by root.
+      // Imitate a user who has copied the files with sudo, so that they belong to root.
       const created = hasUserData ? `own/state/raft/${fixture.cluster}/1/identity` : "own";
       mustRun("chown", ["-R", "0:0", join(fixture.directory, created)]);
       const own = /belongs to user root\n.* To make yourself its owner:\n.* sudo chown/;

@@ -1,7 +1,7 @@
 /**
- * "Did you mean" for commands, subcommands, options and help topics. It covers typos, and the
- * names that users of etcdctl, Consul, Docker, Kafka and systemd try
- * first. None of these is an alias: the command still fails with exit code 2. Performs no I/O.
+ * "Did you mean" for commands, subcommands, options and help topics. It covers typos, and the names
+ * that users of etcdctl, Consul, Docker, Kafka and systemd try first. None of these is an alias:
+ * the command still fails with exit code 2. Performs no I/O.
  */
 
 import { formatList } from "../../base/lists.ts";

@@ -48,7 +48,7 @@ export interface StoreStoppedDiagnostic {
   readonly restoreIndex: LogIndex;
   /** The node ID to restore as. It must be that of an initial member. */
   readonly restoreId: NodeId;
-  /** True if another service still has the store, and so can write a snapshot that follows it. */
+  /** True if another service still serves the store. Its next snapshot lets the others start. */
   readonly isStillServed: boolean;
 }
 

@@ -28,7 +28,7 @@ import type { LogSummary } from "../../state/summary.ts";
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 /** The size of the fields that precede the variable-length lists of a segment header. */
 const FIXED_BYTES = 200;
-/** The offsets of those fields. The fields from `lastClientIndex` on belong to the snapshot. */
+/** The offsets of a header's fixed fields. Those from `lastClientIndex` on are in the snapshot. */
 const OFFSET = {
   format: 8,
   headerBytes: 12,

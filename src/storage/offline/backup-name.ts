@@ -1,5 +1,7 @@
-/** Records the name of the cluster that a backup was made from, as a default for `raft restore`.
- *  The file is optional: older versions neither write nor read it. */
+/**
+ * Records the name of the cluster that a backup was made from, as a default for `raft restore`. A
+ * backup is complete without this file.
+ */
 
 import { type Disk, orNull } from "../../os/disk.ts";
 
