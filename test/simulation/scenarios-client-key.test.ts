@@ -4,17 +4,29 @@ import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
 import { encodeValue } from "../../src/client/state-machine/plain-data.ts";
 import { EtcdServer } from "../../src/etcd/server/server.ts";
+import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
 import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
-import { encodePayloads } from "../../src/protocol/record.ts";
+import {
+  encodePayloads,
+  payloadsOf,
+  RECORD_KIND,
+  recordHeadersOf,
+} from "../../src/protocol/record.ts";
 import type { AppendKind, Request } from "../../src/protocol/requests.ts";
 import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
 import { toClientKey } from "../../src/transport/key.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { op, putRequest, txnRequest } from "../support/etcd/store-fixture.ts";
-import { JOURNAL, JournalFixture, type Program } from "../support/simulator/journal-fixture.ts";
+import { INVARIANTS } from "../support/simulator/invariants/index.ts";
+import {
+  JOURNAL,
+  JournalFixture,
+  longLines,
+  type Program,
+} from "../support/simulator/journal-fixture.ts";
 
 const AS_STORE = { allowReserved: true };
 const PUT = encodeCommand({ type: "put", request: putRequest("a", "1") });
@@ -31,6 +43,13 @@ function appendRequest(kind: AppendKind, payload: Uint8Array, clientId = "e".rep
 function send({ client }: Program, request: Request): Promise<unknown> {
   const rpc = client["rpc"];
   return rpc.request(request, "leader", rpc.clock.monotonicMs() + 2_000);
+}
+
+/** Returns the header and the first payload of the leader's last record. */
+function lastRecord({ scenario }: JournalFixture) {
+  const { log } = scenario.replica(scenario.leader()!.id);
+  const { bytes } = log.read(log.lastIndex, 0)!;
+  return { header: recordHeadersOf(bytes)[0]!, payload: payloadsOf(bytes, 0)![0]!.slice() };
 }
 
 describe("a client key", () => {
@@ -152,6 +171,59 @@ describe("a client key", () => {
     await sim.wait(send(attacker, appendRequest("client", chunk)));
     const error = await sim.failure(send(service, appendRequest("chunk", chunk)));
     expect(error.summary).toContain("already used for a different entry");
+  });
+
+  it("cannot corrupt a snapshot by making the leader append a chunk twice", async () => {
+    // These invariants hold only if no client uses the session of another.
+    const broken = ["Session uniqueness", "A new replica can start"];
+    const fixture = await SimulatedKvFixture.withoutStore(
+      INVARIANTS.filter(({ name }) => !broken.includes(name)),
+    );
+    await fixture.startServices([1]);
+    const { sim, etcd } = fixture;
+    const { cluster } = sim.scenario;
+    const attacker = await sim.connect({ key: toClientKey(cluster.key) });
+    const service = fixture.services.get(1)!;
+    await sim.runFor(5_000);
+    const value = "x".repeat(1_500);
+    await etcd.put(service, "a", value);
+    const snapshot = service.api.defragment({}, DEFAULT_CALL);
+    await sim.until("the second chunk is appended", () => {
+      const { kind, firstSequence } = lastRecord(sim).header;
+      return kind === RECORD_KIND.chunk && firstSequence === 2;
+    });
+    const { clientId } = lastRecord(sim).header;
+    sim.isolate({ ...attacker, simClient: service.simClient });
+
+    // Evict the session of the chunks, and create it again with one entry. The service has missed
+    // the response to its second chunk, and the leader takes the retransmission for a new request.
+    const appendAs = (id: string) => {
+      const request = appendRequest("client", PUT, id);
+      return send(attacker, { ...request, sessionStartIndex: Number.MAX_SAFE_INTEGER } as Request);
+    };
+    const ids = Array.from({ length: cluster.plan.limits.maxSessions }, (_, at) =>
+      (at + 1).toString(16).padStart(32, "0"),
+    );
+    await sim.wait(Promise.all(ids.map(appendAs)));
+    await sim.wait(appendAs(clientId));
+    sim.isolate({ ...attacker, simClient: service.simClient }, "heal");
+    await sim.wait(snapshot);
+
+    await fixture.startServices([1]);
+    expect((await sim.wait(fixture.kv.get("a")))?.value).toBe(value);
+  });
+
+  it("cannot corrupt a snapshot by making the leader reorder its chunks", async () => {
+    const invariants = INVARIANTS.filter(({ name }) => name !== "A new replica can start");
+    const sim = await JournalFixture.start({}, invariants);
+    const { replica } = await sim.replicate();
+    const lines = longLines(0, 6);
+    await sim.propose(replica, ...lines);
+    const attempt = { id: replica.id, attemptId: 7, lastIncludedIndex: replica.appliedIndex };
+    const [first, second, third, ...rest] = sim.snapshotSteps(attempt, lines);
+    for (const step of [first!, third!, second!, third!, ...rest]) await step();
+    expect(sim.row.snapshot?.attemptId).toBe(7);
+    expect(await sim.linesOfNewReplica()).toEqual(lines);
   });
 });
 

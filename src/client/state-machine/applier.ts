@@ -92,6 +92,10 @@ export class Applier<State extends object, Command, Result> {
   #version = FIRST_VERSION;
   /** The reader of the snapshot, from its first chunk until the state is restored. */
   #reader: SnapshotReader<State> | null = null;
+  /** The counter of the chunk that `#reader` needs next. */
+  #nextChunk = 0;
+  /** The chunks that precede an earlier chunk of the snapshot in the log, by counter. */
+  readonly #earlyChunks = new Map<number, Uint8Array>();
   /** The commands that precede the snapshot record, and so wait for the state to be restored. */
   #deferred: EncodedCommand[] = [];
 
@@ -161,13 +165,28 @@ export class Applier<State extends object, Command, Result> {
     });
   }
 
-  #handleChunk({ senderId: attemptId, version }: PayloadPrefix, content: Uint8Array): void {
+  #handleChunk(prefix: PayloadPrefix, content: Uint8Array): void {
+    const attemptId = prefix.senderId;
     if (!this.#attemptStartBytes.has(attemptId))
       this.#attemptStartBytes.set(attemptId, this.#readBytes);
     if (this.#state !== null) this.#listener.onChunk(attemptId);
-    else if (attemptId === this.row.snapshot?.attemptId) {
-      this.#reader ??= new SnapshotReader(this.#definition, version);
-      this.#reader.add(content);
+    else if (attemptId === this.row.snapshot?.attemptId) this.#loadChunk(prefix, content);
+  }
+
+  /**
+   * Passes each chunk of the snapshot to the reader once, in the order of the counters.
+   *
+   * The writer's session cannot guarantee that order. Any client can evict the session and create
+   * it again, after which the leader takes a retransmitted chunk for a new one.
+   */
+  #loadChunk({ counter, version }: PayloadPrefix, content: Uint8Array): void {
+    if (counter > this.#nextChunk) this.#earlyChunks.set(counter, new Uint8Array(content));
+    if (counter !== this.#nextChunk) return;
+    this.#reader ??= new SnapshotReader(this.#definition, version);
+    for (let chunk: Uint8Array | undefined = content; chunk !== undefined;) {
+      this.#reader.add(chunk);
+      this.#earlyChunks.delete(this.#nextChunk++);
+      chunk = this.#earlyChunks.get(this.#nextChunk);
     }
   }
 
