@@ -6,7 +6,7 @@ import { encodeValue } from "../../src/client/state-machine/plain-data.ts";
 import { EtcdServer } from "../../src/etcd/server/server.ts";
 import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
 import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
-import { encodeCommand } from "../../src/protocol/kv/commands.ts";
+import { EMPTY_COMPARE, encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import {
   encodePayloads,
@@ -15,7 +15,11 @@ import {
   recordHeadersOf,
 } from "../../src/protocol/record.ts";
 import type { AppendKind, Request } from "../../src/protocol/requests.ts";
-import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
+import {
+  encodePrefixed,
+  readPrefix,
+  stateMachineChange,
+} from "../../src/protocol/state-machines.ts";
 import { toClientKey } from "../../src/transport/key.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
@@ -171,6 +175,31 @@ describe("a client key", () => {
     await sim.wait(send(attacker, appendRequest("client", chunk)));
     const error = await sim.failure(send(service, appendRequest("chunk", chunk)));
     expect(error.summary).toContain("already used for a different entry");
+  });
+
+  it("cannot make a store service return the result of another command", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, etcd } = fixture;
+    const attacker = await sim.connect({ key: toClientKey(sim.scenario.cluster.key) });
+    const service = fixture.services.get(1)!;
+    await sim.runFor(5_000);
+    await etcd.put(service, "lock", "held");
+    const { payload } = lastRecord(sim);
+    const prefix = readPrefix(payload, 0, payload.length)!;
+    // The service can read the log, but its large request does not reach the leader yet.
+    const { network } = sim.scenario.cluster;
+    network.interceptor = (from, _to, { length }) =>
+      from.host === service.simClient.host && length > 500 ? Infinity : 0;
+    const isFree = { ...EMPTY_COMPARE, key: Buffer.from("lock") };
+    const request = { ...txnRequest([op.put("lock", "x".repeat(1_000))]), compare: [isFree] };
+    const acquired = service.api.txn(request, DEFAULT_CALL);
+    const alwaysSucceeds = encodeCommand({ type: "txn", request: txnRequest([]) });
+    const next = { ...prefix, counter: prefix.counter + 1 };
+    const forged = encodePrefixed(next, encodeValue("command", alwaysSucceeds));
+    await sim.wait(send(attacker, appendRequest("command", forged)));
+    await sim.runFor(100);
+    network.interceptor = null;
+    expect(await sim.wait(acquired)).toMatchObject({ succeeded: false });
   });
 
   it("cannot corrupt a snapshot by making the leader append a chunk twice", async () => {

@@ -46,10 +46,10 @@ import { type StateMachine, type UnusableEntry, versionOf } from "./types.ts";
 
 /** The callbacks through which an `Applier` reports its progress. */
 export interface ApplierListener<Result> {
-  /** Called after `apply` has returned. The prefix identifies the proposal. */
-  readonly onApplied: (prefix: PayloadPrefix, result: Result) => void;
+  /** Called after `apply` has returned. */
+  readonly onApplied: (command: EncodedCommand, result: Result) => void;
   /** Called if a command cannot be applied, with the error that `handleRecord` then throws. */
-  readonly onFailed: (prefix: PayloadPrefix, error: Error) => void;
+  readonly onFailed: (command: EncodedCommand, error: Error) => void;
   /** Called for each chunk of this state machine that follows the loaded snapshot. */
   readonly onChunk: (attemptId: number) => void;
   /** Called before `handleRecord` throws an error for a command or a snapshot. */
@@ -57,7 +57,7 @@ export interface ApplierListener<Result> {
 }
 
 /** A committed command, whose content lies in `bytes` between the offsets `start` and `end`. */
-interface EncodedCommand {
+export interface EncodedCommand {
   readonly prefix: PayloadPrefix;
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -253,7 +253,8 @@ export class Applier<State extends object, Command, Result> {
     return checkState("migrate()", definition.migrate(state, version));
   }
 
-  #apply({ prefix, bytes, start, end, index, recordIndex, timeMs }: EncodedCommand): void {
+  #apply(encoded: EncodedCommand): void {
+    const { prefix, bytes, start, end, index, recordIndex, timeMs } = encoded;
     // The proposer of such a command stops at the upgrade record, and reports it as not applied.
     if (prefix.version < this.#version) return;
     let result: Result;
@@ -279,10 +280,10 @@ export class Applier<State extends object, Command, Result> {
         restoreIndex: recordIndex - 1,
         reason: messageOf(cause),
       });
-      this.#listener.onFailed(prefix, error);
+      this.#listener.onFailed(encoded, error);
       throw error;
     }
-    this.#listener.onApplied(prefix, result);
+    this.#listener.onApplied(encoded, result);
   }
 }
 

@@ -2,8 +2,9 @@
  * Tracks the proposals of one replica until each has a result.
  *
  * A proposal is appended once, in the replica's session, and is never proposed again. Its result
- * comes from the log and not from the response to the append: the replica recognizes its own ID and
- * counter when it applies the command. A late or lost response therefore does not matter.
+ * comes from the log and not from the response to the append: the replica recognizes its own ID,
+ * counter and content when it applies the command. A late or lost response therefore does not
+ * matter.
  *
  * A proposal fails as soon as its append fails, even if the outcome is unknown. The session no
  * longer orders such a command, so a result could report a success that is out of call order.
@@ -14,11 +15,12 @@ import { messageOf } from "../../base/text.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import type { Clock } from "../../os/clock.ts";
-import { encodePrefixed, type PayloadPrefix, PREFIX_BYTES } from "../../protocol/state-machines.ts";
+import { encodePrefixed, PREFIX_BYTES } from "../../protocol/state-machines.ts";
 import { CallTimer } from "../call-timer.ts";
 import { RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
+import type { EncodedCommand } from "./applier.ts";
 import { unknownProposalError } from "./errors.ts";
 import { encodeValue } from "./plain-data.ts";
 import { randomSenderId } from "./sender-id.ts";
@@ -29,6 +31,8 @@ const MAX_COMMAND_BYTES = MAX_ENTRY_BYTES - PREFIX_BYTES;
 
 /** One call of `propose` that has no result yet. */
 interface Proposal<Result> {
+  /** The prefix and the encoded command, as they are appended. */
+  readonly payload: Uint8Array;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: Error) => void;
   readonly startedMs: MonotonicMs;
@@ -96,6 +100,7 @@ export class Proposals<Result> {
     const startedMs = this.#clock.monotonicMs();
     const deadlineMs = startedMs + (options?.timeoutMs ?? this.#timeoutMs);
     const proposal: Proposal<Result> = {
+      payload: encodePrefixed(prefix, content),
       resolve,
       reject,
       startedMs,
@@ -108,20 +113,20 @@ export class Proposals<Result> {
     const session = isUrgent
       ? (this.#urgentSession ??= new Session(this.#group, "command"))
       : this.#session;
-    session.send(encodePrefixed(prefix, content), options).then(
+    session.send(proposal.payload, options).then(
       ({ index }) => this.#awaitResult(proposal, index),
       (error: RaftError) => this.#take(counter)?.reject(appendFailedError(error)),
     );
   }
 
   /** Resolves the call that proposed a command, if this replica proposed it. */
-  handleApplied({ senderId, counter }: PayloadPrefix, result: Result): void {
-    if (senderId === this.#replicaId) this.#take(counter)?.resolve(result);
+  handleApplied(command: EncodedCommand, result: Result): void {
+    this.#takeProposalOf(command)?.resolve(result);
   }
 
   /** Rejects the call that proposed a command that could not be applied. */
-  handleFailed({ senderId, counter }: PayloadPrefix, error: Error): void {
-    if (senderId === this.#replicaId) this.#take(counter)?.reject(error);
+  handleFailed(command: EncodedCommand, error: Error): void {
+    this.#takeProposalOf(command)?.reject(error);
   }
 
   /**
@@ -164,6 +169,17 @@ export class Proposals<Result> {
       if (deadlineMs > nowMs) this.#timer.fireBy(deadlineMs);
       else this.#take(counter)?.reject(timeoutError(index, nowMs - startedMs));
     }
+  }
+
+  /**
+   * Removes and returns the pending proposal of a committed command, if there is one. The content
+   * must match too, because any client can read this replica's ID from the log and use it.
+   */
+  #takeProposalOf({ prefix, bytes, start, end }: EncodedCommand): Proposal<Result> | undefined {
+    if (prefix.senderId !== this.#replicaId) return undefined;
+    const content = this.#pending.get(prefix.counter)?.payload.subarray(PREFIX_BYTES);
+    const isOwn = content && Buffer.compare(content, bytes.subarray(start, end)) === 0;
+    return isOwn ? this.#take(prefix.counter) : undefined;
   }
 
   #take(counter: number): Proposal<Result> | undefined {

@@ -119,11 +119,11 @@ export class StateMachineReplica<State extends object, Command, Result> {
     this.closed.catch(() => {});
     const proposals = new Proposals<Result>(row.id, versionOf(definition), group);
     const applier = new Applier(row, definition, initialState, {
-      onApplied: (prefix, result) => {
-        proposals.handleApplied(prefix, result);
+      onApplied: (command, result) => {
+        proposals.handleApplied(command, result);
         this.#changes.notify();
       },
-      onFailed: (prefix, error) => proposals.handleFailed(prefix, error),
+      onFailed: (command, error) => proposals.handleFailed(command, error),
       onChunk: (attemptId) => this.#snapshots.handleChunk(attemptId),
       onUnusableEntry: options.onUnusableEntry,
     });
