@@ -28,7 +28,7 @@ describe("a client key", () => {
     const replica = await client.replicate("etcd", createStoreDefinition(), {
       allowReserved: true,
     });
-    const member = { ...identityOn("eve"), id: 7n, clientUrls: ["http://127.0.0.1:1"] };
+    const member = { ...identityOn("intruder"), id: 7n, clientUrls: ["http://127.0.0.1:1"] };
     for (const [attempt, code] of [
       [() => replica.propose(Uint8Array.of(1)), "REJECTED"],
       [() => replica.propose(encodeCommand({ type: "register", member })), "PERMISSION_DENIED"],
@@ -49,7 +49,7 @@ describe("a client key", () => {
     await server(1).kill();
     await server(1).ready();
     const list = await server(1).post("cluster/member/list");
-    expect(JSON.stringify(list)).not.toContain("eve");
+    expect(JSON.stringify(list)).not.toContain("intruder");
     expect(await fixture.mustRun(["kv", "get", "color", ...asClient])).toBe("blue\n");
     await fixture.waitUntilHealthy();
 
