@@ -120,7 +120,7 @@ describe("raft status, after a restored cluster has reused a member's node ID", 
     for (const id of [1, 2]) {
       const identity = join(fixture.dataDirOf(id), "identity");
       await until("the successor cluster is saved in the identity file", () =>
-        readFileSync(identity, "utf8").includes("successors"),
+        readFileSync(identity, "utf8").includes('"successorMembers":[{'),
       );
     }
     await stray.stop();
