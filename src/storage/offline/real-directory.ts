@@ -30,8 +30,9 @@ export function inspect(directory: string): Inspection | null {
  * Returns null otherwise, also if the directory is missing or unreadable. Changes nothing.
  */
 export function unsupportedReasonOf(directory: string): string | null {
-  if (!isDirectory(directory)) return null;
-  return orNull(() => findUnsupportedReason(openOfflineDisk(directory)));
+  return orNull(() =>
+    isDirectory(directory) ? findUnsupportedReason(openOfflineDisk(directory)) : null,
+  );
 }
 
 /**
