@@ -31,7 +31,7 @@ describe("key rotation", () => {
     const before = attributesOf(path);
     await fixture.mustRun(["key", "rotate", "--key-file", `${path}.symbolic`]);
     expect(fs.lstatSync(`${path}.symbolic`).isSymbolicLink()).toBe(true);
-    expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nformer \w{64}\n$/);
+    expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nprevious \w{64}\n$/);
     expect(attributesOf(path)).toBe(before);
   });
 

@@ -20,6 +20,13 @@ function createLab(): [LanHost, LanHost, LanHost] {
   return machines as [LanHost, LanHost, LanHost];
 }
 
+/** Gives the machines one cluster key, which `raft etcd` needs on the machine of a non-member. */
+async function shareKey(first: LanHost, second: LanHost): Promise<void> {
+  for (const machine of [first, second])
+    machine.env["RAFT_KEY_FILE"] = join(first.directory, "shared.key");
+  await first.mustRun(["key", "new"]);
+}
+
 describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
   it.each([
     ["group2", []],
@@ -53,6 +60,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
 
   it("ignores another user's etcd server, although its cluster has the same name", async () => {
     const [mine, neighbor] = createLab();
+    await shareKey(mine, neighbor);
     await mine.bootstrap(1);
     await mine.node(1).kill();
     await neighbor.bootstrap(1);
@@ -82,6 +90,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
 
   it("explains both ways past leftover data", async () => {
     const [mine, other] = createLab();
+    await shareKey(mine, other);
     await mine.bootstrap(1);
     await mine.node(1).stop();
     await other.bootstrap(1);
