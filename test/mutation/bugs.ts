@@ -278,7 +278,7 @@ export const BUGS: readonly Bug[] = [
     file: "src/protocol/state-machines.ts",
     find: "lastIncludedIndex <= lastIncludedIndexOf(row) || ",
     replace: "",
-    detectedBy: [SIMULATOR_WITH_REPLICAS],
+    detectedBy: ["test/simulation/state-machines-random.test.ts"],
   },
   {
     name: "new-client-id-overtakes",
