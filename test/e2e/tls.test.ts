@@ -210,7 +210,7 @@ describe("raft key cert", () => {
     await key("new");
     const asClient = ["--key-file", (await key("client")).trim()];
     await expectFailure(fixture, [...cert("app"), ...asClient], 8, /is a client key/);
-    await expectFailure(fixture, ["etcd", "0.0.0.0:0", ...asClient], 2, /is a client key/);
+    await expectFailure(fixture, ["etcd", "0.0.0.0:0", ...asClient], 8, /is a client key/);
     for (const name of ["../app", "ca", "raft", "a,CN=root"])
       await expectFailure(fixture, cert(name), 2, /invalid argument/);
     const { stderr } = await fixture.run(cert("app"));

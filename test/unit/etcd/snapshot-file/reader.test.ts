@@ -58,13 +58,20 @@ describe("an unusable snapshot file", () => {
       fileOf({ versions: manyVersions(1, MAX_REQUEST_BYTES) }),
       'the key "k0" takes',
     ],
-    ["exceeds the quota", fileOf({ versions: manyVersions(2, 500) }), "quota"],
   ])("is rejected before any command if it %s", async (_, file, reason) => {
     const fixture = new StoreFixture({ defaultQuotaBytes: 1_000 });
     const client = clientOf(fixture);
     const { index } = fixture;
     await expect(importFile(file, client)).rejects.toThrow(reason);
     expect(fixture.index).toBe(index);
+  });
+
+  it("is rejected if it exceeds the quota, with only the command that checks the permission", async () => {
+    const fixture = new StoreFixture({ defaultQuotaBytes: 1_000 });
+    const { index } = fixture;
+    const file = fileOf({ versions: manyVersions(2, 500) });
+    await expect(importFile(file, clientOf(fixture))).rejects.toThrow("quota");
+    expect([fixture.index, fixture.store.totalBytes]).toEqual([index + 1, 0]);
   });
 
   it("is not committed if it changes after the check", async () => {
