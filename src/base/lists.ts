@@ -42,3 +42,19 @@ export function partitionPoint<T>(list: readonly T[], isBefore: (item: T) => boo
   }
   return low;
 }
+
+/** Like `partitionPoint`, for the integers from `from` up to `to`. Returns `to` if all are before. */
+export function partitionRange(
+  from: number,
+  to: number,
+  isBefore: (position: number) => boolean,
+): number {
+  let low = from;
+  let high = to;
+  while (low < high) {
+    const middle = low + ((high - low) >>> 1);
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -84,6 +84,7 @@ import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { NativeQueries } from "./native-queries.ts";
 import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
+import { Reclaimer } from "./reclaimer.ts";
 import { SnapshotDownloads } from "./snapshot-downloads.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { WatchPolls } from "./watch-polls.ts";
@@ -157,6 +158,7 @@ export class EtcdServer implements EtcdApi {
   readonly #native: NativeQueries;
   readonly #leaseTimers: LeaseTimers;
   readonly #leaderMonitor: LeaderMonitor;
+  readonly #reclaimer: Reclaimer;
   readonly #onProgress: EtcdServerOptions["onProgress"];
   readonly #streams = new Set<OpenStream>();
   readonly #clock: Clock;
@@ -199,6 +201,7 @@ export class EtcdServer implements EtcdApi {
         if (stream.requiresLeader) stream.end(etcdError("noLeader"));
       this.concurrency.interrupt(etcdError("noLeader"), (call) => call.requiresLeader);
     });
+    this.#reclaimer = new Reclaimer(store, clock);
     this.stopped = replica.closed.finally(() => this.#stop());
     this.stopped.catch(() => {});
   }
@@ -595,6 +598,7 @@ export class EtcdServer implements EtcdApi {
   #handleChange(change: StoreChange): void {
     const { events, processedKeys, renewedLease, removedLeaseId, revisionBeforeImport } = change;
     if (this.#isStopped) return;
+    this.#reclaimer.maybeStart();
     this.#leaseTimers.handleCommand(processedKeys);
     if (renewedLease !== null) this.#leaseTimers.restart(renewedLease);
     if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
@@ -618,5 +622,6 @@ export class EtcdServer implements EtcdApi {
     this.#leaseTimers.close();
     this.#leaderMonitor.close();
     this.#membership.close();
+    this.#reclaimer.close();
   }
 }

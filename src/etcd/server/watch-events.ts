@@ -7,6 +7,7 @@ import {
   type WatchEvent,
 } from "../../protocol/kv/messages.ts";
 import { sizeOf } from "../store/key-space.ts";
+import { BufferUsage } from "../store/unpin.ts";
 import { MIN_SHARED_EVENTS } from "../store/writes.ts";
 
 /**
@@ -45,17 +46,23 @@ export function sizeOfEvent(request: WatchCreateRequest, { kv, prevKv }: WatchEv
 }
 
 function createFragments(request: WatchCreateRequest, events: readonly WatchEvent[]): Fragments {
+  const wanted = events.filter((event) => passesFilters(request, event));
+  // A response may wait for a slow client, so it must not pin the store's buffers.
+  const usage = new BufferUsage();
+  for (const { kv, prevKv } of wanted) {
+    usage.add(kv);
+    if (request.prevKv && prevKv !== null) usage.add(prevKv);
+  }
   const fragments: WatchEvent[][] = [];
   let fragment: WatchEvent[] | null = null;
   let bytes = 0;
-  for (const event of events) {
-    if (!passesFilters(request, event)) continue;
+  for (const event of wanted) {
     if (fragment === null || bytes >= RESPONSE_BYTES) {
       fragments.push((fragment = []));
       bytes = 0;
     }
-    const { type, kv, prevKv } = event;
-    fragment.push(request.prevKv || prevKv === null ? event : { type, kv, prevKv: null });
+    const prevKv = request.prevKv && event.prevKv !== null ? usage.unpin(event.prevKv) : null;
+    fragment.push({ type: event.type, kv: usage.unpin(event.kv), prevKv });
     if (request.fragment) bytes += sizeOfEvent(request, event);
   }
   return fragments;

@@ -3,6 +3,7 @@
 import type { LogIndex, SnapshotLoader, StateMachine } from "../../index.ts";
 import { decodeCommand, type StoreResult } from "../../protocol/kv/commands.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
+import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";
 import { encodeSnapshot, StoreLoader } from "./snapshot.ts";
 import { Store, type StoreChange } from "./store.ts";
 
@@ -21,13 +22,15 @@ export interface StoreDefinitionOptions {
   readonly onApplied?: (change: StoreChange, index: LogIndex, result: StoreResult) => void;
   /** Smaller limits for a test. All replicas must have the same limits. */
   readonly limits?: SizeLimits;
+  /** A smaller layout for a test. */
+  readonly layout?: Layout;
 }
 
 /** Returns the definition to pass to `RaftClient.replicate`. */
 export function createStoreDefinition(options: StoreDefinitionOptions = {}): StoreDefinition {
-  const { onApplied, limits = SIZE_LIMITS } = options;
+  const { onApplied, limits = SIZE_LIMITS, layout = DEFAULT_LAYOUT } = options;
   return {
-    initial: () => new Store(limits),
+    initial: () => new Store(limits, layout),
     apply(store, command, context) {
       const { result, change } = store.apply(decodeCommand(command), context);
       onApplied?.(change, context.index, result);
@@ -35,7 +38,7 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
     },
     snapshot: (store) => encodeSnapshot(store.contents()),
     estimateBytes: (store) => store.totalBytes,
-    createLoader: () => new StoreLoader(limits),
+    createLoader: () => new StoreLoader(limits, layout),
     isState: (value) => value instanceof Store,
   };
 }

@@ -3,15 +3,16 @@
  * store can prove that a watch from a compacted revision has missed no deletion.
  */
 
-import { partitionPoint } from "../../base/lists.ts";
+import { partitionPoint, partitionRange } from "../../base/lists.ts";
 import {
   AFTER_ALL_KEYS,
   commonPrefixLength,
   type KeyInterval,
   type KeyString,
+  toKeyString,
 } from "../../protocol/kv/keys.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import { keysOf, type Write } from "./writes.ts";
+import type { Address, RecordReader } from "./records.ts";
 
 /**
  * The limit on the key ranges that record where compacted deletions happened. At the limit,
@@ -63,21 +64,22 @@ export class DeletedRanges {
     return this.#since;
   }
 
-  /** Records the deletions among some writes, which are in the order of their revisions. */
-  addWrites(writes: readonly Write[]): void {
-    const deletions = writes.filter(({ kv }) => kv === null);
-    for (let first = 0, added = 0; first < deletions.length;) {
-      if (added >= MAX_ADDED_RANGES) return this.#addSpan(deletions.slice(first));
-      const { revision } = deletions[first]!;
-      const group = deletions.slice(
-        first,
-        partitionPoint(deletions, (write) => write.revision <= revision),
-      );
-      const keyCount = group.reduce((sum, write) => sum + keysOf(write).length, 0);
-      if (keyCount > MAX_SEPARATE_KEYS) this.#addSpan(group);
-      else for (const { name } of group.flatMap(keysOf)) this.#add(name, name, revision);
-      added += keyCount > MAX_SEPARATE_KEYS ? 1 : keyCount;
-      first += group.length;
+  /** Records some deletions, which are in the order of their revisions. */
+  addTombstones(records: RecordReader, tombstones: readonly Address[]): void {
+    const revisionAt = (position: number) => records.modRevision(tombstones[position]!);
+    for (let first = 0, added = 0; first < tombstones.length;) {
+      if (added >= MAX_ADDED_RANGES) return this.#addSpan(records, tombstones.slice(first));
+      const revision = revisionAt(first);
+      const end = partitionRange(first, tombstones.length, (at) => revisionAt(at) <= revision);
+      const group = tombstones.slice(first, end);
+      if (group.length > MAX_SEPARATE_KEYS) this.#addSpan(records, group);
+      else
+        for (const address of group) {
+          const name = toKeyString(records.key(address));
+          this.#add(name, name, revision);
+        }
+      added += group.length > MAX_SEPARATE_KEYS ? 1 : group.length;
+      first = end;
     }
   }
 
@@ -94,13 +96,15 @@ export class DeletedRanges {
   }
 
   /** Records one range that covers all keys of some deletions. */
-  #addSpan(deletions: readonly Write[]): void {
-    let [lowest, highest] = [AFTER_ALL_KEYS, ""];
-    for (const keys of deletions.map(keysOf)) {
-      if (keys[0]!.name < lowest) lowest = keys[0]!.name;
-      if (keys.at(-1)!.name > highest) highest = keys.at(-1)!.name;
+  #addSpan(records: RecordReader, tombstones: readonly Address[]): void {
+    let lowest = tombstones[0]!;
+    let highest = lowest;
+    for (const address of tombstones) {
+      if (records.compareKeys(address, highest) > 0) highest = address;
+      else if (records.compareKeys(address, lowest) < 0) lowest = address;
     }
-    this.#add(lowest, highest, deletions.at(-1)!.revision);
+    const revision = records.modRevision(tombstones.at(-1)!);
+    this.#add(toKeyString(records.key(lowest)), toKeyString(records.key(highest)), revision);
   }
 
   /** Adds a range and merges it with those that it overlaps. `revision` must not decrease. */

@@ -9,6 +9,7 @@ import {
   revisionsAfterImport,
 } from "../../protocol/kv/import.ts";
 import type { KeySpace } from "./key-space.ts";
+import type { Layout } from "./layout.ts";
 import { StagedImport, type StagedImportState } from "./staged-import.ts";
 
 /** The state of an `ImportTracker`. Snapshots store the fields by name. */
@@ -26,13 +27,15 @@ export interface ImportTrackerState {
 
 /** The import that is in progress in a store, and what the store remembers of earlier ones. */
 export class ImportTracker {
+  readonly #layout: Layout;
   #staged: StagedImport | null;
   #committedId: number | null;
   #revisionOffset: number;
 
   /** @param state - The state from a snapshot. The caller must then restore its blocks. */
-  constructor(state?: ImportTrackerState) {
-    this.#staged = state?.staged ? new StagedImport(state.staged) : null;
+  constructor(layout: Layout, state?: ImportTrackerState) {
+    this.#layout = layout;
+    this.#staged = state?.staged ? new StagedImport(layout, state.staged) : null;
     this.#committedId = state?.committedId ?? null;
     this.#revisionOffset = state?.revisionOffset ?? 0;
   }
@@ -104,7 +107,7 @@ export class ImportTracker {
     const { id, revision, compactRevision } = request;
     if (keys.size > 0 || Math.max(revision, compactRevision) > MAX_IMPORTED_REVISION) return false;
     const revisions = revisionsAfterImport(request, keys.revision);
-    this.#staged = new StagedImport({ ...revisions, id, chunkCount: 0 });
+    this.#staged = new StagedImport(this.#layout, { ...revisions, id, chunkCount: 0 });
     return true;
   }
 }

@@ -1,124 +1,228 @@
 /**
- * Orders the keys of a store, in a B+ tree of two levels: a list of leaves.
+ * Orders the retained versions by key and then by age, in a B+ tree of two levels: a list of
+ * leaves. The leaves hold addresses, and keys are compared where they are, in the records.
  *
- * It differs from a general ordered map in two ways. Each leaf counts its keys that exist now, so
- * one index serves both current and past revisions. And each key refers to its leaf, so a command
- * can delete or discard a million keys without searching for any of them.
+ * A version is visible from its mod revision up to, but not including, its *end*: the revision that
+ * has superseded or deleted it. A deletion therefore only sets ends, and a compaction only removes
+ * the entries that have ended. Neither needs to search for a key.
  */
 
-import { partitionPoint } from "../../base/lists.ts";
-import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
-import type { KeyValue } from "../../protocol/kv/messages.ts";
-import { KeyHistory, type Leaf } from "./key-history.ts";
+import { assert } from "../../base/assert.ts";
+import { isUnbounded } from "../../protocol/kv/keys.ts";
+import type { KeyRange, Revision } from "../../protocol/kv/messages.ts";
+import { type KeySelection, Leaf } from "./leaf.ts";
+import { type Address, NO_ADDRESS, type RecordReader } from "./records.ts";
 
-/** The number of keys beyond which a leaf is split. Neighbors with half as many are merged. */
-const MAX_LEAF_KEYS = 256;
+/** A revision after every other, at which the current versions are visible. */
+export const LATEST: Revision = Number.MAX_SAFE_INTEGER;
 
-/** The keys to consider: those that exist now, or also the deleted keys that have a history. */
-export type KeySelection = "existing" | "retained";
+/** A place between two entries: before the entry at `position` in the leaf at `leafNumber`. */
+interface Cursor {
+  readonly leafNumber: number;
+  readonly position: number;
+}
 
-/** The histories of all retained keys, in key order. */
+/** The entries of a leaf from position `from` up to, but not including, `to`. */
+interface Span {
+  readonly leaf: Leaf;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The retained versions of all keys. */
 export class KeyIndex {
-  #leaves: Leaf[] = [{ start: "", keys: [], oldest: [], existingCount: 0 }];
+  readonly #records: RecordReader;
+  readonly #leafEntries: number;
+  /** The leaves in order. A leaf is empty only if it is the only one. */
+  #leaves: Leaf[];
+  /** The result of the last search. It may be outdated, and is only used as a guess. */
+  #lastCursor: Cursor = { leafNumber: 0, position: 0 };
 
-  /** Returns the history of a key, or null if the key is not retained. */
-  get(name: KeyString): KeyHistory | null {
-    const leaf = this.#leaves[this.#leafPositionOf(name)]!;
-    const history = leaf.keys[positionIn(leaf, name)];
-    return history?.name === name ? history : null;
+  /** @param leafEntries - See `Layout.leafEntries`. */
+  constructor(records: RecordReader, leafEntries: number) {
+    this.#records = records;
+    this.#leafEntries = leafEntries;
+    this.#leaves = [new Leaf(leafEntries)];
   }
 
-  /** Returns the history of a key, after adding an empty one if the key is not retained. */
-  getOrAdd(name: KeyString, key: Uint8Array): KeyHistory {
-    const leafPosition = this.#leafPositionOf(name);
-    const leaf = this.#leaves[leafPosition]!;
-    const position = positionIn(leaf, name);
-    if (leaf.keys[position]?.name === name) return leaf.keys[position];
-    const history = new KeyHistory(name, key, leaf);
-    leaf.keys.splice(position, 0, history);
-    leaf.oldest.splice(position, 0, null);
-    if (leaf.keys.length > MAX_LEAF_KEYS) {
-      const moved = leaf.keys.splice(MAX_LEAF_KEYS / 2);
-      leaf.oldest.length = leaf.keys.length;
-      const next: Leaf = { start: moved[0]!.name, keys: [], oldest: [], existingCount: 0 };
-      for (const each of moved) each.moveTo(next);
-      this.#leaves.splice(leafPosition + 1, 0, next);
-    }
-    return history;
+  /** Returns the version of a key that is visible at `revision`, or `NO_ADDRESS`. */
+  find(key: Uint8Array, revision: Revision): Address {
+    const { leafNumber, position } = this.#seek(key, revision);
+    const leaf = this.#leaves[leafNumber]!;
+    const isVisible = this.#follows(leaf, position, key) && leaf.ends[position - 1]! > revision;
+    return isVisible ? leaf.addresses[position - 1]! : NO_ADDRESS;
   }
 
-  /** Removes the empty histories from the given leaves, and merges small neighboring leaves. */
-  removeEmpty(leaves: ReadonlySet<Leaf>): void {
-    if (leaves.size === 0) return;
-    for (const leaf of leaves) {
-      leaf.keys = leaf.keys.filter((_, position) => leaf.oldest[position] !== null);
-      leaf.oldest = leaf.oldest.filter((kv) => kv !== null);
-    }
-    const remaining: Leaf[] = [];
-    for (const leaf of this.#leaves) {
-      const previous = remaining.at(-1);
-      if (previous === undefined || previous.keys.length + leaf.keys.length > MAX_LEAF_KEYS / 2)
-        remaining.push(leaf);
-      else for (const history of leaf.keys) history.moveTo(previous);
-    }
-    this.#leaves = remaining;
+  /** Adds the newest version of a key, and ends the current one at `revision`. */
+  add(key: Uint8Array, address: Address, revision: Revision): void {
+    const { leafNumber, position } = this.#seek(key, LATEST);
+    const leaf = this.#leaves[leafNumber]!;
+    if (this.#follows(leaf, position, key)) leaf.supersede(position - 1, revision);
+    if (leaf.length < this.#leafEntries) return leaf.insert(position, address);
+    // Keys that arrive in order, as from a snapshot, leave full leaves instead of half-full ones.
+    const isLast = position === leaf.length && leaf === this.#leaves.at(-1);
+    const middle = isLast ? position : this.#leafEntries / 2;
+    const next = new Leaf(this.#leafEntries);
+    leaf.moveTail(middle, next);
+    this.#leaves.splice(leafNumber + 1, 0, next);
+    if (position < middle) leaf.insert(position, address);
+    else next.insert(position - middle, address);
   }
 
   /**
-   * Iterates over the selected keys in an interval, in one array for each leaf. The caller may
-   * delete keys meanwhile, but must not add or remove any.
+   * Offers each current version in a range to `tryDelete`, in key order, and ends it at `revision`
+   * if that returns true. The callback must not use the index.
    */
-  *batches(
-    interval: KeyInterval,
-    selection: KeySelection,
-    isDescending = false,
-  ): Generator<KeyHistory[]> {
-    const first = this.#leafPositionOf(interval.start);
-    const last = this.#leafPositionOf(interval.end);
-    for (let step = 0; step <= last - first; step++) {
-      const leaf = this.#leaves[isDescending ? last - step : first + step]!;
-      if (countOf(leaf, selection) === 0) continue;
-      const batch = select(leaf, interval, selection);
-      yield isDescending ? batch.toReversed() : batch;
-    }
+  delete(range: KeyRange, revision: Revision, tryDelete: (address: Address) => boolean): void {
+    for (const { leaf, from, to } of this.#spans(range, "existing"))
+      for (let position = from; position < to; position++)
+        if (leaf.isSelected(position, "existing") && tryDelete(leaf.addresses[position]!))
+          leaf.end(position, revision);
   }
 
-  /** Counts the selected keys in an interval. It examines only the keys of the two outer leaves. */
-  count(interval: KeyInterval, selection: KeySelection): number {
-    const first = this.#leafPositionOf(interval.start);
-    const last = this.#leafPositionOf(interval.end);
+  /** Replaces the address of a version that has moved. Returns true if the version is current. */
+  relocate(from: Address, to: Address): boolean {
+    const records = this.#records;
+    const { leafNumber, position } = this.#seek(records.key(to), records.modRevision(to));
+    const leaf = this.#leaves[leafNumber]!;
+    assert(leaf.addresses[position - 1] === from, "a live record is not in the index");
+    leaf.addresses[position - 1] = to;
+    return leaf.isSelected(position - 1, "existing");
+  }
+
+  /** Removes the versions that have ended at `revision` or before, and merges small leaves. */
+  compact(revision: Revision, onRemoved: (address: Address) => void): void {
+    const remaining: Leaf[] = [];
+    for (const leaf of this.#leaves) {
+      leaf.removeEnded(revision, onRemoved);
+      if (leaf.length === 0) continue;
+      const previous = remaining.at(-1);
+      if (previous === undefined || previous.length + leaf.length > this.#leafEntries / 2)
+        remaining.push(leaf);
+      else leaf.moveTail(0, previous);
+    }
+    this.#leaves = remaining.length > 0 ? remaining : [this.#leaves[0]!];
+  }
+
+  /**
+   * Iterates over the versions in a range that are visible at `revision`, in key order. Any change
+   * to the index invalidates the iterator.
+   */
+  *scan(range: KeyRange, revision: Revision, isDescending = false): Generator<Address> {
+    const records = this.#records;
+    const selection = revision === LATEST ? "existing" : "retained";
+    for (const { leaf, from, to } of this.#spans(range, selection, isDescending))
+      for (let step = 0; step < to - from; step++) {
+        const position = isDescending ? to - 1 - step : from + step;
+        if (!leaf.isSelected(position, selection) || leaf.ends[position]! <= revision) continue;
+        // This is the newest version of its key. A key can have millions of older ones, so search
+        // among them instead of visiting each.
+        const newest = leaf.addresses[position]!;
+        const isVisible = records.modRevision(newest) <= revision;
+        const address = isVisible ? newest : this.find(records.key(newest), revision);
+        if (address !== NO_ADDRESS) yield address;
+      }
+  }
+
+  /** Counts the selected keys in a range. It examines only the entries of the two outer leaves. */
+  count(range: KeyRange, selection: KeySelection): number {
+    const [first, last] = this.#bounds(range);
     let count = 0;
-    for (let position = first; position <= last; position++) {
-      const leaf = this.#leaves[position]!;
-      const isOuter = position === first || position === last;
-      count += isOuter ? select(leaf, interval, selection).length : countOf(leaf, selection);
+    for (let number = first.leafNumber; number <= last.leafNumber; number++) {
+      const leaf = this.#leaves[number]!;
+      const from = number === first.leafNumber ? first.position : 0;
+      count += leaf.count(
+        selection,
+        from,
+        number === last.leafNumber ? last.position : leaf.length,
+      );
     }
     return count;
   }
 
-  /** Returns the oldest retained version of each key, in key order and in one array per leaf. */
-  oldestVersions(): KeyValue[][] {
-    return this.#leaves.map(({ oldest }) => oldest.slice() as KeyValue[]);
+  /** Returns a copy of all addresses, in order and in one array for each leaf. */
+  copyAddresses(): Uint32Array[] {
+    return this.#leaves.map(({ addresses, length }) => addresses.slice(0, length));
   }
 
-  #leafPositionOf(name: KeyString): number {
-    return partitionPoint(this.#leaves, ({ start }) => start <= name) - 1;
+  /** Iterates over the parts of a range, and skips the leaves that have no selected key. */
+  *#spans(range: KeyRange, selection: KeySelection, isDescending = false): Generator<Span> {
+    const [first, last] = this.#bounds(range);
+    for (let step = 0; step <= last.leafNumber - first.leafNumber; step++) {
+      const number = isDescending ? last.leafNumber - step : first.leafNumber + step;
+      const leaf = this.#leaves[number]!;
+      if (leaf.count(selection, 0, leaf.length) === 0) continue;
+      const from = number === first.leafNumber ? first.position : 0;
+      yield { leaf, from, to: number === last.leafNumber ? last.position : leaf.length };
+    }
   }
-}
 
-function positionIn({ keys }: Leaf, name: KeyString): number {
-  return partitionPoint(keys, (history) => history.name < name);
-}
+  /** Returns two cursors that enclose the newest version of each key in a range, and no other key. */
+  #bounds({ key, rangeEnd }: KeyRange): [first: Cursor, last: Cursor] {
+    if (rangeEnd.length === 0) {
+      const last = this.#seek(key, LATEST);
+      const { leafNumber, position } = last;
+      const isRetained = this.#follows(this.#leaves[leafNumber]!, position, key);
+      return [isRetained ? { leafNumber, position: position - 1 } : last, last];
+    }
+    const first = this.#seek(key, 0);
+    if (!isUnbounded(rangeEnd)) return [first, this.#seek(rangeEnd, 0)];
+    return [first, { leafNumber: this.#leaves.length - 1, position: this.#leaves.at(-1)!.length }];
+  }
 
-function countOf(leaf: Leaf, selection: KeySelection): number {
-  return selection === "existing" ? leaf.existingCount : leaf.keys.length;
-}
+  /** Returns true if the entry before `position` is a version of `key`. */
+  #follows(leaf: Leaf, position: number, key: Uint8Array): boolean {
+    return position > 0 && this.#records.compareKey(leaf.addresses[position - 1]!, key) === 0;
+  }
 
-function select(leaf: Leaf, { start, end }: KeyInterval, selection: KeySelection): KeyHistory[] {
-  const keys = leaf.keys.slice(
-    start <= leaf.start ? 0 : positionIn(leaf, start),
-    positionIn(leaf, end),
-  );
-  if (countOf(leaf, selection) === leaf.keys.length) return keys;
-  return keys.filter((history) => history.current !== null);
+  /**
+   * Returns the place after all lower keys, and after the versions of `key` up to `revision`. If any
+   * entry precedes that place, the cursor is in the leaf of that entry.
+   */
+  #seek(key: Uint8Array, revision: Revision): Cursor {
+    // A put searches twice for its key, and a snapshot or a large deletion has its keys in order.
+    const { leafNumber, position } = this.#lastCursor;
+    if (this.#isPlaceOf(key, revision, leafNumber, position)) return this.#lastCursor;
+    this.#lastCursor = this.#isPlaceOf(key, revision, leafNumber, position + 1)
+      ? { leafNumber, position: position + 1 }
+      : this.#search(key, revision);
+    return this.#lastCursor;
+  }
+
+  /** Does the work of `#seek` with two binary searches: for the leaf, and then in the leaf. */
+  #search(key: Uint8Array, revision: Revision): Cursor {
+    const leaves = this.#leaves;
+    let low = 1;
+    for (let high = leaves.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if (this.#isAfter(leaves[middle]!.addresses[0]!, key, revision)) high = middle;
+      else low = middle + 1;
+    }
+    const leafNumber = low - 1;
+    const { addresses, length } = leaves[leafNumber]!;
+    let position = 0;
+    for (let high = length; position < high;) {
+      const middle = (position + high) >>> 1;
+      if (this.#isAfter(addresses[middle]!, key, revision)) high = middle;
+      else position = middle + 1;
+    }
+    return { leafNumber, position };
+  }
+
+  /** Returns true if a search would end at the given place. */
+  #isPlaceOf(key: Uint8Array, revision: Revision, leafNumber: number, position: number): boolean {
+    const leaf = this.#leaves[leafNumber];
+    if (leaf === undefined || position === 0 || position > leaf.length) return false;
+    if (this.#isAfter(leaf.addresses[position - 1]!, key, revision)) return false;
+    const next =
+      position < leaf.length
+        ? leaf.addresses[position]
+        : this.#leaves[leafNumber + 1]?.addresses[0];
+    return next === undefined || this.#isAfter(next, key, revision);
+  }
+
+  #isAfter(address: Address, key: Uint8Array, revision: Revision): boolean {
+    const order = this.#records.compareKey(address, key);
+    return order === 0 ? this.#records.modRevision(address) > revision : order > 0;
+  }
 }

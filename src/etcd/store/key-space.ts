@@ -1,7 +1,9 @@
-/** Holds the versions of all keys, ordered both by key and by revision. */
+/** Holds the versions of all keys, ordered both by key and by revision. README.md has a diagram. */
 
 import { assert } from "../../base/assert.ts";
-import { partitionPoint } from "../../base/lists.ts";
+import { followsVersion } from "../../protocol/kv/import.ts";
+import { isUnbounded, NO_BYTES } from "../../protocol/kv/keys.ts";
+import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type {
   KeyRange,
   KeyValue,
@@ -10,12 +12,13 @@ import type {
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
-import { isTombstone, KeyHistory, type Leaf, tombstoneOf } from "./key-history.ts";
-import { KeyIndex } from "./key-index.ts";
+import { KeyIndex, LATEST } from "./key-index.ts";
+import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";
 import { LeaseKeys } from "./lease-keys.ts";
-import { eventOf, keysOf, locate, RevisionEvents, type Write } from "./writes.ts";
-import { type KeyString, NO_BYTES, toInterval, toKeyString } from "../../protocol/kv/keys.ts";
-import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
+import { type Address, NO_ADDRESS, Records, recordSize } from "./records.ts";
+import { unpin } from "./unpin.ts";
+import { WriteLog } from "./write-log.ts";
+import { eventOf, type EventSource, RevisionEvents } from "./writes.ts";
 
 /** Everything that is needed to rebuild a `KeySpace`. */
 export interface KeySpaceContents {
@@ -30,13 +33,20 @@ export interface KeySpaceContents {
 }
 
 /** As in etcd, an empty store has revision 1, and can be compacted at revision 0. */
-const EMPTY: KeySpaceContents = { revision: 1, compactRevision: -1, versions: [] };
+const EMPTY = { revision: 1, compactRevision: -1 };
+const EVERY_KEY: KeyRange = { key: NO_BYTES, rangeEnd: Uint8Array.of(0) };
+/** The dead bytes that puts reclaim for each byte that they write, as long as there are any. */
+const RECLAIM_RATIO = 2;
 
 /** The fields of a key that does not exist. */
-export const MISSING_KEY: KeyValue = tombstoneOf(NO_BYTES, 0);
-
-/** The leaf of a key that is not in the index, because only the event of its deletion remains. */
-const NO_LEAF: Leaf = { start: "", keys: [], oldest: [], existingCount: 0 };
+export const MISSING_KEY: KeyValue = {
+  key: NO_BYTES,
+  createRevision: 0,
+  modRevision: 0,
+  version: 0,
+  value: NO_BYTES,
+  lease: 0n,
+};
 
 /** Returns the size that a version or a tombstone counts toward the limits, in bytes. */
 export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number {
@@ -46,28 +56,39 @@ export function sizeOf({ key, value }: Pick<KeyValue, "key" | "value">): number 
 /**
  * A multi-version map from keys to values. It validates no request, and knows leases only as IDs.
  *
- * Versions and events are immutable, so responses and snapshots can refer to them. A deletion is
- * reported as a tombstone, which is a `KeyValue` with version 0.
+ * It copies the keys and values that it receives. Those that it returns never change, but they may
+ * pin its buffers, so a caller that retains the results of an iterator passes them to `unpinAll`.
+ * A deletion is reported as a tombstone, which is a `KeyValue` with version 0.
  */
 export class KeySpace {
   /** The deletions up to the compaction revision. A store may replace it from its snapshot. */
   deletedRanges: DeletedRanges;
+  readonly #layout: Layout;
+  readonly #records: Records;
+  readonly #index: KeyIndex;
+  readonly #log: WriteLog;
+  readonly #leaseKeys: LeaseKeys;
+  readonly #eventSource: EventSource;
   #revision: Revision;
   #compactRevision: Revision;
-  readonly #index = new KeyIndex();
-  readonly #leaseKeys = new LeaseKeys();
-  /** The writes from the compaction revision on, oldest first. */
-  readonly #writes: Write[] = [];
   #size = 0;
   #processedKeys = 0;
   #currentBytes = 0;
   #historyBytes = 0;
+  /** The dead bytes that puts have yet to reclaim. It is negative if they are ahead. */
+  #reclaimDebtBytes = 0;
 
-  constructor({ revision, compactRevision, versions }: KeySpaceContents = EMPTY) {
+  /** Creates a key space without keys. `load` adds those of a snapshot or an import. */
+  constructor(layout = DEFAULT_LAYOUT, { revision, compactRevision } = EMPTY) {
+    this.#layout = layout;
+    this.#records = new Records(layout.bufferBytes);
+    this.#index = new KeyIndex(this.#records, layout.leafEntries);
+    this.#log = new WriteLog(this.#records);
+    this.#leaseKeys = new LeaseKeys(this.#records);
+    this.#eventSource = { records: this.#records, index: this.#index, log: this.#log };
     this.#revision = revision;
     this.#compactRevision = compactRevision;
     this.deletedRanges = new DeletedRanges({ since: compactRevision, ranges: [] });
-    for (const kv of versions) this.load(kv);
   }
 
   /** The revision of the latest write. */
@@ -100,54 +121,63 @@ export class KeySpace {
     return this.#historyBytes;
   }
 
+  /** The size of the buffers, in bytes. It differs between replicas, so no result may use it. */
+  get allocatedBytes(): number {
+    return this.#records.allocatedBytes;
+  }
+
+  /** True if `reclaim` would free memory. It differs between replicas too. */
+  get canReclaim(): boolean {
+    return this.#records.hasSparseBuffer;
+  }
+
   /** Returns a key's version now or at a retained revision, or null if the key does not exist. */
-  get(name: KeyString, revision = Infinity): KeyValue | null {
-    return this.#index.get(name)?.at(revision) ?? null;
+  get(key: Uint8Array, revision = LATEST): KeyValue | null {
+    const address = this.#index.find(key, revision);
+    return address === NO_ADDRESS ? null : unpin(this.#records.read(address));
   }
 
   /** Iterates over the keys in a range as they were at a retained revision, in key order. */
   *scan(range: KeyRange, revision = this.#revision, isDescending = false): Generator<KeyValue> {
     if (range.rangeEnd.length === 0) {
-      const kv = this.get(toKeyString(range.key), revision);
-      if (kv !== null) yield kv;
+      const address = this.#index.find(range.key, revision);
+      if (address !== NO_ADDRESS) yield this.#records.read(address);
       return;
     }
-    const selection = revision === this.#revision ? "existing" : "retained";
-    for (const batch of this.#index.batches(toInterval(range), selection, isDescending))
-      for (const history of batch) {
-        const kv = history.at(revision);
-        if (kv !== null) yield kv;
-      }
+    const visibleAt = revision === this.#revision ? LATEST : revision;
+    for (const address of this.#index.scan(range, visibleAt, isDescending))
+      yield this.#records.read(address);
   }
 
   /** Counts the keys that were in a range at a retained revision. */
   count(range: KeyRange, revision: Revision): number {
-    const interval = toInterval(range);
-    if (revision === this.#revision) return this.#index.count(interval, "existing");
+    if (revision === this.#revision) return this.#index.count(range, "existing");
     // Either undo the later writes or visit the keys, whichever takes fewer steps.
-    const firstLater = this.#positionOf(revision + 1);
+    const laterWrites = this.#log.slice(this.#log.positionOf(revision + 1), this.#log.end);
     let count = 0;
-    if (this.#writes.length - firstLater < this.countRetained(range)) {
-      for (const write of this.#writes.slice(firstLater)) {
-        if (write.kv !== null && write.kv.version > 1) continue;
-        const { from, to } = locate(keysOf(write), interval);
-        count += write.kv === null ? to - from : from - to;
+    if (laterWrites.length < this.countRetained(range)) {
+      for (const address of laterWrites) {
+        const version = this.#records.version(address);
+        if (version <= 1 && this.#isInRange(address, range)) count += version === 0 ? 1 : -1;
       }
-      return this.#index.count(interval, "existing") + count;
+      return this.#index.count(range, "existing") + count;
     }
-    for (const batch of this.#index.batches(interval, "retained"))
-      for (const history of batch) if (history.at(revision) !== null) count++;
+    for (const scan = this.#index.scan(range, revision); !scan.next().done;) count++;
     return count;
   }
 
   /** Counts the keys in a range that exist at any retained revision. */
   countRetained(range: KeyRange): number {
-    return this.#index.count(toInterval(range), "retained");
+    return this.#index.count(range, "retained");
   }
 
-  /** Returns the keys that are attached to a lease, in byte order. */
+  /** Returns copies of the keys that are attached to a lease, in byte order. */
   attachedTo(id: LeaseId): Uint8Array[] {
-    return [...this.#leaseKeys.batches(id, this.#index)].flat().map(({ key }) => key);
+    const records = this.#records;
+    const addresses =
+      this.#leaseKeys.sorted(id, this.#layout.maxSortedLeaseKeys) ??
+      [...this.#index.scan(EVERY_KEY, LATEST)].filter((address) => records.lease(address) === id);
+    return addresses.map((address) => records.key(address).slice());
   }
 
   /**
@@ -156,44 +186,35 @@ export class KeySpace {
    * @param skip - The number of events of that revision to leave out.
    */
   *eventsFrom(revision: Revision, skip = 0): Generator<WatchEvent> {
-    let remaining = skip;
-    for (let position = this.#positionOf(revision); position < this.#writes.length; position++) {
-      const write = this.#writes[position]!;
-      const keys = keysOf(write);
-      const first = write.revision === revision ? Math.min(remaining, keys.length) : 0;
-      remaining -= first;
-      for (let i = first; i < keys.length; i++) yield eventOf(write, keys[i]!);
-    }
+    const log = this.#log;
+    let position = log.positionOf(revision);
+    if (skip > 0) position = Math.min(position + skip, log.positionOf(revision + 1));
+    for (; position < log.end; position++) yield eventOf(this.#eventSource, log.at(position));
   }
 
   /** Returns the events of one retained revision. */
   eventsAt(revision: Revision): RevisionEvents {
-    return new RevisionEvents(
-      this.#writes.slice(this.#positionOf(revision), this.#positionOf(revision + 1)),
-    );
+    const start = this.#log.positionOf(revision);
+    return new RevisionEvents(this.#eventSource, start, this.#log.positionOf(revision + 1));
   }
 
   /** Returns the events of the current revision if that is later than `revision`, or else none. */
   latestEventsAfter(revision: Revision): RevisionEvents {
-    if (this.#revision <= revision) return new RevisionEvents([]);
-    const previous = this.#writes.findLastIndex((write) => write.revision < this.#revision);
-    return new RevisionEvents(this.#writes.slice(previous + 1));
+    return this.eventsAt(Math.max(this.#revision, revision + 1));
   }
 
   /** Writes a version of a key at `revision`, which is the current revision or the next one. */
   put(revision: Revision, key: Uint8Array, value: Uint8Array, lease: LeaseId): void {
-    const history = this.#index.getOrAdd(toKeyString(key), key);
-    const previous = history.current;
-    const kv: KeyValue = {
-      key: history.key,
-      createRevision: previous?.createRevision ?? revision,
-      modRevision: revision,
-      version: (previous?.version ?? 0) + 1,
-      value,
-      lease,
-    };
-    this.#writes.push(this.#put(history, kv));
+    const previous = this.#index.find(key, LATEST);
+    const isNew = previous === NO_ADDRESS;
+    const createRevision = isNew ? revision : this.#records.createRevision(previous);
+    const version = isNew ? 1 : this.#records.version(previous) + 1;
+    this.#put({ key, createRevision, modRevision: revision, version, value, lease }, previous);
     this.#advanceTo(revision);
+    // Reclaim in proportion to the writes, so that even a store that is never idle keeps up.
+    if (this.canReclaim)
+      this.#reclaimDebtBytes += RECLAIM_RATIO * recordSize(key.length, value.length);
+    while (this.canReclaim && this.#reclaimDebtBytes > 0) this.#reclaimDebtBytes -= this.reclaim();
   }
 
   /**
@@ -202,43 +223,54 @@ export class KeySpace {
    * @param revision - The current revision or the next one.
    */
   delete(revision: Revision, keys: KeyRange | LeaseId): number {
-    const batches =
-      typeof keys === "bigint"
-        ? this.#leaseKeys.batches(keys, this.#index)
-        : this.#index.batches(toInterval(keys), "existing");
-    const target: KeyHistory[] = [];
-    let historyBytes = 0;
-    for (const batch of batches) {
-      historyBytes += this.#delete(batch, revision);
-      target.push(...batch);
-    }
-    if (target.length === 0) return 0;
-    this.#writes.push({ revision, historyBytes, kv: null, target });
-    this.#advanceTo(revision);
-    return target.length;
+    const sizeBefore = this.#size;
+    if (typeof keys === "bigint") this.#deleteAttached(revision, keys);
+    else this.#deleteRange(revision, keys);
+    const count = sizeBefore - this.#size;
+    if (count > 0) this.#advanceTo(revision);
+    this.#processedKeys += count;
+    return count;
   }
 
   /**
-   * Adds a version or tombstone from a snapshot or an import, without changing the revision. The
-   * calls must have the order of `KeySpaceContents.versions`.
+   * Adds the next versions and tombstones of a snapshot or an import, without changing the
+   * revision. They must have the order of `KeySpaceContents.versions`, except that those before the
+   * compaction revision may also be superseded or deleted.
+   *
+   * @returns False if no store could have written them. This object must then be discarded.
    */
-  load(kv: KeyValue): void {
-    const name = toKeyString(kv.key);
-    const revision = kv.modRevision;
-    let write: Write;
-    if (isTombstone(kv)) {
-      const history = this.#index.get(name) ?? new KeyHistory(name, kv.key, NO_LEAF);
-      const historyBytes = history.current === null ? 0 : this.#delete([history], revision);
-      write = { revision, historyBytes, kv: null, target: [history] };
-    } else write = this.#put(this.#index.getOrAdd(name, kv.key), kv);
-    if (revision >= this.#compactRevision) this.#writes.push(write);
-    if (revision <= this.#compactRevision && write.historyBytes > 0) this.#freeHistory([write]);
+  load(versions: Iterable<KeyValue>): boolean {
+    const records = this.#records;
+    let hasCompactedVersions = false;
+    for (const kv of versions) {
+      const { key, modRevision } = kv;
+      const previous = this.#index.find(key, LATEST);
+      const isNew = previous === NO_ADDRESS;
+      const isValid =
+        modRevision >=
+          Math.max(this.#log.lastRevision, isNew ? 0 : records.modRevision(previous)) &&
+        modRevision <= this.#revision &&
+        followsVersion(kv, isNew ? 0 : records.version(previous), this.#compactRevision);
+      if (!isValid) return false;
+      if (kv.version > 0) this.#put(kv, previous);
+      else if (isNew) this.#logTombstone(key, modRevision, 0);
+      else this.#deleteRange(modRevision, { key, rangeEnd: NO_BYTES });
+      hasCompactedVersions ||= !isNew && modRevision <= this.#compactRevision;
+    }
+    if (hasCompactedVersions) this.#discardCompacted();
+    return true;
   }
 
   /** Returns the lowest revision at which a compaction frees at least `bytes` of history. */
   revisionThatFrees(bytes: number): Revision {
-    let freed = 0;
-    return this.#writes.find(({ historyBytes }) => (freed += historyBytes) >= bytes)!.revision;
+    const log = this.#log;
+    let position = log.positionOf(this.#compactRevision + 1);
+    for (let freed = 0; position < log.end; position++) {
+      freed += this.#records.historyBytes(log.at(position));
+      if (freed >= bytes) break;
+    }
+    assert(position < log.end, "a compaction should free more than the whole history");
+    return this.#records.modRevision(log.at(position));
   }
 
   /**
@@ -250,35 +282,58 @@ export class KeySpace {
       revision >= this.#compactRevision,
       () => `a compaction at revision ${revision} follows one at ${this.#compactRevision}`,
     );
-    const compacted = this.#writes.slice(0, this.#positionOf(revision + 1));
+    const records = this.#records;
+    const log = this.#log;
+    const firstInHistory = log.positionOf(this.#compactRevision + 1);
+    const end = log.positionOf(revision + 1);
+    const tombstones: Address[] = [];
+    for (let position = log.start; position < end; position++) {
+      const address = log.at(position);
+      if (records.version(address) === 0) tombstones.push(address);
+      if (position < firstInHistory || records.historyBytes(address) === 0) continue;
+      this.#historyBytes -= records.historyBytes(address);
+      this.#processedKeys++;
+    }
     // A compaction beyond the current revision skips revisions after a restore or recovery. The
     // previous cluster may have deleted any key in those, so forget what is known about deletions.
     if (revision > this.#revision)
       this.deletedRanges = new DeletedRanges({ since: revision, ranges: [] });
-    else this.deletedRanges.addWrites(compacted);
+    else this.deletedRanges.addTombstones(records, tombstones);
     this.#compactRevision = revision;
     this.#revision = Math.max(this.#revision, revision);
     // The writes at the compaction revision remain, but the versions before them do not.
-    this.#freeHistory(compacted);
-    this.#writes.splice(0, this.#positionOf(revision));
+    log.dropBefore(revision);
+    this.#discardCompacted();
+  }
+
+  /**
+   * Frees one buffer that compactions have left mostly dead, by moving its live records. It changes
+   * no result and invalidates no iterator. `canReclaim` must be true.
+   *
+   * @returns The number of bytes that it has gained.
+   */
+  reclaim(): number {
+    return this.#records.evacuate((from, to) => {
+      if (!this.#index.relocate(from, to)) return;
+      this.#leaseKeys.detach(from);
+      this.#leaseKeys.attach(to);
+    });
   }
 
   /**
    * Returns the contents as they are now. Later commands do not change the result, so the caller
-   * can iterate over it in steps. The call copies only one reference for each key and each write.
+   * can iterate over it in steps. The call copies only 4 bytes for each version.
    */
   contents(): KeySpaceContents {
     const { revision, compactRevision } = this;
-    const oldest = this.#index.oldestVersions();
-    const writes = this.#writes.slice();
+    const records = this.#records.freeze();
+    const leaves = this.#index.copyAddresses();
+    const writes = this.#log.slice(this.#log.start, this.#log.end);
     function* versions(): Generator<KeyValue> {
-      for (const batch of oldest)
-        for (const kv of batch) if (kv.modRevision < compactRevision) yield kv;
-      for (const write of writes) {
-        if (write.kv === null)
-          for (const { key } of write.target) yield tombstoneOf(key, write.revision);
-        else yield write.kv;
-      }
+      for (const addresses of leaves)
+        for (const address of addresses)
+          if (records.modRevision(address) < compactRevision) yield records.read(address);
+      for (const address of writes) yield records.read(address);
     }
     return { revision, compactRevision, versions: { [Symbol.iterator]: versions } };
   }
@@ -291,57 +346,64 @@ export class KeySpace {
     this.#revision = revision;
   }
 
-  /** Makes `kv` the current version of its key, and updates the sizes. */
-  #put(history: KeyHistory, kv: KeyValue): Write {
-    const historyBytes = history.currentBytes;
-    if (history.current === null) this.#size++;
-    this.#leaseKeys.detach(history);
-    history.put(kv, sizeOf(kv));
-    this.#leaseKeys.attach(history);
-    this.#currentBytes += history.currentBytes - historyBytes;
-    this.#historyBytes += historyBytes;
-    return { revision: kv.modRevision, historyBytes, kv, target: history };
+  /** Makes `kv` the current version of its key instead of `previous`, which may be `NO_ADDRESS`. */
+  #put(kv: KeyValue, previous: Address): void {
+    const historyBytes = previous === NO_ADDRESS ? 0 : this.#retire(previous);
+    const address = this.#records.addVersion(kv, historyBytes);
+    this.#index.add(kv.key, address, kv.modRevision);
+    this.#leaseKeys.attach(address);
+    this.#size++;
+    this.#currentBytes += sizeOf(kv);
+    this.#logWrite(address, kv.modRevision, historyBytes);
   }
 
-  /** Deletes existing keys, updates the sizes, and returns the growth of the history in bytes. */
-  #delete(keys: readonly KeyHistory[], revision: Revision): number {
-    let versionBytes = 0;
-    let tombstoneBytes = 0;
-    for (const history of keys) {
-      versionBytes += history.currentBytes;
-      tombstoneBytes += history.key.length + OVERHEAD_BYTES;
-    }
-    for (const history of keys) {
-      this.#leaseKeys.detach(history);
-      history.delete(revision);
-    }
-    this.#size -= keys.length;
-    this.#processedKeys += keys.length;
-    this.#currentBytes -= versionBytes;
-    this.#historyBytes += versionBytes + tombstoneBytes;
-    return versionBytes + tombstoneBytes;
+  /** Deletes the keys in a range. If `lease` is given, it deletes only the keys of that lease. */
+  #deleteRange(revision: Revision, range: KeyRange, lease?: LeaseId): void {
+    const records = this.#records;
+    this.#index.delete(range, revision, (address) => {
+      if (lease !== undefined && records.lease(address) !== lease) return false;
+      const key = records.key(address);
+      this.#logTombstone(key, revision, this.#retire(address) + key.length + OVERHEAD_BYTES);
+      return true;
+    });
+  }
+
+  #deleteAttached(revision: Revision, lease: LeaseId): void {
+    const addresses = this.#leaseKeys.sorted(lease, this.#layout.maxSortedLeaseKeys);
+    if (addresses === null) return this.#deleteRange(revision, EVERY_KEY, lease);
+    for (const address of addresses)
+      this.#deleteRange(revision, { key: this.#records.key(address), rangeEnd: NO_BYTES });
+  }
+
+  /** Stops counting a version as current, and returns its size in bytes. */
+  #retire(address: Address): number {
+    const records = this.#records;
+    const bytes = records.keyLength(address) + records.valueLength(address) + OVERHEAD_BYTES;
+    this.#leaseKeys.detach(address);
+    this.#size--;
+    this.#currentBytes -= bytes;
+    return bytes;
+  }
+
+  #logTombstone(key: Uint8Array, revision: Revision, historyBytes: number): void {
+    this.#logWrite(this.#records.addTombstone(key, revision, historyBytes), revision, historyBytes);
+  }
+
+  /** Adds a write to the history. Only a write that is being loaded can be too old for that. */
+  #logWrite(address: Address, revision: Revision, historyBytes: number): void {
+    if (revision >= this.#compactRevision) this.#log.push(address, revision);
+    if (revision > this.#compactRevision) this.#historyBytes += historyBytes;
   }
 
   /** Discards the versions that writes up to the compaction revision have superseded or deleted. */
-  #freeHistory(writes: readonly Write[]): void {
-    const leaves = new Set<Leaf>();
-    for (const write of writes) {
-      if (write.historyBytes === 0) continue;
-      this.#historyBytes -= write.historyBytes;
-      write.historyBytes = 0;
-      for (const history of keysOf(write)) {
-        this.#processedKeys++;
-        history.compact(this.#compactRevision);
-        if (!history.isEmpty) continue;
-        leaves.add(history.leaf);
-        history.leaf = NO_LEAF;
-      }
-    }
-    this.#index.removeEmpty(leaves);
+  #discardCompacted(): void {
+    this.#index.compact(this.#compactRevision, (address) => this.#records.release(address));
+    this.#records.collect(this.#compactRevision);
   }
 
-  /** Returns the position of the first write at `revision` or later. */
-  #positionOf(revision: Revision): number {
-    return partitionPoint(this.#writes, (write) => write.revision < revision);
+  #isInRange(address: Address, { key, rangeEnd }: KeyRange): boolean {
+    const order = this.#records.compareKey(address, key);
+    if (rangeEnd.length === 0) return order === 0;
+    return order >= 0 && (isUnbounded(rangeEnd) || this.#records.compareKey(address, rangeEnd) < 0);
   }
 }

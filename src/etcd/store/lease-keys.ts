@@ -1,51 +1,52 @@
 /** Tracks which keys are attached to each lease. */
 
-import { ALL_KEYS } from "../../protocol/kv/keys.ts";
 import type { LeaseId } from "../../protocol/kv/messages.ts";
-import type { KeyHistory } from "./key-history.ts";
-import type { KeyIndex } from "./key-index.ts";
+import { type Address, LINK, NO_ADDRESS, type Records } from "./records.ts";
 
 /**
- * The number of keys up to which the keys of a lease are put in order by sorting. For a larger
- * lease, it is faster to filter the whole index.
- */
-const MAX_SORTED_KEYS = 20_000;
-
-/**
- * The keys of each lease, in unordered lists. Each key knows its position in its list, so a large
- * deletion detaches its keys without any lookup.
+ * The current versions of each lease, in unordered, doubly linked lists. The links are fields of
+ * the records, so a key needs no object, and a large deletion detaches its keys without a search.
  */
 export class LeaseKeys {
-  readonly #lists = new Map<LeaseId, KeyHistory[]>();
+  readonly #records: Records;
+  /** The first record of each lease that has keys. */
+  readonly #heads = new Map<LeaseId, Address>();
 
-  /** Attaches a key to the lease of its current version, if that has one. */
-  attach(history: KeyHistory): void {
-    const { lease } = history.current!;
+  constructor(records: Records) {
+    this.#records = records;
+  }
+
+  /** Attaches a version that has become current to its lease, if it has one. */
+  attach(address: Address): void {
+    const lease = this.#records.lease(address);
     if (lease === 0n) return;
-    let list = this.#lists.get(lease);
-    if (list === undefined) this.#lists.set(lease, (list = []));
-    history.leaseList = list;
-    history.leasePosition = list.push(history) - 1;
+    this.#join(lease, address, this.#heads.get(lease) ?? NO_ADDRESS);
+    this.#join(lease, NO_ADDRESS, address);
   }
 
-  /** Detaches a key from its lease, if it has one. Call it before the current version changes. */
-  detach(history: KeyHistory): void {
-    const list = history.leaseList;
-    if (list === null) return;
-    const last = list[list.length - 1]!;
-    list[history.leasePosition] = last;
-    last.leasePosition = history.leasePosition;
-    list.pop();
-    history.leaseList = null;
-    if (list.length === 0) this.#lists.delete(history.current!.lease);
+  /** Detaches a version that was current from its lease, if it has one. */
+  detach(address: Address): void {
+    const records = this.#records;
+    const lease = records.lease(address);
+    if (lease === 0n) return;
+    this.#join(lease, records.link(address, LINK.previous), records.link(address, LINK.next));
   }
 
-  /** Iterates over the keys of a lease in key order, in batches. The caller may delete them. */
-  *batches(id: LeaseId, index: KeyIndex): Generator<KeyHistory[]> {
-    const list = this.#lists.get(id) ?? [];
-    if (list.length <= MAX_SORTED_KEYS) yield list.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-    else
-      for (const batch of index.batches(ALL_KEYS, "existing"))
-        yield batch.filter(({ leaseList }) => leaseList === list);
+  /** Returns the current versions of a lease in key order, or null if there are over `limit`. */
+  sorted(id: LeaseId, limit: number): Address[] | null {
+    const records = this.#records;
+    const addresses: Address[] = [];
+    let address = this.#heads.get(id) ?? NO_ADDRESS;
+    for (; address !== NO_ADDRESS; address = records.link(address, LINK.next))
+      if (addresses.push(address) > limit) return null;
+    return addresses.sort((a, b) => records.compareKeys(a, b));
+  }
+
+  /** Makes `next` follow `previous`. `NO_ADDRESS` stands for the start or the end of the list. */
+  #join(lease: LeaseId, previous: Address, next: Address): void {
+    if (next !== NO_ADDRESS) this.#records.setLink(next, LINK.previous, previous);
+    if (previous !== NO_ADDRESS) this.#records.setLink(previous, LINK.next, next);
+    else if (next !== NO_ADDRESS) this.#heads.set(lease, next);
+    else this.#heads.delete(lease);
   }
 }

@@ -10,7 +10,8 @@ import {
   SORT_TARGET,
 } from "../../protocol/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
-import { compareBytes, NO_BYTES, toKeyString } from "../../protocol/kv/keys.ts";
+import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
+import { unpinAll } from "./unpin.ts";
 
 /** The number of keys that a Range request examines before it pauses for other requests. */
 export const STEP_KEYS = 2_048;
@@ -37,7 +38,7 @@ export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResp
   if (request.countOnly) return { kvs: [], more: false, count: keys.count(request, revision) };
   // Most requests read one key, which needs no order, no limit and no steps.
   if (request.rangeEnd.length === 0 && !request.keysOnly && !hasFilter(request)) {
-    const kv = keys.get(toKeyString(request.key), revision);
+    const kv = keys.get(request.key, revision);
     return { kvs: kv === null ? [] : [kv], more: false, count: kv === null ? 0 : 1 };
   }
   const { kvs, more } = runToCompletion(selectKeys(keys, request, revision))!;
@@ -111,7 +112,7 @@ export function* selectKeys(
       if (position % STEP_KEYS === 0) yield;
       kvs[position] = { ...kv, value: NO_BYTES };
     }
-  return { kvs, more };
+  return { kvs: yield* unpinAll(kvs), more };
 }
 
 /** Returns the part of a range that a scan has yet to visit, given the next key that it visits. */

@@ -16,7 +16,7 @@ import {
 } from "../../base/schema.ts";
 import { isValidLease } from "../../protocol/kv/import.ts";
 import { MAX_MEMBERS } from "../../protocol/kv/members.ts";
-import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
+import type { KeyValue } from "../../protocol/kv/messages.ts";
 import { EMPTY_REVISION } from "../../protocol/kv/queries.ts";
 import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
@@ -25,6 +25,7 @@ import type { SnapshotLoader } from "../../index.ts";
 import type { SizeLimits } from "../../protocol/kv/limits.ts";
 import { ImportTracker } from "./import-tracker.ts";
 import { KeySpace } from "./key-space.ts";
+import type { Layout } from "./layout.ts";
 import { type LoadedContents, Store, type StoreContents, type StoreMetadata } from "./store.ts";
 
 /** The number of the only format that this release writes and reads. */
@@ -94,26 +95,28 @@ export function* encodeSnapshot(
 /** Builds a store from the values of `encodeSnapshot`. It shares no memory with the blocks. */
 export class StoreLoader implements SnapshotLoader<Store> {
   readonly #limits: SizeLimits;
+  readonly #layout: Layout;
   /** The contents so far, or null before the header. */
   #loaded: LoadedContents | null = null;
 
-  constructor(limits: SizeLimits) {
+  constructor(limits: SizeLimits, layout: Layout) {
     this.#limits = limits;
+    this.#layout = layout;
   }
 
   /** @throws {Error} If the value is not a valid part of a snapshot. The message is the reason. */
   add(value: unknown): void {
-    if (this.#loaded === null) this.#loaded = loadHeader(value);
+    if (this.#loaded === null) this.#loaded = loadHeader(value, this.#layout);
     else loadBlock(this.#loaded, value);
   }
 
   finish(): Store {
     if (this.#loaded === null) throw new Error("it is empty");
-    return new Store(this.#limits, this.#loaded);
+    return new Store(this.#limits, this.#layout, this.#loaded);
   }
 }
 
-function loadHeader(value: unknown): LoadedContents {
+function loadHeader(value: unknown, layout: Layout): LoadedContents {
   if ((value as Partial<SnapshotHeader> | null | undefined)?.format !== FORMAT)
     throw new Error("its format is unknown");
   const metadata = storeMetadata.read(value);
@@ -121,11 +124,11 @@ function loadHeader(value: unknown): LoadedContents {
     throw new Error(`its header is invalid (${metadata.reason})`);
   if (metadata.compactRevision > metadata.revision)
     throw new Error("it is compacted beyond its revision");
-  const keys = new KeySpace({ ...metadata, versions: [] });
-  return { metadata, leases: [], keys, imports: new ImportTracker(metadata.imports) };
+  const keys = new KeySpace(layout, metadata);
+  return { metadata, leases: [], keys, imports: new ImportTracker(layout, metadata.imports) };
 }
 
-function loadBlock({ metadata, leases, keys, imports }: LoadedContents, block: unknown): void {
+function loadBlock({ leases, keys, imports }: LoadedContents, block: unknown): void {
   const [kind, records]: unknown[] = Array.isArray(block) ? block : [];
   if (!(records instanceof Uint8Array)) throw new Error("a block is not a byte array");
   const reader = new BinaryReader(records);
@@ -134,7 +137,7 @@ function loadBlock({ metadata, leases, keys, imports }: LoadedContents, block: u
       while (!reader.isAtEnd) leases.push(readLease(reader));
       break;
     case "versions":
-      while (!reader.isAtEnd) keys.load(readVersion(reader, metadata.revision));
+      if (!keys.load(readVersions(reader))) throw new Error("a version of a key is invalid");
       break;
     case "import":
       imports.restoreBlock(records);
@@ -144,11 +147,8 @@ function loadBlock({ metadata, leases, keys, imports }: LoadedContents, block: u
   }
 }
 
-function readVersion(reader: BinaryReader, storeRevision: Revision): KeyValue {
-  const kv = reader.keyValue();
-  if (kv.key.length === 0 || kv.version < 0 || kv.modRevision > storeRevision)
-    throw new Error("a version of a key is invalid");
-  return kv;
+function* readVersions(reader: BinaryReader): Generator<KeyValue> {
+  while (!reader.isAtEnd) yield reader.borrowKeyValue();
 }
 
 function* encodeBlocks<Item>(

@@ -4,16 +4,15 @@ import {
   decodeRecords,
   encodeRecords,
   type ImportedLease,
-  type ImportRecord,
   type ImportRequest,
   isValidLease,
-  isValidVersion,
+  MAX_IMPORTED_REVISION,
   type RevisionRange,
 } from "../../protocol/kv/import.ts";
-import { toKeyString } from "../../protocol/kv/keys.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
-import type { Revision } from "../../protocol/kv/messages.ts";
+import type { KeyValue } from "../../protocol/kv/messages.ts";
 import { KeySpace } from "./key-space.ts";
+import type { Layout } from "./layout.ts";
 
 /** The state of an import, apart from its records. Snapshots store the fields by name. */
 export interface StagedImportState extends RevisionRange {
@@ -28,16 +27,10 @@ export class StagedImport {
   readonly keys: KeySpace;
   readonly leases: ImportedLease[] = [];
   #state: StagedImportState;
-  /** The revision of the last record that is not older than the compaction revision, or 0. */
-  #eventRevision: Revision = 0;
 
-  constructor(state: StagedImportState) {
+  constructor(layout: Layout, state: StagedImportState) {
     this.#state = state;
-    this.keys = new KeySpace({
-      revision: state.revision,
-      compactRevision: state.compactRevision,
-      versions: [],
-    });
+    this.keys = new KeySpace(layout, state);
   }
 
   /** The current state. Later commands do not change this object. */
@@ -58,7 +51,16 @@ export class StagedImport {
 
   /** Adds the records of a block. Returns false if it is invalid. */
   addBlock(block: Uint8Array): boolean {
-    return decodeRecords(block)?.every((record) => this.#add(record)) ?? false;
+    const records = decodeRecords(block);
+    if (records === null) return false;
+    const versions: KeyValue[] = [];
+    for (const record of records) {
+      const isVersion = "key" in record;
+      if (isVersion ? record.version > MAX_IMPORTED_REVISION : !isValidLease(record)) return false;
+      if (isVersion) versions.push(record);
+      else this.leases.push(record);
+    }
+    return this.keys.load(versions);
   }
 
   /** Returns the blocks that rebuild the records as they are now. They can be iterated once. */
@@ -68,23 +70,5 @@ export class StagedImport {
       for (const records of parts) yield* encodeRecords(records);
     }
     return encodeParts();
-  }
-
-  #add(record: ImportRecord): boolean {
-    if (!("key" in record)) {
-      this.leases.push(record);
-      return isValidLease(record);
-    }
-    const { revision, compactRevision } = this.keys;
-    const { modRevision } = record;
-    const previous = this.keys.get(toKeyString(record.key));
-    const isInOrder =
-      modRevision >= Math.max(this.#eventRevision, previous?.modRevision ?? 0) &&
-      modRevision <= revision;
-    if (!isInOrder || !isValidVersion(record, previous?.version ?? 0, compactRevision))
-      return false;
-    if (modRevision >= compactRevision) this.#eventRevision = modRevision;
-    this.keys.load(record);
-    return true;
   }
 }

@@ -1,7 +1,7 @@
 /** Implements the key-value store: the reads, and the effect of each command. */
 
 import { assert } from "../../base/assert.ts";
-import type { Steps } from "../../base/steps.ts";
+import { runToCompletion, type Steps } from "../../base/steps.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { ApplyContext } from "../../index.ts";
 import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
@@ -29,7 +29,7 @@ import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
 import type { ImportRequest } from "../../protocol/kv/import.ts";
 import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
-import { toKeyString } from "../../protocol/kv/keys.ts";
+import type { Layout } from "./layout.ts";
 import { type AgedLease, type LeaseAge, LeaseRegistry, type StoreLease } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
@@ -40,6 +40,7 @@ import {
 } from "../../protocol/kv/limits.ts";
 import { compactedEvents } from "./quiet-range.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
+import { unpinAll } from "./unpin.ts";
 import type { RevisionEvents } from "./writes.ts";
 import { estimateKeys, readRange, type SelectedKeys, selectKeys } from "./range.ts";
 import { readsMoreThan } from "./txn-cost.ts";
@@ -120,11 +121,11 @@ export class Store {
   #removedLeaseId: LeaseId | null = null;
 
   /** @param loaded - The contents of a snapshot. Without them, the store is empty. */
-  constructor(limits: SizeLimits, loaded?: LoadedContents) {
+  constructor(limits: SizeLimits, layout: Layout, loaded?: LoadedContents) {
     const metadata = loaded?.metadata;
-    this.#keys = loaded?.keys ?? new KeySpace();
+    this.#keys = loaded?.keys ?? new KeySpace(layout);
     if (metadata) this.#keys.deletedRanges = new DeletedRanges(metadata.deletedRanges);
-    this.#imports = loaded?.imports ?? new ImportTracker();
+    this.#imports = loaded?.imports ?? new ImportTracker(layout);
     this.#members = metadata?.members ?? [];
     this.#clusterId = metadata?.clusterId ?? null;
     this.#checkpointIndex = metadata?.checkpointIndex ?? 0;
@@ -181,6 +182,24 @@ export class Store {
   /** The size of the superseded versions and tombstones after `compactRevision`, in bytes. */
   get historyBytes(): number {
     return this.#keys.historyBytes;
+  }
+
+  /** The memory of the buffers that hold the keys and values, in bytes. Replicas may differ. */
+  get allocatedBytes(): number {
+    return this.#keys.allocatedBytes;
+  }
+
+  /** True if compactions have left memory that `reclaim` can free. Replicas may differ. */
+  get canReclaim(): boolean {
+    return this.#keys.canReclaim;
+  }
+
+  /**
+   * Frees some memory in one short step, if `canReclaim` is true. It changes no result. Puts take
+   * such steps too, so a caller needs this method only to shrink a store that is idle.
+   */
+  reclaim(): void {
+    if (this.canReclaim) this.#keys.reclaim();
   }
 
   /** Returns the size of the store and its limit, in constant time. */
@@ -277,7 +296,7 @@ export class Store {
     };
   }
 
-  /** Applies a command, and retains its byte arrays. A command that fails changes nothing. */
+  /** Applies a command. A command that fails changes nothing. */
   apply(
     command: StoreCommand,
     context: ApplyContext,
@@ -409,7 +428,7 @@ export class Store {
   #put(request: PutRequest): PutResponse {
     const { key } = request;
     const needsPrevious = request.prevKv || request.ignoreValue || request.ignoreLease;
-    const previous = needsPrevious ? this.#keys.get(toKeyString(key)) : null;
+    const previous = needsPrevious ? this.#keys.get(key) : null;
     const value = request.ignoreValue ? previous!.value : request.value;
     const lease = request.ignoreLease ? previous!.lease : request.lease;
     this.#keys.put(this.#writeRevision, key, value, lease);
@@ -417,7 +436,7 @@ export class Store {
   }
 
   #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
-    const prevKvs = request.prevKv ? [...this.#keys.scan(request)] : [];
+    const prevKvs = request.prevKv ? runToCompletion(unpinAll([...this.#keys.scan(request)])) : [];
     const deleted = this.#keys.delete(this.#writeRevision, request);
     return { header: this.#header(), deleted, prevKvs };
   }

@@ -15,6 +15,7 @@ import {
 import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
 import {
   compareBytes,
+  fromKeyString,
   type KeyString,
   rangeContains,
   toKeyString,
@@ -52,8 +53,7 @@ export function checkOperations(
 ): EtcdErrorName | null {
   for (const { requestPut: put } of operations) {
     if (!put) continue;
-    if ((put.ignoreValue || put.ignoreLease) && keys.get(toKeyString(put.key)) === null)
-      return "keyNotFound";
+    if ((put.ignoreValue || put.ignoreLease) && keys.get(put.key) === null) return "keyNotFound";
     if (put.lease !== 0n && leases.get(put.lease) === null) return "leaseNotFound";
   }
   for (const { requestRange: range } of operations) {
@@ -86,7 +86,7 @@ export function growsByMoreThan(
   }
   let growth = 0;
   for (const [name, after] of written) {
-    const before = keys.get(name);
+    const before = keys.get(fromKeyString(name));
     growth += (after === null ? 0 : sizeOf(after)) - (before === null ? 0 : sizeOf(before));
   }
   return growth > bytes;

@@ -1,40 +1,35 @@
-/** Defines how the store records its writes, and derives the events of watches from them. */
+/** Derives the events of watches from the writes of a revision. */
 
-import { partitionPoint } from "../../base/lists.ts";
-import type { KeyInterval, KeyString } from "../../protocol/kv/keys.ts";
-import {
-  EVENT_TYPE,
-  type KeyValue,
-  type Revision,
-  type WatchEvent,
-} from "../../protocol/kv/messages.ts";
-import { type KeyHistory, tombstoneOf } from "./key-history.ts";
+import { partitionRange } from "../../base/lists.ts";
+import { type KeyInterval, type KeyString, toKeyString } from "../../protocol/kv/keys.ts";
+import { EVENT_TYPE, type WatchEvent } from "../../protocol/kv/messages.ts";
+import type { KeyIndex } from "./key-index.ts";
+import { type Address, NO_ADDRESS, type RecordReader } from "./records.ts";
+import type { WriteLog } from "./write-log.ts";
 
 /** The number of events in a revision from which watches of the same keys share one list. */
 export const MIN_SHARED_EVENTS = 10_000;
 
-/** A put, or the deletion of any number of keys. A revision consists of one or more writes. */
-export type Write = {
-  readonly revision: Revision;
-  /** The bytes that the write has added to the history, or 0 once a compaction has freed them. */
-  historyBytes: number;
-} & (
-  | { readonly kv: KeyValue; readonly target: KeyHistory }
-  /** A deletion. Its keys are in key order. */
-  | { readonly kv: null; readonly target: readonly KeyHistory[] }
-);
-
-/** Returns the keys that a write has changed, in key order. */
-export function keysOf(write: Write): readonly KeyHistory[] {
-  return write.kv === null ? write.target : [write.target];
+/** The parts of a key space from which its events are read. */
+export interface EventSource {
+  readonly records: RecordReader;
+  readonly index: KeyIndex;
+  readonly log: WriteLog;
 }
 
-/** Returns the event of one key of a write. At the compaction revision, it has no `prevKv`. */
-export function eventOf({ revision, kv }: Write, history: KeyHistory): WatchEvent {
+/** The events of a revision from number `from` up to, but not including, `to`. */
+interface Run {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Returns the event of a write. At the compaction revision, it has no `prevKv`. */
+export function eventOf({ records, index }: EventSource, address: Address): WatchEvent {
+  const kv = records.read(address);
   // A transaction can write a key twice. As in etcd, `prevKv` is from before the transaction.
-  const prevKv = kv?.version === 1 ? null : history.at(revision - 1);
-  if (kv !== null) return { type: EVENT_TYPE.put, kv, prevKv };
-  return { type: EVENT_TYPE.delete, kv: tombstoneOf(history.key, revision), prevKv };
+  const previous = kv.version === 1 ? NO_ADDRESS : index.find(kv.key, kv.modRevision - 1);
+  const prevKv = previous === NO_ADDRESS ? null : records.read(previous);
+  return { type: kv.version === 0 ? EVENT_TYPE.delete : EVENT_TYPE.put, kv, prevKv };
 }
 
 /**
@@ -43,36 +38,46 @@ export function eventOf({ revision, kv }: Write, history: KeyHistory): WatchEven
  */
 export class RevisionEvents implements Iterable<WatchEvent> {
   /** The number of events. */
-  readonly length: number = 0;
-  readonly #writes: readonly Write[];
-  /** The events that `within` has created, by position. All watches share them. */
+  readonly length: number;
+  readonly #source: EventSource;
+  /** The position of the first event in the write log. */
+  readonly #start: number;
+  #runs: Run[] | null = null;
+  /** The keys that searches have visited. The searches of all watches visit mostly the same ones. */
+  #names: Map<number, KeyString> | null = null;
+  /** The events that `within` has created, in order. All watches share them. */
   #created: (WatchEvent | undefined)[] | null = null;
   /** The results of `within` for a large revision, by interval. */
   #lists: Map<string, readonly WatchEvent[]> | null = null;
 
-  constructor(writes: readonly Write[]) {
-    this.#writes = writes;
-    for (const write of writes) this.length += keysOf(write).length;
+  /** Selects the writes from position `start` up to `end`. */
+  constructor(source: EventSource, start: number, end: number) {
+    this.#source = source;
+    this.#start = start;
+    this.length = end - start;
   }
 
-  /** The number of puts and deletions. `touches` and `within` search each of them. */
+  /**
+   * The number of runs of events with ascending keys. A deletion is at most one run, however many
+   * keys it has. `touches` and `within` search each run.
+   */
   get writeCount(): number {
-    return this.#writes.length;
+    return this.#findRuns().length;
   }
 
   *[Symbol.iterator](): Generator<WatchEvent> {
-    for (const write of this.#writes) for (const key of keysOf(write)) yield eventOf(write, key);
+    for (let i = 0; i < this.length; i++) yield eventOf(this.#source, this.#addressAt(i));
   }
 
   /** Iterates over the keys of the events. */
   *names(): Generator<KeyString> {
-    for (const write of this.#writes) for (const { name } of keysOf(write)) yield name;
+    for (let i = 0; i < this.length; i++) yield this.#nameAt(i);
   }
 
   /** Returns true if the key of any event is in an interval. */
   touches(interval: KeyInterval): boolean {
-    return this.#writes.some((write) => {
-      const { from, to } = locate(keysOf(write), interval);
+    return this.#findRuns().some((run) => {
+      const { from, to } = this.#narrow(run, interval);
       return from < to;
     });
   }
@@ -91,23 +96,44 @@ export class RevisionEvents implements Iterable<WatchEvent> {
   #select(interval: KeyInterval): WatchEvent[] {
     const created = (this.#created ??= Array<WatchEvent | undefined>(this.length));
     const events: WatchEvent[] = [];
-    let offset = 0;
-    for (const write of this.#writes) {
-      const keys = keysOf(write);
-      const { from, to } = locate(keys, interval);
+    for (const run of this.#findRuns()) {
+      const { from, to } = this.#narrow(run, interval);
       for (let i = from; i < to; i++)
-        events.push((created[offset + i] ??= eventOf(write, keys[i]!)));
-      offset += keys.length;
+        events.push((created[i] ??= eventOf(this.#source, this.#addressAt(i))));
     }
     return events;
   }
-}
 
-/** Returns the positions at which an interval starts and ends in a list in key order. */
-export function locate(
-  keys: readonly KeyHistory[],
-  { start, end }: KeyInterval,
-): { from: number; to: number } {
-  const from = partitionPoint(keys, ({ name }) => name < start);
-  return { from, to: start < end ? partitionPoint(keys, ({ name }) => name < end) : from };
+  #findRuns(): readonly Run[] {
+    if (this.#runs !== null) return this.#runs;
+    const { records } = this.#source;
+    this.#runs = [];
+    for (let from = 0, to = 1; to <= this.length; to++) {
+      if (to < this.length && records.compareKeys(this.#addressAt(to - 1), this.#addressAt(to)) < 0)
+        continue;
+      this.#runs.push({ from, to });
+      from = to;
+    }
+    return this.#runs;
+  }
+
+  /** Returns the part of a run whose keys are in an interval. */
+  #narrow(run: Run, { start, end }: KeyInterval): Run {
+    const from = partitionRange(run.from, run.to, (i) => this.#cachedNameAt(i) < start);
+    return { from, to: partitionRange(from, run.to, (i) => this.#cachedNameAt(i) < end) };
+  }
+
+  #addressAt(i: number): Address {
+    return this.#source.log.at(this.#start + i);
+  }
+
+  #nameAt(i: number): KeyString {
+    return toKeyString(this.#source.records.key(this.#addressAt(i)));
+  }
+
+  #cachedNameAt(i: number): KeyString {
+    let name = (this.#names ??= new Map<number, KeyString>()).get(i);
+    if (name === undefined) this.#names.set(i, (name = this.#nameAt(i)));
+    return name;
+  }
 }

@@ -153,25 +153,44 @@ export class BinaryReader {
 
   /** Reads a byte array. It is a copy, so retaining it does not keep the input alive. */
   bytes(): Uint8Array {
-    const length = this.integer();
-    if (length === 0) return NO_BYTES;
-    if (length < 0 || this.#offset + length > this.#bytes.length)
-      throw new RangeError("a byte array is truncated");
-    const start = this.#offset;
-    this.#offset += length;
-    return this.#bytes.slice(start, start + Math.min(length, this.#maxArrayBytes));
+    const start = this.#skipBytes();
+    if (start === this.#offset) return NO_BYTES;
+    return this.#bytes.slice(start, Math.min(this.#offset, start + this.#maxArrayBytes));
   }
 
   /** Reads a version of a key, or a tombstone. */
   keyValue(): KeyValue {
+    return this.#keyValue(false);
+  }
+
+  /** Like `keyValue`, but the key and the value are views of the input instead of copies. */
+  borrowKeyValue(): KeyValue {
+    return this.#keyValue(true);
+  }
+
+  #keyValue(isBorrowed: boolean): KeyValue {
     return {
-      key: this.bytes(),
+      key: isBorrowed ? this.#borrowBytes() : this.bytes(),
       createRevision: this.integer(),
       modRevision: this.integer(),
       version: this.integer(),
-      value: this.bytes(),
+      value: isBorrowed ? this.#borrowBytes() : this.bytes(),
       lease: this.leaseId(),
     };
+  }
+
+  #borrowBytes(): Uint8Array {
+    const start = this.#skipBytes();
+    return this.#bytes.subarray(start, this.#offset);
+  }
+
+  /** Moves past a byte array, and returns the offset of its first byte. */
+  #skipBytes(): number {
+    const length = this.integer();
+    if (length < 0 || this.#offset + length > this.#bytes.length)
+      throw new RangeError("a byte array is truncated");
+    this.#offset += length;
+    return this.#offset - length;
   }
 
   #byte(): number {

@@ -106,19 +106,29 @@ export function isValidLease({ id, ttl }: ImportedLease): boolean {
   return id !== 0n && ttl > 0 && ttl <= MAX_LEASE_TTL_SECONDS;
 }
 
+/** Like {@link followsVersion}, but also requires a version number that leaves room for puts. */
+export function isValidVersion(
+  kv: KeyValue,
+  previousVersion: number,
+  compactRevision: Revision,
+): boolean {
+  return (
+    kv.version <= MAX_IMPORTED_REVISION && followsVersion(kv, previousVersion, compactRevision)
+  );
+}
+
 /**
  * Reports whether a store could have written a version or tombstone.
  *
  * @param previousVersion - The version number of the key before, or 0 if the key did not exist. It
  *   is ignored up to `compactRevision`, because a compaction discards the previous versions.
  */
-export function isValidVersion(
+export function followsVersion(
   { key, createRevision, modRevision, version }: KeyValue,
   previousVersion: number,
   compactRevision: Revision,
 ): boolean {
-  if (key.length === 0 || modRevision <= EMPTY_REVISION) return false;
-  if (version < 0 || version > MAX_IMPORTED_REVISION) return false;
+  if (key.length === 0 || modRevision <= EMPTY_REVISION || version < 0) return false;
   if (version > 0 && (createRevision <= 0 || createRevision > modRevision)) return false;
   if (modRevision <= compactRevision) return true;
   return version === 0 ? previousVersion > 0 : version === previousVersion + 1;

@@ -22,9 +22,6 @@ export interface KeyInterval {
   readonly end: KeyString;
 }
 
-/** The interval that contains every key. */
-export const ALL_KEYS: KeyInterval = { start: "", end: AFTER_ALL_KEYS };
-
 /** Converts a key to its {@link KeyString}. */
 export function toKeyString(key: Uint8Array): KeyString {
   if (key.length <= MAX_ARGUMENTS) return Reflect.apply(String.fromCharCode, null, key) as string;
@@ -32,6 +29,13 @@ export function toKeyString(key: Uint8Array): KeyString {
   for (let offset = 0; offset < key.length; offset += MAX_ARGUMENTS)
     text += toKeyString(key.subarray(offset, offset + MAX_ARGUMENTS));
   return text;
+}
+
+/** Converts a {@link KeyString} back to its key. */
+export function fromKeyString(name: KeyString): Uint8Array {
+  const key = new Uint8Array(name.length);
+  for (let i = 0; i < key.length; i++) key[i] = name.charCodeAt(i);
+  return key;
 }
 
 /** Returns the interval of the keys that a range selects. */

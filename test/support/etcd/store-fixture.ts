@@ -19,8 +19,12 @@ import {
   type StoreResult,
 } from "../../../src/protocol/kv/commands.ts";
 import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
+import { DEFAULT_LAYOUT, type Layout } from "../../../src/etcd/store/layout.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { Store, StoreChange } from "../../../src/etcd/store/store.ts";
+
+/** A layout in which a few keys fill several buffers and leaves. */
+export const TINY_LAYOUT: Layout = { bufferBytes: 512, leafEntries: 4, maxSortedLeaseKeys: 2 };
 
 /** Converts a string with one character per byte to bytes. */
 export function bytes(text: string): Uint8Array {
@@ -103,9 +107,10 @@ export class StoreFixture {
   /** The effects of the latest command. */
   change!: StoreChange;
 
-  constructor(limits: Partial<SizeLimits> = {}) {
+  constructor(limits: Partial<SizeLimits> = {}, layout = DEFAULT_LAYOUT) {
     this.definition = createStoreDefinition({
       limits: { ...SIZE_LIMITS, ...limits },
+      layout,
       onApplied: (change) => (this.change = change),
     });
     this.store = this.definition.initial();

@@ -5,7 +5,7 @@ import { seededRandom } from "../../../../src/base/random.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
 import { hashHistory } from "../../../../src/etcd/server/hash.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
-import { op, rangeRequest, StoreFixture, succeeded } from "../../../support/etcd/store-fixture.ts";
+import { op, StoreFixture, succeeded } from "../../../support/etcd/store-fixture.ts";
 
 function hashOf({ store }: StoreFixture, revision = 0): number {
   return succeeded(runToCompletion(hashHistory(store, revision))).hash;
@@ -33,7 +33,8 @@ describe("hashHistory", () => {
   it.each([2, 3])("detects one flipped bit in a replica's version of revision %d", (revision) => {
     const [intact, diverged] = [new StoreFixture(), new StoreFixture()];
     for (const fixture of [intact, diverged]) for (const value of "12") fixture.put("a", value);
-    succeeded(diverged.store.range(rangeRequest("a", "", { revision }))).kvs[0]!.value[0]! ^= 1;
+    // The versions of a snapshot are views of the store's own bytes.
+    [...diverged.store.contents().versions][revision - 2]!.value[0]! ^= 1;
     expect(hashOf(diverged)).not.toBe(hashOf(intact));
     expect(hashOf(diverged, revision - 1)).toBe(hashOf(intact, revision - 1));
   });

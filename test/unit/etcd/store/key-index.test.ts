@@ -3,6 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { KeySpace } from "../../../../src/etcd/store/key-space.ts";
+import { DEFAULT_LAYOUT } from "../../../../src/etcd/store/layout.ts";
 import { NO_BYTES, toInterval, toKeyString } from "../../../../src/protocol/kv/keys.ts";
 import type { KeyValue } from "../../../../src/protocol/kv/messages.ts";
 import { bytes, deleteRequest } from "../../../support/etcd/store-fixture.ts";
@@ -53,7 +54,9 @@ describe("a key space with many keys", () => {
           if (!compacts) continue;
           keys.compact(keys.revision);
           expect(keys.countRetained(rangeOf(0, KEY_COUNT))).toBe(present.size);
-          expect(namesOf(new KeySpace(frozen).scan(range)).join()).toBe(before.expected.join());
+          const restored = new KeySpace(DEFAULT_LAYOUT, frozen);
+          expect(restored.load(frozen.versions)).toBe(true);
+          expect(namesOf(restored.scan(range)).join()).toBe(before.expected.join());
         }
       }),
       { numRuns: 10 },

@@ -1,0 +1,345 @@
+/**
+ * Stores versions and tombstones as records in large buffers, and tracks the free space in them.
+ *
+ * Records are only appended, and no byte of a buffer is used twice. To free a buffer, this class
+ * merely forgets it. A response or a snapshot that still refers to the buffer therefore stays
+ * valid, and the garbage collector frees the buffer after them.
+ */
+
+import { assert } from "../../base/assert.ts";
+import { NO_BYTES } from "../../protocol/kv/keys.ts";
+import type { KeyValue, LeaseId, Revision } from "../../protocol/kv/messages.ts";
+
+/**
+ * The location of a record, in 32 bits. The high 15 bits are the number of its buffer, and the low
+ * 17 bits are its offset in units of 8 bytes. Addresses therefore reach 32 GiB.
+ */
+export type Address = number;
+
+/** The address of no record. No buffer has the number 0. */
+export const NO_ADDRESS: Address = 0;
+
+const ALIGNMENT = 8;
+const OFFSET_BITS = 17;
+const MAX_BUFFERS = 2 ** (32 - OFFSET_BITS);
+/** The size of the first buffer. Further ones double the total, so a small store stays small. */
+const MIN_BUFFER_BYTES = 1_024;
+/** The share of a buffer above which a record gets a buffer of its own, and so never moves. */
+const MAX_RECORD_SHARE = 1 / 4;
+/** The share of live bytes below which the live records of a buffer are moved out of it. */
+const MIN_LIVE_SHARE = 1 / 2;
+
+// The offsets of the fields of a record. Only the last three fields ever change.
+const KEY_LENGTH = 0;
+const VALUE_LENGTH = 4;
+const CREATE_REVISION = 8;
+const MOD_REVISION = 16;
+const VERSION = 24;
+const LEASE = 32;
+const HISTORY_BYTES = 40;
+const IS_LIVE = 44;
+/** The offsets of the two fields with which `LeaseKeys` links the records of a lease. */
+export const LINK = { previous: 48, next: 52 } as const;
+/** The size of the fields. The key and the value follow them. */
+const HEADER_BYTES = 56;
+
+type Link = (typeof LINK)[keyof typeof LINK];
+
+/** A buffer with consecutive records. */
+class RecordBuffer {
+  readonly number: number;
+  readonly bytes: Uint8Array;
+  readonly fields: DataView;
+  /** The size of all records, in bytes. */
+  usedBytes = 0;
+  /** The size of the *live* records, which are those in the index, in bytes. */
+  liveBytes = 0;
+  /** The highest mod revision of any record. */
+  newestRevision: Revision = 0;
+
+  constructor(number: number, size: number) {
+    this.number = number;
+    this.bytes = new Uint8Array(size);
+    this.fields = new DataView(this.bytes.buffer);
+  }
+
+  /** Returns the size of the record at `offset`, in bytes. */
+  sizeAt(offset: number): number {
+    return recordSize(
+      this.fields.getUint32(offset + KEY_LENGTH, true),
+      this.fields.getUint32(offset + VALUE_LENGTH, true),
+    );
+  }
+
+  /** Claims the next `size` bytes for a record, and returns its address. */
+  claim(size: number, revision: Revision): Address {
+    const address = this.addressAt(this.usedBytes);
+    this.usedBytes += size;
+    this.newestRevision = Math.max(this.newestRevision, revision);
+    return address;
+  }
+
+  addressAt(offset: number): Address {
+    return ((this.number << OFFSET_BITS) | (offset / ALIGNMENT)) >>> 0;
+  }
+}
+
+/** Reads records. The byte arrays that it returns are views of the buffers; see `unpin`. */
+export class RecordReader {
+  /** The buffers by number. The number of a freed buffer is used again. */
+  protected readonly buffers: (RecordBuffer | null)[];
+
+  constructor(buffers: (RecordBuffer | null)[]) {
+    this.buffers = buffers;
+  }
+
+  /** Returns a version or a tombstone. */
+  read(address: Address): KeyValue {
+    const { bytes, fields } = this.bufferOf(address);
+    const offset = offsetOf(address);
+    const keyEnd = offset + HEADER_BYTES + fields.getUint32(offset + KEY_LENGTH, true);
+    const valueLength = fields.getUint32(offset + VALUE_LENGTH, true);
+    return {
+      key: bytes.subarray(offset + HEADER_BYTES, keyEnd),
+      createRevision: fields.getFloat64(offset + CREATE_REVISION, true),
+      modRevision: fields.getFloat64(offset + MOD_REVISION, true),
+      version: fields.getFloat64(offset + VERSION, true),
+      value: valueLength === 0 ? NO_BYTES : bytes.subarray(keyEnd, keyEnd + valueLength),
+      lease: this.lease(address),
+    };
+  }
+
+  /** Returns the key of a record. */
+  key(address: Address): Uint8Array {
+    const start = offsetOf(address) + HEADER_BYTES;
+    return this.bufferOf(address).bytes.subarray(start, start + this.keyLength(address));
+  }
+
+  /** Returns the length of a record's key, in bytes. */
+  keyLength(address: Address): number {
+    return this.#uint32(address, KEY_LENGTH);
+  }
+
+  /** Returns the length of a record's value, in bytes. */
+  valueLength(address: Address): number {
+    return this.#uint32(address, VALUE_LENGTH);
+  }
+
+  /** Returns the revision that has created a record's key, or 0 for a tombstone. */
+  createRevision(address: Address): Revision {
+    return this.#float64(address, CREATE_REVISION);
+  }
+
+  /** Returns the revision that has written a record. */
+  modRevision(address: Address): Revision {
+    return this.#float64(address, MOD_REVISION);
+  }
+
+  /** Returns the version number of a record, which is 0 for a tombstone. */
+  version(address: Address): number {
+    return this.#float64(address, VERSION);
+  }
+
+  /** Returns the lease of a record, or 0. */
+  lease(address: Address): LeaseId {
+    // Most keys have no lease, and reading a bigint allocates memory.
+    if (this.#uint32(address, LEASE) === 0 && this.#uint32(address, LEASE + 4) === 0) return 0n;
+    return this.bufferOf(address).fields.getBigInt64(offsetOf(address) + LEASE, true);
+  }
+
+  /** Returns the bytes that the write of a record has added to the history. */
+  historyBytes(address: Address): number {
+    return this.#uint32(address, HISTORY_BYTES);
+  }
+
+  /** Returns a neighbor of a record in the list of its lease, or `NO_ADDRESS`. */
+  link(address: Address, link: Link): Address {
+    return this.#uint32(address, link);
+  }
+
+  /** Compares the key of a record with `key`, like `compareBytes`, without allocating memory. */
+  compareKey(address: Address, key: Uint8Array): number {
+    return this.#compare(address, key, 0, key.length);
+  }
+
+  /** Compares the keys of two records in the same way. */
+  compareKeys(address: Address, other: Address): number {
+    const { bytes } = this.bufferOf(other);
+    return this.#compare(address, bytes, offsetOf(other) + HEADER_BYTES, this.keyLength(other));
+  }
+
+  protected bufferOf(address: Address): RecordBuffer {
+    return this.buffers[address >>> OFFSET_BITS]!;
+  }
+
+  #compare(address: Address, other: Uint8Array, otherStart: number, otherLength: number): number {
+    const { bytes, fields } = this.bufferOf(address);
+    const offset = offsetOf(address);
+    const length = fields.getUint32(offset + KEY_LENGTH, true);
+    const start = offset + HEADER_BYTES;
+    for (let i = 0, end = Math.min(length, otherLength); i < end; i++) {
+      const order = bytes[start + i]! - other[otherStart + i]!;
+      if (order !== 0) return order;
+    }
+    return length - otherLength;
+  }
+
+  #uint32(address: Address, field: number): number {
+    return this.bufferOf(address).fields.getUint32(offsetOf(address) + field, true);
+  }
+
+  #float64(address: Address, field: number): number {
+    return this.bufferOf(address).fields.getFloat64(offsetOf(address) + field, true);
+  }
+}
+
+/** The records of one key space. */
+export class Records extends RecordReader {
+  readonly #bufferBytes: number;
+  /**
+   * The buffers that are being filled. Moved records have their own, because they have outlived
+   * their neighbors once, and would probably have to move again if they were among new records.
+   */
+  readonly #open: Record<"new" | "moved", RecordBuffer | null> = { new: null, moved: null };
+  /** The buffers whose live records should move, with the emptiest last. */
+  #sparse: RecordBuffer[] = [];
+  #allocatedBytes = 0;
+
+  /** @param bufferBytes - See `Layout.bufferBytes`. */
+  constructor(bufferBytes: number) {
+    super([null]);
+    this.#bufferBytes = bufferBytes;
+  }
+
+  /** The size of all buffers, in bytes. */
+  get allocatedBytes(): number {
+    return this.#allocatedBytes;
+  }
+
+  /** True if `evacuate` has a buffer to free. */
+  get hasSparseBuffer(): boolean {
+    return this.#sparse.length > 0;
+  }
+
+  /** Returns a reader for which the present addresses stay valid, whatever moves or is freed. */
+  freeze(): RecordReader {
+    return new RecordReader(this.buffers.slice());
+  }
+
+  /** Appends a copy of a version. The record is live until `release` is called. */
+  addVersion(kv: KeyValue, historyBytes: number): Address {
+    const { key, value } = kv;
+    const address = this.#add(key.length, value.length, kv.modRevision, historyBytes);
+    const buffer = this.bufferOf(address);
+    const { bytes, fields } = buffer;
+    const offset = offsetOf(address);
+    fields.setFloat64(offset + CREATE_REVISION, kv.createRevision, true);
+    fields.setFloat64(offset + VERSION, kv.version, true);
+    if (kv.lease !== 0n) fields.setBigInt64(offset + LEASE, kv.lease, true);
+    bytes.set(key, offset + HEADER_BYTES);
+    bytes.set(value, offset + HEADER_BYTES + key.length);
+    bytes[offset + IS_LIVE] = 1;
+    buffer.liveBytes += buffer.sizeAt(offset);
+    return address;
+  }
+
+  /** Appends a tombstone. It is never live, because only the write log refers to it. */
+  addTombstone(key: Uint8Array, revision: Revision, historyBytes: number): Address {
+    const address = this.#add(key.length, 0, revision, historyBytes);
+    this.bufferOf(address).bytes.set(key, offsetOf(address) + HEADER_BYTES);
+    return address;
+  }
+
+  /** Sets a neighbor of a record in the list of its lease. */
+  setLink(address: Address, link: Link, neighbor: Address): void {
+    this.bufferOf(address).fields.setUint32(offsetOf(address) + link, neighbor, true);
+  }
+
+  /** Records that the index no longer refers to a version. */
+  release(address: Address): void {
+    const buffer = this.bufferOf(address);
+    buffer.bytes[offsetOf(address) + IS_LIVE] = 0;
+    buffer.liveBytes -= buffer.sizeAt(offsetOf(address));
+  }
+
+  /**
+   * Frees the buffers without live records, and selects those with few for `evacuate`. It skips the
+   * buffers with a record from `compactRevision` on, because the write log refers to that record.
+   */
+  collect(compactRevision: Revision): void {
+    this.#sparse = [];
+    for (const buffer of this.buffers) {
+      if (buffer === null || buffer.newestRevision >= compactRevision) continue;
+      if (buffer.liveBytes >= MIN_LIVE_SHARE * buffer.usedBytes) continue;
+      if (buffer === this.#open.new) this.#open.new = null;
+      if (buffer === this.#open.moved) this.#open.moved = null;
+      if (buffer.liveBytes === 0) this.#free(buffer);
+      else this.#sparse.push(buffer);
+    }
+    this.#sparse.sort((a, b) => b.liveBytes - a.liveBytes);
+  }
+
+  /**
+   * Moves the live records out of the emptiest buffer, and frees it. `hasSparseBuffer` must be true.
+   *
+   * @param onMoved - Must replace every reference to a record. Both addresses are valid in the call.
+   * @returns The size of the dead records in the buffer, in bytes.
+   */
+  evacuate(onMoved: (from: Address, to: Address) => void): number {
+    const source = this.#sparse.pop()!;
+    for (let offset = 0; offset < source.usedBytes; offset += source.sizeAt(offset)) {
+      if (source.bytes[offset + IS_LIVE] === 0) continue;
+      const from = source.addressAt(offset);
+      const size = source.sizeAt(offset);
+      const target = this.#bufferWithRoom("moved", size);
+      const to = target.claim(size, this.modRevision(from));
+      target.bytes.set(source.bytes.subarray(offset, offset + size), offsetOf(to));
+      target.liveBytes += size;
+      onMoved(from, to);
+    }
+    this.#free(source);
+    return source.usedBytes - source.liveBytes;
+  }
+
+  /** Appends a record with the fields that versions and tombstones share. The others are 0. */
+  #add(keyLength: number, valueLength: number, revision: Revision, historyBytes: number): Address {
+    const size = recordSize(keyLength, valueLength);
+    const buffer = this.#bufferWithRoom("new", size);
+    const { fields, usedBytes: offset } = buffer;
+    fields.setUint32(offset + KEY_LENGTH, keyLength, true);
+    fields.setUint32(offset + VALUE_LENGTH, valueLength, true);
+    fields.setFloat64(offset + MOD_REVISION, revision, true);
+    fields.setUint32(offset + HISTORY_BYTES, historyBytes, true);
+    return buffer.claim(size, revision);
+  }
+
+  #bufferWithRoom(kind: "new" | "moved", size: number): RecordBuffer {
+    if (size > MAX_RECORD_SHARE * this.#bufferBytes) return this.#allocate(size);
+    const open = this.#open[kind];
+    if (open !== null && open.usedBytes + size <= open.bytes.length) return open;
+    const grown = Math.max(MIN_BUFFER_BYTES, this.#allocatedBytes, size);
+    return (this.#open[kind] = this.#allocate(Math.min(grown, this.#bufferBytes)));
+  }
+
+  #allocate(size: number): RecordBuffer {
+    const unused = this.buffers.indexOf(null, 1);
+    const number = unused === -1 ? this.buffers.length : unused;
+    assert(number < MAX_BUFFERS, "the store has more buffers than an address can name");
+    this.#allocatedBytes += size;
+    return (this.buffers[number] = new RecordBuffer(number, size));
+  }
+
+  #free(buffer: RecordBuffer): void {
+    this.buffers[buffer.number] = null;
+    this.#allocatedBytes -= buffer.bytes.length;
+  }
+}
+
+/** Returns the size of a record with its header and padding, in bytes. */
+export function recordSize(keyLength: number, valueLength: number): number {
+  return (HEADER_BYTES + keyLength + valueLength + ALIGNMENT - 1) & -ALIGNMENT;
+}
+
+function offsetOf(address: Address): number {
+  return (address & ((1 << OFFSET_BITS) - 1)) * ALIGNMENT;
+}

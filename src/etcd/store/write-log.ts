@@ -1,0 +1,82 @@
+/** Lists the versions and tombstones in the order in which they were written. */
+
+import { partitionRange } from "../../base/lists.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
+import type { Address, RecordReader } from "./records.ts";
+
+const MIN_CAPACITY = 16;
+
+/**
+ * The writes from the compaction revision on. Each is one event of a watch. A *position* counts all
+ * writes that this object has had, so it stays the same when older writes are dropped.
+ */
+export class WriteLog {
+  readonly #records: RecordReader;
+  /** The addresses from position `#base` on. An element is written only once. */
+  #addresses = new Uint32Array(MIN_CAPACITY);
+  #base = 0;
+  #start = 0;
+  #end = 0;
+  #lastRevision: Revision = 0;
+  /** The position of the first write of `#lastRevision`. */
+  #lastRevisionStart = 0;
+
+  constructor(records: RecordReader) {
+    this.#records = records;
+  }
+
+  /** The position of the oldest write. */
+  get start(): number {
+    return this.#start;
+  }
+
+  /** The position after the newest write. */
+  get end(): number {
+    return this.#end;
+  }
+
+  /** The revision of the newest write, or 0 before the first. */
+  get lastRevision(): Revision {
+    return this.#lastRevision;
+  }
+
+  /** Returns the record of a write. */
+  at(position: number): Address {
+    return this.#addresses[position - this.#base]!;
+  }
+
+  /** Returns the records from position `from` up to `to`. Later calls do not change the result. */
+  slice(from: number, to: number): Uint32Array {
+    return this.#addresses.subarray(from - this.#base, to - this.#base);
+  }
+
+  /** Returns the position of the first write at `revision` or later. */
+  positionOf(revision: Revision): number {
+    if (revision > this.#lastRevision) return this.#end;
+    if (revision === this.#lastRevision) return Math.max(this.#start, this.#lastRevisionStart);
+    const isBefore = (position: number) => this.#records.modRevision(this.at(position)) < revision;
+    return partitionRange(this.#start, this.#end, isBefore);
+  }
+
+  /** Appends a write. Its revision must be at least `lastRevision`. */
+  push(address: Address, revision: Revision): void {
+    if (this.#end - this.#base === this.#addresses.length) this.#resize();
+    if (revision > this.#lastRevision) this.#lastRevisionStart = this.#end;
+    this.#lastRevision = revision;
+    this.#addresses[this.#end++ - this.#base] = address;
+  }
+
+  /** Drops the writes before `revision`. */
+  dropBefore(revision: Revision): void {
+    this.#start = this.positionOf(revision);
+    if (this.#start - this.#base > this.#addresses.length / 2) this.#resize();
+  }
+
+  /** Moves the writes into a new array with room for as many again. */
+  #resize(): void {
+    const writes = this.slice(this.#start, this.#end);
+    this.#addresses = new Uint32Array(Math.max(MIN_CAPACITY, 2 * writes.length));
+    this.#addresses.set(writes);
+    this.#base = this.#start;
+  }
+}
