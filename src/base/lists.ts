@@ -43,7 +43,7 @@ export function partitionPoint<T>(list: readonly T[], isBefore: (item: T) => boo
   return low;
 }
 
-/** Like `partitionPoint`, for the integers from `from` up to `to`. Returns `to` if all are before. */
+/** Like `partitionPoint`, but searches the integers from `from` up to, but not including, `to`. */
 export function partitionRange(
   from: number,
   to: number,

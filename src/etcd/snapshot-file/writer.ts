@@ -1,7 +1,7 @@
 /** Writes the contents of a store as a file that `etcdutl snapshot restore` accepts. */
 
 import { createHash } from "node:crypto";
-import { sortInSteps, type Steps } from "../../base/steps.ts";
+import { sortInSteps } from "../../base/steps.ts";
 import type { ImportedLease } from "../../protocol/kv/import.ts";
 import type { KeyValue } from "../../protocol/kv/messages.ts";
 import type { KeySpaceContents } from "../store/key-space.ts";
@@ -9,7 +9,7 @@ import { type Buckets, measureBbolt, writeBbolt } from "./bbolt-writer.ts";
 import type { BucketEntry } from "./bbolt.ts";
 import { COMPACTION_KEYS, encodeLease, encodeRevision, encodeVersion } from "./entries.ts";
 
-/** The number of versions or leases that are sorted in one step. */
+/** The number of leases that are sorted in one step. */
 const STEP_ITEMS = 10_000;
 /** The buckets for features that the store lacks. etcd expects them to exist. */
 const EMPTY_BUCKETS = [
@@ -33,10 +33,10 @@ export interface FilePart {
  * short step of the preparation, so that the caller can do other work.
  */
 export function* writeSnapshotFile(
-  contents: KeySpaceContents & { readonly leases: readonly ImportedLease[] },
+  contents: Omit<KeySpaceContents, "versions"> & { readonly leases: readonly ImportedLease[] },
 ): Generator<FilePart | void> {
   const { compactRevision } = contents;
-  const oldest = yield* sortOldest(contents);
+  const versions = yield* contents.sortByRevision();
   const leases = yield* sortInSteps(contents.leases, compareLeases, STEP_ITEMS);
   // The file has no field for the current revision. It is that of the last change or compaction.
   const meta = (compactRevision < 0 ? [] : COMPACTION_KEYS).map((key) => ({
@@ -45,7 +45,7 @@ export function* writeSnapshotFile(
   }));
   const buckets: Buckets = {
     ...Object.fromEntries(EMPTY_BUCKETS.map((name) => [name, () => []])),
-    key: () => versionEntries(oldest, contents),
+    key: () => versionEntries(versions),
     lease: () => leaseEntries(leases),
     meta: () => meta,
   };
@@ -60,26 +60,10 @@ export function* writeSnapshotFile(
   yield { blob: hash.digest(), remainingBytes };
 }
 
-/** Returns the versions from before the compaction, ordered by revision instead of by key. */
-function* sortOldest({ versions, compactRevision }: KeySpaceContents): Steps<KeyValue[]> {
-  const oldest: KeyValue[] = [];
-  for (const kv of versions) {
-    if (kv.modRevision >= compactRevision) break;
-    if (oldest.push(kv) % STEP_ITEMS === 0) yield;
-  }
-  return yield* sortInSteps(oldest, (a, b) => a.modRevision - b.modRevision, STEP_ITEMS);
-}
-
-function* versionEntries(
-  oldest: readonly KeyValue[],
-  { versions }: KeySpaceContents,
-): Generator<BucketEntry> {
-  let count = 0;
+function* versionEntries(versions: Iterable<KeyValue>): Generator<BucketEntry> {
   let revision = 0;
   let position = 0;
-  for (const unsorted of versions) {
-    // `versions` starts with the versions of `oldest`, but in another order.
-    const kv = oldest[count++] ?? unsorted;
+  for (const kv of versions) {
     position = kv.modRevision === revision ? position + 1 : 0;
     revision = kv.modRevision;
     yield encodeVersion(kv, position);

@@ -12,7 +12,7 @@ import {
   toKeyString,
 } from "../../protocol/kv/keys.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import type { Address, RecordReader } from "./records.ts";
+import type { RecordAddress, RecordReader } from "./records.ts";
 
 /**
  * The limit on the key ranges that record where compacted deletions happened. At the limit,
@@ -65,7 +65,7 @@ export class DeletedRanges {
   }
 
   /** Records some deletions, which are in the order of their revisions. */
-  addTombstones(records: RecordReader, tombstones: readonly Address[]): void {
+  addTombstones(records: RecordReader, tombstones: readonly RecordAddress[]): void {
     const revisionAt = (position: number) => records.modRevision(tombstones[position]!);
     for (let first = 0, added = 0; first < tombstones.length;) {
       if (added >= MAX_ADDED_RANGES) return this.#addSpan(records, tombstones.slice(first));
@@ -96,7 +96,7 @@ export class DeletedRanges {
   }
 
   /** Records one range that covers all keys of some deletions. */
-  #addSpan(records: RecordReader, tombstones: readonly Address[]): void {
+  #addSpan(records: RecordReader, tombstones: readonly RecordAddress[]): void {
     let lowest = tombstones[0]!;
     let highest = lowest;
     for (const address of tombstones) {

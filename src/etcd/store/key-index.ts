@@ -1,6 +1,6 @@
 /**
  * Orders the retained versions by key and then by age, in a B+ tree of two levels: a list of
- * leaves. The leaves hold addresses, and keys are compared where they are, in the records.
+ * leaves. The leaves hold addresses, and the keys stay in the records.
  *
  * A version is visible from its mod revision up to, but not including, its *end*: the revision that
  * has superseded or deleted it. A deletion therefore only sets ends, and a compaction only removes
@@ -8,13 +8,17 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import { isUnbounded } from "../../protocol/kv/keys.ts";
 import type { KeyRange, Revision } from "../../protocol/kv/messages.ts";
 import { type KeySelection, Leaf } from "./leaf.ts";
-import { type Address, NO_ADDRESS, type RecordReader } from "./records.ts";
+import { type RecordAddress, NO_ADDRESS, type RecordReader } from "./records.ts";
 
 /** A revision after every other, at which the current versions are visible. */
 export const LATEST: Revision = Number.MAX_SAFE_INTEGER;
+
+/** The number of entries whose records a scan or a deletion prefetches at a time. */
+const SPAN_ENTRIES = 64;
 
 /** A place between two entries: before the entry at `position` in the leaf at `leafNumber`. */
 interface Cursor {
@@ -35,45 +39,49 @@ export class KeyIndex {
   readonly #leafEntries: number;
   /** The leaves in order. A leaf is empty only if it is the only one. */
   #leaves: Leaf[];
-  /** The result of the last search. It may be outdated, and is only used as a guess. */
-  #lastCursor: Cursor = { leafNumber: 0, position: 0 };
+  /** The leaf of the last search. It may be outdated, and is only used as a guess. */
+  #lastLeafNumber = 0;
 
   /** @param leafEntries - See `Layout.leafEntries`. */
   constructor(records: RecordReader, leafEntries: number) {
     this.#records = records;
     this.#leafEntries = leafEntries;
-    this.#leaves = [new Leaf(leafEntries)];
+    this.#leaves = [new Leaf(records, leafEntries)];
   }
 
   /** Returns the version of a key that is visible at `revision`, or `NO_ADDRESS`. */
-  find(key: Uint8Array, revision: Revision): Address {
+  find(key: Uint8Array, revision: Revision): RecordAddress {
     const { leafNumber, position } = this.#seek(key, revision);
     const leaf = this.#leaves[leafNumber]!;
-    const isVisible = this.#follows(leaf, position, key) && leaf.ends[position - 1]! > revision;
+    const isVisible = follows(leaf, position, key) && leaf.ends[position - 1]! > revision;
     return isVisible ? leaf.addresses[position - 1]! : NO_ADDRESS;
   }
 
   /** Adds the newest version of a key, and ends the current one at `revision`. */
-  add(key: Uint8Array, address: Address, revision: Revision): void {
+  add(key: Uint8Array, address: RecordAddress, revision: Revision): void {
     const { leafNumber, position } = this.#seek(key, LATEST);
     const leaf = this.#leaves[leafNumber]!;
-    if (this.#follows(leaf, position, key)) leaf.supersede(position - 1, revision);
-    if (leaf.length < this.#leafEntries) return leaf.insert(position, address);
+    if (follows(leaf, position, key)) leaf.supersede(position - 1, revision);
+    if (leaf.length < this.#leafEntries) return leaf.insert(position, key, address);
     // Keys that arrive in order, as from a snapshot, leave full leaves instead of half-full ones.
     const isLast = position === leaf.length && leaf === this.#leaves.at(-1);
     const middle = isLast ? position : this.#leafEntries / 2;
-    const next = new Leaf(this.#leafEntries);
+    const next = new Leaf(this.#records, this.#leafEntries);
     leaf.moveTail(middle, next);
     this.#leaves.splice(leafNumber + 1, 0, next);
-    if (position < middle) leaf.insert(position, address);
-    else next.insert(position - middle, address);
+    if (position < middle) leaf.insert(position, key, address);
+    else next.insert(position - middle, key, address);
   }
 
   /**
    * Offers each current version in a range to `tryDelete`, in key order, and ends it at `revision`
    * if that returns true. The callback must not use the index.
    */
-  delete(range: KeyRange, revision: Revision, tryDelete: (address: Address) => boolean): void {
+  delete(
+    range: KeyRange,
+    revision: Revision,
+    tryDelete: (address: RecordAddress) => boolean,
+  ): void {
     for (const { leaf, from, to } of this.#spans(range, "existing"))
       for (let position = from; position < to; position++)
         if (leaf.isSelected(position, "existing") && tryDelete(leaf.addresses[position]!))
@@ -81,7 +89,7 @@ export class KeyIndex {
   }
 
   /** Replaces the address of a version that has moved. Returns true if the version is current. */
-  relocate(from: Address, to: Address): boolean {
+  relocate(from: RecordAddress, to: RecordAddress): boolean {
     const records = this.#records;
     const { leafNumber, position } = this.#seek(records.key(to), records.modRevision(to));
     const leaf = this.#leaves[leafNumber]!;
@@ -91,10 +99,12 @@ export class KeyIndex {
   }
 
   /** Removes the versions that have ended at `revision` or before, and merges small leaves. */
-  compact(revision: Revision, onRemoved: (address: Address) => void): void {
+  compact(revision: Revision, onRemoved: (address: RecordAddress) => void): void {
     const remaining: Leaf[] = [];
     for (const leaf of this.#leaves) {
-      leaf.removeEnded(revision, onRemoved);
+      const removed = leaf.removeEnded(revision);
+      this.#records.prefetch(removed, 0, removed.length);
+      for (const address of removed) onRemoved(address);
       if (leaf.length === 0) continue;
       const previous = remaining.at(-1);
       if (previous === undefined || previous.length + leaf.length > this.#leafEntries / 2)
@@ -108,7 +118,7 @@ export class KeyIndex {
    * Iterates over the versions in a range that are visible at `revision`, in key order. Any change
    * to the index invalidates the iterator.
    */
-  *scan(range: KeyRange, revision: Revision, isDescending = false): Generator<Address> {
+  *scan(range: KeyRange, revision: Revision, isDescending = false): Generator<RecordAddress> {
     const records = this.#records;
     const selection = revision === LATEST ? "existing" : "retained";
     for (const { leaf, from, to } of this.#spans(range, selection, isDescending))
@@ -145,7 +155,7 @@ export class KeyIndex {
     return this.#leaves.map(({ addresses, length }) => addresses.slice(0, length));
   }
 
-  /** Iterates over the parts of a range, and skips the leaves that have no selected key. */
+  /** Iterates over a range in short spans, and skips the leaves that have no selected key. */
   *#spans(range: KeyRange, selection: KeySelection, isDescending = false): Generator<Span> {
     const [first, last] = this.#bounds(range);
     for (let step = 0; step <= last.leafNumber - first.leafNumber; step++) {
@@ -153,16 +163,22 @@ export class KeyIndex {
       const leaf = this.#leaves[number]!;
       if (leaf.count(selection, 0, leaf.length) === 0) continue;
       const from = number === first.leafNumber ? first.position : 0;
-      yield { leaf, from, to: number === last.leafNumber ? last.position : leaf.length };
+      const to = number === last.leafNumber ? last.position : leaf.length;
+      for (let done = 0; done < to - from; done += SPAN_ENTRIES) {
+        const length = Math.min(SPAN_ENTRIES, to - from - done);
+        const start = isDescending ? to - done - length : from + done;
+        this.#records.prefetch(leaf.addresses, start, start + length);
+        yield { leaf, from: start, to: start + length };
+      }
     }
   }
 
-  /** Returns two cursors that enclose the newest version of each key in a range, and no other key. */
+  /** Returns cursors that enclose the newest version of each key in a range, and no other key. */
   #bounds({ key, rangeEnd }: KeyRange): [first: Cursor, last: Cursor] {
     if (rangeEnd.length === 0) {
       const last = this.#seek(key, LATEST);
       const { leafNumber, position } = last;
-      const isRetained = this.#follows(this.#leaves[leafNumber]!, position, key);
+      const isRetained = follows(this.#leaves[leafNumber]!, position, key);
       return [isRetained ? { leafNumber, position: position - 1 } : last, last];
     }
     const first = this.#seek(key, 0);
@@ -170,59 +186,26 @@ export class KeyIndex {
     return [first, { leafNumber: this.#leaves.length - 1, position: this.#leaves.at(-1)!.length }];
   }
 
-  /** Returns true if the entry before `position` is a version of `key`. */
-  #follows(leaf: Leaf, position: number, key: Uint8Array): boolean {
-    return position > 0 && this.#records.compareKey(leaf.addresses[position - 1]!, key) === 0;
-  }
-
   /**
-   * Returns the place after all lower keys, and after the versions of `key` up to `revision`. If any
-   * entry precedes that place, the cursor is in the leaf of that entry.
+   * Returns the place after all lower keys, and after the versions of `key` up to `revision`. If
+   * any entry precedes that place, the cursor is in the leaf of that entry.
    */
   #seek(key: Uint8Array, revision: Revision): Cursor {
-    // A put searches twice for its key, and a snapshot or a large deletion has its keys in order.
-    const { leafNumber, position } = this.#lastCursor;
-    if (this.#isPlaceOf(key, revision, leafNumber, position)) return this.#lastCursor;
-    this.#lastCursor = this.#isPlaceOf(key, revision, leafNumber, position + 1)
-      ? { leafNumber, position: position + 1 }
-      : this.#search(key, revision);
-    return this.#lastCursor;
-  }
-
-  /** Does the work of `#seek` with two binary searches: for the leaf, and then in the leaf. */
-  #search(key: Uint8Array, revision: Revision): Cursor {
     const leaves = this.#leaves;
-    let low = 1;
-    for (let high = leaves.length; low < high;) {
-      const middle = (low + high) >>> 1;
-      if (this.#isAfter(leaves[middle]!.addresses[0]!, key, revision)) high = middle;
-      else low = middle + 1;
+    // A put searches twice for its key, and a snapshot or a large deletion has its keys in order.
+    let leafNumber = this.#lastLeafNumber;
+    const isSameLeaf =
+      leaves[leafNumber]?.startsAfter(key, revision) === false &&
+      leaves[leafNumber + 1]?.startsAfter(key, revision) !== false;
+    if (!isSameLeaf) {
+      const next = partitionPoint(leaves, (leaf) => !leaf.startsAfter(key, revision));
+      this.#lastLeafNumber = leafNumber = Math.max(0, next - 1);
     }
-    const leafNumber = low - 1;
-    const { addresses, length } = leaves[leafNumber]!;
-    let position = 0;
-    for (let high = length; position < high;) {
-      const middle = (position + high) >>> 1;
-      if (this.#isAfter(addresses[middle]!, key, revision)) high = middle;
-      else position = middle + 1;
-    }
-    return { leafNumber, position };
+    return { leafNumber, position: leaves[leafNumber]!.search(key, revision) };
   }
+}
 
-  /** Returns true if a search would end at the given place. */
-  #isPlaceOf(key: Uint8Array, revision: Revision, leafNumber: number, position: number): boolean {
-    const leaf = this.#leaves[leafNumber];
-    if (leaf === undefined || position === 0 || position > leaf.length) return false;
-    if (this.#isAfter(leaf.addresses[position - 1]!, key, revision)) return false;
-    const next =
-      position < leaf.length
-        ? leaf.addresses[position]
-        : this.#leaves[leafNumber + 1]?.addresses[0];
-    return next === undefined || this.#isAfter(next, key, revision);
-  }
-
-  #isAfter(address: Address, key: Uint8Array, revision: Revision): boolean {
-    const order = this.#records.compareKey(address, key);
-    return order === 0 ? this.#records.modRevision(address) > revision : order > 0;
-  }
+/** Returns true if the entry before `position` is a version of `key`. */
+function follows(leaf: Leaf, position: number, key: Uint8Array): boolean {
+  return position > 0 && leaf.hasKeyAt(position - 1, key);
 }

@@ -1,6 +1,7 @@
 /** Holds the versions of all keys, ordered both by key and by revision. README.md has a diagram. */
 
 import { assert } from "../../base/assert.ts";
+import { sortInSteps, type Steps } from "../../base/steps.ts";
 import { followsVersion } from "../../protocol/kv/import.ts";
 import { isUnbounded, NO_BYTES } from "../../protocol/kv/keys.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
@@ -15,7 +16,7 @@ import { DeletedRanges } from "./deleted-ranges.ts";
 import { KeyIndex, LATEST } from "./key-index.ts";
 import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";
 import { LeaseKeys } from "./lease-keys.ts";
-import { type Address, NO_ADDRESS, Records, recordSize } from "./records.ts";
+import { type RecordAddress, NO_ADDRESS, Records, recordSize } from "./records.ts";
 import { unpin } from "./unpin.ts";
 import { WriteLog } from "./write-log.ts";
 import { eventOf, type EventSource, RevisionEvents } from "./writes.ts";
@@ -30,6 +31,8 @@ export interface KeySpaceContents {
    * repeatedly.
    */
   readonly versions: Iterable<KeyValue>;
+  /** Returns the same versions ordered by revision. It sorts their addresses, to save memory. */
+  readonly sortByRevision: () => Steps<Iterable<KeyValue>>;
 }
 
 /** As in etcd, an empty store has revision 1, and can be compacted at revision 0. */
@@ -37,6 +40,8 @@ const EMPTY = { revision: 1, compactRevision: -1 };
 const EVERY_KEY: KeyRange = { key: NO_BYTES, rangeEnd: Uint8Array.of(0) };
 /** The dead bytes that puts reclaim for each byte that they write, as long as there are any. */
 const RECLAIM_RATIO = 2;
+/** The number of versions that are sorted in one step. */
+const SORT_STEP_VERSIONS = 10_000;
 
 /** The fields of a key that does not exist. */
 export const MISSING_KEY: KeyValue = {
@@ -253,7 +258,7 @@ export class KeySpace {
         followsVersion(kv, isNew ? 0 : records.version(previous), this.#compactRevision);
       if (!isValid) return false;
       if (kv.version > 0) this.#put(kv, previous);
-      else if (isNew) this.#logTombstone(key, modRevision, 0);
+      else if (isNew) this.#logWrite(records.addTombstone(key, modRevision, 0), modRevision, 0);
       else this.#deleteRange(modRevision, { key, rangeEnd: NO_BYTES });
       hasCompactedVersions ||= !isNew && modRevision <= this.#compactRevision;
     }
@@ -286,7 +291,7 @@ export class KeySpace {
     const log = this.#log;
     const firstInHistory = log.positionOf(this.#compactRevision + 1);
     const end = log.positionOf(revision + 1);
-    const tombstones: Address[] = [];
+    const tombstones: RecordAddress[] = [];
     for (let position = log.start; position < end; position++) {
       const address = log.at(position);
       if (records.version(address) === 0) tombstones.push(address);
@@ -329,13 +334,28 @@ export class KeySpace {
     const records = this.#records.freeze();
     const leaves = this.#index.copyAddresses();
     const writes = this.#log.slice(this.#log.start, this.#log.end);
-    function* versions(): Generator<KeyValue> {
-      for (const addresses of leaves)
+    function* oldest(): Generator<RecordAddress> {
+      for (const addresses of leaves) {
+        records.prefetch(addresses, 0, addresses.length);
         for (const address of addresses)
-          if (records.modRevision(address) < compactRevision) yield records.read(address);
-      for (const address of writes) yield records.read(address);
+          if (records.modRevision(address) < compactRevision) yield address;
+      }
     }
-    return { revision, compactRevision, versions: { [Symbol.iterator]: versions } };
+    const versionsAfter = (first: () => Iterable<RecordAddress>): Iterable<KeyValue> => ({
+      *[Symbol.iterator]() {
+        for (const address of first()) yield records.read(address);
+        for (const address of writes) yield records.read(address);
+      },
+    });
+    function* sortByRevision(): Steps<Iterable<KeyValue>> {
+      const addresses: RecordAddress[] = [];
+      for (const address of oldest()) if (addresses.push(address) % SORT_STEP_VERSIONS === 0) yield;
+      const byRevision = (a: RecordAddress, b: RecordAddress) =>
+        records.modRevision(a) - records.modRevision(b);
+      const sorted = yield* sortInSteps(addresses, byRevision, SORT_STEP_VERSIONS);
+      return versionsAfter(() => sorted);
+    }
+    return { revision, compactRevision, versions: versionsAfter(oldest), sortByRevision };
   }
 
   #advanceTo(revision: Revision): void {
@@ -347,7 +367,7 @@ export class KeySpace {
   }
 
   /** Makes `kv` the current version of its key instead of `previous`, which may be `NO_ADDRESS`. */
-  #put(kv: KeyValue, previous: Address): void {
+  #put(kv: KeyValue, previous: RecordAddress): void {
     const historyBytes = previous === NO_ADDRESS ? 0 : this.#retire(previous);
     const address = this.#records.addVersion(kv, historyBytes);
     this.#index.add(kv.key, address, kv.modRevision);
@@ -362,8 +382,9 @@ export class KeySpace {
     const records = this.#records;
     this.#index.delete(range, revision, (address) => {
       if (lease !== undefined && records.lease(address) !== lease) return false;
-      const key = records.key(address);
-      this.#logTombstone(key, revision, this.#retire(address) + key.length + OVERHEAD_BYTES);
+      const historyBytes = this.#retire(address) + records.keyLength(address) + OVERHEAD_BYTES;
+      const tombstone = records.addTombstoneFor(address, revision, historyBytes);
+      this.#logWrite(tombstone, revision, historyBytes);
       return true;
     });
   }
@@ -376,7 +397,7 @@ export class KeySpace {
   }
 
   /** Stops counting a version as current, and returns its size in bytes. */
-  #retire(address: Address): number {
+  #retire(address: RecordAddress): number {
     const records = this.#records;
     const bytes = records.keyLength(address) + records.valueLength(address) + OVERHEAD_BYTES;
     this.#leaseKeys.detach(address);
@@ -385,12 +406,8 @@ export class KeySpace {
     return bytes;
   }
 
-  #logTombstone(key: Uint8Array, revision: Revision, historyBytes: number): void {
-    this.#logWrite(this.#records.addTombstone(key, revision, historyBytes), revision, historyBytes);
-  }
-
   /** Adds a write to the history. Only a write that is being loaded can be too old for that. */
-  #logWrite(address: Address, revision: Revision, historyBytes: number): void {
+  #logWrite(address: RecordAddress, revision: Revision, historyBytes: number): void {
     if (revision >= this.#compactRevision) this.#log.push(address, revision);
     if (revision > this.#compactRevision) this.#historyBytes += historyBytes;
   }
@@ -401,7 +418,7 @@ export class KeySpace {
     this.#records.collect(this.#compactRevision);
   }
 
-  #isInRange(address: Address, { key, rangeEnd }: KeyRange): boolean {
+  #isInRange(address: RecordAddress, { key, rangeEnd }: KeyRange): boolean {
     const order = this.#records.compareKey(address, key);
     if (rangeEnd.length === 0) return order === 0;
     return order >= 0 && (isUnbounded(rangeEnd) || this.#records.compareKey(address, rangeEnd) < 0);

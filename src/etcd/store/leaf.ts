@@ -1,12 +1,24 @@
-/** Holds some adjacent entries of the `KeyIndex`, in typed arrays. */
+/**
+ * Holds some adjacent entries of the `KeyIndex`, in typed arrays.
+ *
+ * In a large store, almost every record that a search visits is a miss in the CPU's cache. A leaf
+ * therefore has the *head* of each key: the four bytes after the prefix that all its keys share.
+ * Heads sort like their keys, so a search visits a record only if two heads are equal.
+ *
+ *     /jobs/1207/a    /jobs/1207/b    /jobs/13
+ *            207/            207/            3...     the heads after the prefix "/jobs/1"
+ */
 
+import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import type { Address } from "./records.ts";
+import type { RecordAddress, RecordReader } from "./records.ts";
+
+const HEAD_BYTES = 4;
 
 /** The keys to consider: those that exist now, or also the deleted keys that have a history. */
 export type KeySelection = "existing" | "retained";
 
-/** A list of entries with a fixed capacity. Each entry is one position in the three arrays. */
+/** A list of entries with a fixed capacity. Each entry is one position in the four arrays. */
 export class Leaf {
   /** The record of each version. */
   readonly addresses: Uint32Array;
@@ -14,17 +26,62 @@ export class Leaf {
   readonly ends: Float64Array;
   /** 1 for the newest version of its key, even if it is deleted, and otherwise 0. */
   readonly #isNewest: Uint8Array;
+  readonly #heads: Uint32Array;
+  readonly #records: RecordReader;
   /** The number of entries. */
   length = 0;
+  /** A copy of the first entry's key. */
+  #firstKey = NO_BYTES;
+  /** A number of leading bytes that all keys share. They may share more. */
+  #prefixLength = 0;
   #existingKeys = 0;
   #retainedKeys = 0;
   /** The lowest of the `ends`. A compaction before that revision skips the leaf. */
   #firstEnd: Revision = Infinity;
 
-  constructor(capacity: number) {
+  constructor(records: RecordReader, capacity: number) {
+    this.#records = records;
     this.addresses = new Uint32Array(capacity);
     this.ends = new Float64Array(capacity);
     this.#isNewest = new Uint8Array(capacity);
+    this.#heads = new Uint32Array(capacity);
+  }
+
+  /** Returns true if the leaf has a first entry, and `isAfter` is true for it. */
+  startsAfter(key: Uint8Array, revision: Revision): boolean {
+    if (this.length === 0) return false;
+    const order = compareBytes(this.#firstKey, key);
+    return order === 0 ? this.isAfter(0, key, revision) : order > 0;
+  }
+
+  /** Returns true if an entry has a higher key, or has `key` and is later than `revision`. */
+  isAfter(position: number, key: Uint8Array, revision: Revision): boolean {
+    const address = this.addresses[position]!;
+    const order = this.#records.compareKey(address, key);
+    return order === 0 ? this.#records.modRevision(address) > revision : order > 0;
+  }
+
+  /** Returns the position of the first entry for which `isAfter` is true, or else the length. */
+  search(key: Uint8Array, revision: Revision): number {
+    if (this.length === 0 || !this.#hasPrefix(key))
+      return compareBytes(key, this.#firstKey) < 0 ? 0 : this.length;
+    const head = this.#headOf(key);
+    let low = 0;
+    for (let high = this.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      const other = this.#heads[middle]!;
+      if (other === head ? this.isAfter(middle, key, revision) : other > head) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  /** Returns true if an entry is a version of `key`. */
+  hasKeyAt(position: number, key: Uint8Array): boolean {
+    return (
+      this.#heads[position] === this.#headOf(key) &&
+      this.#records.compareKey(this.addresses[position]!, key) === 0
+    );
   }
 
   /** Returns true if an entry is the newest version of a selected key. */
@@ -43,14 +100,23 @@ export class Leaf {
     return count;
   }
 
-  /** Inserts a current version. The leaf must not be full. */
-  insert(position: number, address: Address): void {
+  /** Inserts a current version of `key`. The leaf must not be full. */
+  insert(position: number, key: Uint8Array, address: RecordAddress): void {
     if (position < this.length) {
       this.addresses.copyWithin(position + 1, position, this.length);
       this.ends.copyWithin(position + 1, position, this.length);
       this.#isNewest.copyWithin(position + 1, position, this.length);
+      this.#heads.copyWithin(position + 1, position, this.length);
     }
-    this.#set(position, address, Infinity, 1);
+    this.addresses[position] = address;
+    this.ends[position] = Infinity;
+    this.#isNewest[position] = 1;
+    this.#heads[position] = this.#headOf(key);
+    this.length++;
+    this.#existingKeys++;
+    this.#retainedKeys++;
+    if (this.length === 1 || !this.#hasPrefix(key)) this.#computeHeads();
+    else if (position === 0) this.#copyFirstKey();
   }
 
   /** Ends a current version at `revision`. */
@@ -69,20 +135,27 @@ export class Leaf {
 
   /** Moves the entries from `start` on to the end of another leaf, which must have room. */
   moveTail(start: number, target: Leaf): void {
+    if (start === this.length) return;
     for (let position = start; position < this.length; position++) this.#copyTo(target, position);
     this.#clear();
     for (let position = 0; position < start; position++) this.#copyTo(this, position);
+    target.#computeHeads();
+    if (start > 0) this.#computeHeads();
   }
 
-  /** Removes the entries that have ended at `revision` or before. */
-  removeEnded(revision: Revision, onRemoved: (address: Address) => void): void {
-    if (this.#firstEnd > revision) return;
+  /** Removes the entries that have ended at `revision` or before, and returns their records. */
+  removeEnded(revision: Revision): RecordAddress[] {
+    const removed: RecordAddress[] = [];
+    if (this.#firstEnd > revision) return removed;
     const { length } = this;
+    const removesFirst = this.ends[0]! <= revision;
     this.#clear();
     for (let position = 0; position < length; position++) {
-      if (this.ends[position]! <= revision) onRemoved(this.addresses[position]!);
+      if (this.ends[position]! <= revision) removed.push(this.addresses[position]!);
       else this.#copyTo(this, position);
     }
+    if (removesFirst) this.#copyFirstKey();
+    return removed;
   }
 
   /** Resets the length and the counts. The arrays are unchanged, so entries can be copied back. */
@@ -91,20 +164,56 @@ export class Leaf {
     this.#firstEnd = Infinity;
   }
 
-  /** Appends an entry to `target`. */
+  /** Appends an entry to `target`. In another leaf, the caller must then compute the heads. */
   #copyTo(target: Leaf, position: number): void {
-    const address = this.addresses[position]!;
-    target.#set(target.length, address, this.ends[position]!, this.#isNewest[position]!);
+    const end = this.ends[position]!;
+    const isNewest = this.#isNewest[position]!;
+    const last = target.length++;
+    target.addresses[last] = this.addresses[position]!;
+    target.ends[last] = end;
+    target.#isNewest[last] = isNewest;
+    target.#heads[last] = this.#heads[position]!;
+    target.#retainedKeys += isNewest;
+    if (end === Infinity) target.#existingKeys++;
+    else if (end < target.#firstEnd) target.#firstEnd = end;
   }
 
-  /** Writes a new entry into an unused position, and counts it. */
-  #set(position: number, address: Address, end: Revision, isNewest: number): void {
-    this.addresses[position] = address;
-    this.ends[position] = end;
-    this.#isNewest[position] = isNewest;
-    this.length++;
-    this.#retainedKeys += isNewest;
-    if (end === Infinity) this.#existingKeys++;
-    else if (end < this.#firstEnd) this.#firstEnd = end;
+  #copyFirstKey(): void {
+    this.#firstKey = this.length === 0 ? NO_BYTES : this.#records.key(this.addresses[0]!).slice();
   }
+
+  /** Finds the longest prefix that all keys share, and the heads after it. */
+  #computeHeads(): void {
+    const records = this.#records;
+    const { addresses, length } = this;
+    records.prefetch(addresses, 0, length);
+    this.#copyFirstKey();
+    this.#prefixLength = sharedLength(
+      this.#firstKey,
+      records.key(addresses[length - 1]!),
+      Infinity,
+    );
+    for (let position = 0; position < length; position++)
+      this.#heads[position] = this.#headOf(records.key(addresses[position]!));
+  }
+
+  #hasPrefix(key: Uint8Array): boolean {
+    return sharedLength(this.#firstKey, key, this.#prefixLength) === this.#prefixLength;
+  }
+
+  /** Returns the head of a key as a big-endian integer. A short key is padded with zeros. */
+  #headOf(key: Uint8Array): number {
+    let head = 0;
+    for (let i = this.#prefixLength; i < this.#prefixLength + HEAD_BYTES; i++)
+      head = (head << 8) | (i < key.length ? key[i]! : 0);
+    return head >>> 0;
+  }
+}
+
+/** Returns the number of leading bytes that two keys share, up to `limit`. */
+function sharedLength(a: Uint8Array, b: Uint8Array, limit: number): number {
+  const end = Math.min(a.length, b.length, limit);
+  let length = 0;
+  while (length < end && a[length] === b[length]) length++;
+  return length;
 }

@@ -1,7 +1,7 @@
 /** Tracks which keys are attached to each lease. */
 
 import type { LeaseId } from "../../protocol/kv/messages.ts";
-import { type Address, LINK, NO_ADDRESS, type Records } from "./records.ts";
+import { type RecordAddress, LINK, NO_ADDRESS, type Records } from "./records.ts";
 
 /**
  * The current versions of each lease, in unordered, doubly linked lists. The links are fields of
@@ -10,14 +10,14 @@ import { type Address, LINK, NO_ADDRESS, type Records } from "./records.ts";
 export class LeaseKeys {
   readonly #records: Records;
   /** The first record of each lease that has keys. */
-  readonly #heads = new Map<LeaseId, Address>();
+  readonly #heads = new Map<LeaseId, RecordAddress>();
 
   constructor(records: Records) {
     this.#records = records;
   }
 
   /** Attaches a version that has become current to its lease, if it has one. */
-  attach(address: Address): void {
+  attach(address: RecordAddress): void {
     const lease = this.#records.lease(address);
     if (lease === 0n) return;
     this.#join(lease, address, this.#heads.get(lease) ?? NO_ADDRESS);
@@ -25,7 +25,7 @@ export class LeaseKeys {
   }
 
   /** Detaches a version that was current from its lease, if it has one. */
-  detach(address: Address): void {
+  detach(address: RecordAddress): void {
     const records = this.#records;
     const lease = records.lease(address);
     if (lease === 0n) return;
@@ -33,9 +33,9 @@ export class LeaseKeys {
   }
 
   /** Returns the current versions of a lease in key order, or null if there are over `limit`. */
-  sorted(id: LeaseId, limit: number): Address[] | null {
+  sorted(id: LeaseId, limit: number): RecordAddress[] | null {
     const records = this.#records;
-    const addresses: Address[] = [];
+    const addresses: RecordAddress[] = [];
     let address = this.#heads.get(id) ?? NO_ADDRESS;
     for (; address !== NO_ADDRESS; address = records.link(address, LINK.next))
       if (addresses.push(address) > limit) return null;
@@ -43,7 +43,7 @@ export class LeaseKeys {
   }
 
   /** Makes `next` follow `previous`. `NO_ADDRESS` stands for the start or the end of the list. */
-  #join(lease: LeaseId, previous: Address, next: Address): void {
+  #join(lease: LeaseId, previous: RecordAddress, next: RecordAddress): void {
     if (next !== NO_ADDRESS) this.#records.setLink(next, LINK.previous, previous);
     if (previous !== NO_ADDRESS) this.#records.setLink(previous, LINK.next, next);
     else if (next !== NO_ADDRESS) this.#heads.set(lease, next);

@@ -14,32 +14,36 @@ import type { KeyValue, LeaseId, Revision } from "../../protocol/kv/messages.ts"
  * The location of a record, in 32 bits. The high 15 bits are the number of its buffer, and the low
  * 17 bits are its offset in units of 8 bytes. Addresses therefore reach 32 GiB.
  */
-export type Address = number;
+export type RecordAddress = number;
 
 /** The address of no record. No buffer has the number 0. */
-export const NO_ADDRESS: Address = 0;
+export const NO_ADDRESS: RecordAddress = 0;
 
 const ALIGNMENT = 8;
+const CACHE_LINE_BYTES = 64;
 const OFFSET_BITS = 17;
 const MAX_BUFFERS = 2 ** (32 - OFFSET_BITS);
 /** The size of the first buffer. Further ones double the total, so a small store stays small. */
 const MIN_BUFFER_BYTES = 1_024;
+/** The length up to which a loop copies bytes faster than the runtime can create a view of them. */
+const MAX_LOOP_BYTES = 128;
 /** The share of a buffer above which a record gets a buffer of its own, and so never moves. */
 const MAX_RECORD_SHARE = 1 / 4;
 /** The share of live bytes below which the live records of a buffer are moved out of it. */
 const MIN_LIVE_SHARE = 1 / 2;
 
-// The offsets of the fields of a record. Only the last three fields ever change.
-const KEY_LENGTH = 0;
-const VALUE_LENGTH = 4;
+// The offsets of the fields of a record. Only the links and `IS_LIVE` ever change. The fields that
+// are read most often come last, so that they share a cache line with the key.
+/** The offsets of the two fields with which `LeaseKeys` links the records of a lease. */
+export const LINK = { previous: 0, next: 4 } as const;
 const CREATE_REVISION = 8;
-const MOD_REVISION = 16;
-const VERSION = 24;
+const VERSION = 16;
+const MOD_REVISION = 24;
 const LEASE = 32;
 const HISTORY_BYTES = 40;
 const IS_LIVE = 44;
-/** The offsets of the two fields with which `LeaseKeys` links the records of a lease. */
-export const LINK = { previous: 48, next: 52 } as const;
+const VALUE_LENGTH = 48;
+const KEY_LENGTH = 52;
 /** The size of the fields. The key and the value follow them. */
 const HEADER_BYTES = 56;
 
@@ -72,14 +76,14 @@ class RecordBuffer {
   }
 
   /** Claims the next `size` bytes for a record, and returns its address. */
-  claim(size: number, revision: Revision): Address {
+  claim(size: number, revision: Revision): RecordAddress {
     const address = this.addressAt(this.usedBytes);
     this.usedBytes += size;
     this.newestRevision = Math.max(this.newestRevision, revision);
     return address;
   }
 
-  addressAt(offset: number): Address {
+  addressAt(offset: number): RecordAddress {
     return ((this.number << OFFSET_BITS) | (offset / ALIGNMENT)) >>> 0;
   }
 }
@@ -88,13 +92,15 @@ class RecordBuffer {
 export class RecordReader {
   /** The buffers by number. The number of a freed buffer is used again. */
   protected readonly buffers: (RecordBuffer | null)[];
+  /** A result that is never used. Without it, the compiler could remove the reads of `prefetch`. */
+  protected prefetchedSum = 0;
 
   constructor(buffers: (RecordBuffer | null)[]) {
     this.buffers = buffers;
   }
 
   /** Returns a version or a tombstone. */
-  read(address: Address): KeyValue {
+  read(address: RecordAddress): KeyValue {
     const { bytes, fields } = this.bufferOf(address);
     const offset = offsetOf(address);
     const keyEnd = offset + HEADER_BYTES + fields.getUint32(offset + KEY_LENGTH, true);
@@ -110,69 +116,89 @@ export class RecordReader {
   }
 
   /** Returns the key of a record. */
-  key(address: Address): Uint8Array {
+  key(address: RecordAddress): Uint8Array {
     const start = offsetOf(address) + HEADER_BYTES;
     return this.bufferOf(address).bytes.subarray(start, start + this.keyLength(address));
   }
 
   /** Returns the length of a record's key, in bytes. */
-  keyLength(address: Address): number {
+  keyLength(address: RecordAddress): number {
     return this.#uint32(address, KEY_LENGTH);
   }
 
   /** Returns the length of a record's value, in bytes. */
-  valueLength(address: Address): number {
+  valueLength(address: RecordAddress): number {
     return this.#uint32(address, VALUE_LENGTH);
   }
 
   /** Returns the revision that has created a record's key, or 0 for a tombstone. */
-  createRevision(address: Address): Revision {
+  createRevision(address: RecordAddress): Revision {
     return this.#float64(address, CREATE_REVISION);
   }
 
   /** Returns the revision that has written a record. */
-  modRevision(address: Address): Revision {
+  modRevision(address: RecordAddress): Revision {
     return this.#float64(address, MOD_REVISION);
   }
 
   /** Returns the version number of a record, which is 0 for a tombstone. */
-  version(address: Address): number {
+  version(address: RecordAddress): number {
     return this.#float64(address, VERSION);
   }
 
   /** Returns the lease of a record, or 0. */
-  lease(address: Address): LeaseId {
+  lease(address: RecordAddress): LeaseId {
     // Most keys have no lease, and reading a bigint allocates memory.
     if (this.#uint32(address, LEASE) === 0 && this.#uint32(address, LEASE + 4) === 0) return 0n;
     return this.bufferOf(address).fields.getBigInt64(offsetOf(address) + LEASE, true);
   }
 
   /** Returns the bytes that the write of a record has added to the history. */
-  historyBytes(address: Address): number {
+  historyBytes(address: RecordAddress): number {
     return this.#uint32(address, HISTORY_BYTES);
   }
 
   /** Returns a neighbor of a record in the list of its lease, or `NO_ADDRESS`. */
-  link(address: Address, link: Link): Address {
+  link(address: RecordAddress, link: Link): RecordAddress {
     return this.#uint32(address, link);
   }
 
   /** Compares the key of a record with `key`, like `compareBytes`, without allocating memory. */
-  compareKey(address: Address, key: Uint8Array): number {
+  compareKey(address: RecordAddress, key: Uint8Array): number {
     return this.#compare(address, key, 0, key.length);
   }
 
   /** Compares the keys of two records in the same way. */
-  compareKeys(address: Address, other: Address): number {
+  compareKeys(address: RecordAddress, other: RecordAddress): number {
     const { bytes } = this.bufferOf(other);
     return this.#compare(address, bytes, offsetOf(other) + HEADER_BYTES, this.keyLength(other));
   }
 
-  protected bufferOf(address: Address): RecordBuffer {
+  /**
+   * Loads the records in a part of a list into the CPU's cache. In a large store, waiting for a
+   * record takes longer than any work on it. This short loop lets the CPU wait for many at once.
+   */
+  prefetch(addresses: ArrayLike<RecordAddress>, from: number, to: number): void {
+    let sum = 0;
+    for (let position = from; position < to; position++) {
+      const address = addresses[position]!;
+      const { bytes } = this.bufferOf(address);
+      const offset = offsetOf(address);
+      sum += bytes[offset + MOD_REVISION]! + (bytes[offset + MOD_REVISION + CACHE_LINE_BYTES] ?? 0);
+    }
+    this.prefetchedSum = sum;
+  }
+
+  protected bufferOf(address: RecordAddress): RecordBuffer {
     return this.buffers[address >>> OFFSET_BITS]!;
   }
 
-  #compare(address: Address, other: Uint8Array, otherStart: number, otherLength: number): number {
+  #compare(
+    address: RecordAddress,
+    other: Uint8Array,
+    otherStart: number,
+    otherLength: number,
+  ): number {
     const { bytes, fields } = this.bufferOf(address);
     const offset = offsetOf(address);
     const length = fields.getUint32(offset + KEY_LENGTH, true);
@@ -184,11 +210,11 @@ export class RecordReader {
     return length - otherLength;
   }
 
-  #uint32(address: Address, field: number): number {
+  #uint32(address: RecordAddress, field: number): number {
     return this.bufferOf(address).fields.getUint32(offsetOf(address) + field, true);
   }
 
-  #float64(address: Address, field: number): number {
+  #float64(address: RecordAddress, field: number): number {
     return this.bufferOf(address).fields.getFloat64(offsetOf(address) + field, true);
   }
 }
@@ -227,7 +253,7 @@ export class Records extends RecordReader {
   }
 
   /** Appends a copy of a version. The record is live until `release` is called. */
-  addVersion(kv: KeyValue, historyBytes: number): Address {
+  addVersion(kv: KeyValue, historyBytes: number): RecordAddress {
     const { key, value } = kv;
     const address = this.#add(key.length, value.length, kv.modRevision, historyBytes);
     const buffer = this.bufferOf(address);
@@ -244,19 +270,33 @@ export class Records extends RecordReader {
   }
 
   /** Appends a tombstone. It is never live, because only the write log refers to it. */
-  addTombstone(key: Uint8Array, revision: Revision, historyBytes: number): Address {
+  addTombstone(key: Uint8Array, revision: Revision, historyBytes: number): RecordAddress {
     const address = this.#add(key.length, 0, revision, historyBytes);
     this.bufferOf(address).bytes.set(key, offsetOf(address) + HEADER_BYTES);
     return address;
   }
 
+  /** Appends a tombstone for the key of a version, without allocating a view of that key. */
+  addTombstoneFor(version: RecordAddress, revision: Revision, historyBytes: number): RecordAddress {
+    const length = this.keyLength(version);
+    if (length > MAX_LOOP_BYTES)
+      return this.addTombstone(this.key(version), revision, historyBytes);
+    const address = this.#add(length, 0, revision, historyBytes);
+    const source = this.bufferOf(version).bytes;
+    const target = this.bufferOf(address).bytes;
+    const from = offsetOf(version) + HEADER_BYTES;
+    const to = offsetOf(address) + HEADER_BYTES;
+    for (let i = 0; i < length; i++) target[to + i] = source[from + i]!;
+    return address;
+  }
+
   /** Sets a neighbor of a record in the list of its lease. */
-  setLink(address: Address, link: Link, neighbor: Address): void {
+  setLink(address: RecordAddress, link: Link, neighbor: RecordAddress): void {
     this.bufferOf(address).fields.setUint32(offsetOf(address) + link, neighbor, true);
   }
 
   /** Records that the index no longer refers to a version. */
-  release(address: Address): void {
+  release(address: RecordAddress): void {
     const buffer = this.bufferOf(address);
     buffer.bytes[offsetOf(address) + IS_LIVE] = 0;
     buffer.liveBytes -= buffer.sizeAt(offsetOf(address));
@@ -280,12 +320,12 @@ export class Records extends RecordReader {
   }
 
   /**
-   * Moves the live records out of the emptiest buffer, and frees it. `hasSparseBuffer` must be true.
+   * Moves the live records out of the emptiest buffer, and frees it. It requires `hasSparseBuffer`.
    *
-   * @param onMoved - Must replace every reference to a record. Both addresses are valid in the call.
+   * @param onMoved - Must replace every reference to a record. It may read both addresses.
    * @returns The size of the dead records in the buffer, in bytes.
    */
-  evacuate(onMoved: (from: Address, to: Address) => void): number {
+  evacuate(onMoved: (from: RecordAddress, to: RecordAddress) => void): number {
     const source = this.#sparse.pop()!;
     for (let offset = 0; offset < source.usedBytes; offset += source.sizeAt(offset)) {
       if (source.bytes[offset + IS_LIVE] === 0) continue;
@@ -302,7 +342,12 @@ export class Records extends RecordReader {
   }
 
   /** Appends a record with the fields that versions and tombstones share. The others are 0. */
-  #add(keyLength: number, valueLength: number, revision: Revision, historyBytes: number): Address {
+  #add(
+    keyLength: number,
+    valueLength: number,
+    revision: Revision,
+    historyBytes: number,
+  ): RecordAddress {
     const size = recordSize(keyLength, valueLength);
     const buffer = this.#bufferWithRoom("new", size);
     const { fields, usedBytes: offset } = buffer;
@@ -340,6 +385,6 @@ export function recordSize(keyLength: number, valueLength: number): number {
   return (HEADER_BYTES + keyLength + valueLength + ALIGNMENT - 1) & -ALIGNMENT;
 }
 
-function offsetOf(address: Address): number {
+function offsetOf(address: RecordAddress): number {
   return (address & ((1 << OFFSET_BITS) - 1)) * ALIGNMENT;
 }

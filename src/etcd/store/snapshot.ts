@@ -85,7 +85,7 @@ type SnapshotBlock = readonly [kind: "leases" | "versions" | "import", records: 
 export function* encodeSnapshot(
   contents: StoreContents,
 ): Generator<SnapshotHeader | SnapshotBlock> {
-  const { leases, versions, importBlocks, ...metadata } = contents;
+  const { leases, versions, sortByRevision: _sortByRevision, importBlocks, ...metadata } = contents;
   yield { format: FORMAT, ...metadata };
   yield* encodeBlocks("leases", leases, writeLease);
   yield* encodeBlocks("versions", versions, (writer, kv) => writer.keyValue(kv));

@@ -2,8 +2,8 @@
  * Keeps a small result from holding large buffers in memory.
  *
  * The key and value of a version that was read from the store are views of a buffer of records. As
- * long as a response refers to them, they *pin* the whole buffer, even after the store has freed it.
- * Copying every result would prevent that, but a read of the whole store would then double the
+ * long as a response refers to them, they *pin* the whole buffer, even after the store has freed
+ * it. Copying every result would prevent that, but a read of the whole store would then double the
  * memory. So a result keeps its views only of those buffers of which it uses a fair share.
  */
 
@@ -15,7 +15,7 @@ export const MAX_PINNED_RATIO = 8;
 /** The number of versions that are examined before a pause. */
 const STEP_VERSIONS = 2_048;
 
-/** The bytes that one result uses of each buffer. First `add` all its versions, then `unpin` each. */
+/** The bytes that one result uses of each buffer. `add` all its versions before any `unpin`. */
 export class BufferUsage {
   readonly #usedBytes = new Map<ArrayBufferLike, number>();
 

@@ -2,7 +2,7 @@
 
 import { partitionRange } from "../../base/lists.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import type { Address, RecordReader } from "./records.ts";
+import type { RecordAddress, RecordReader } from "./records.ts";
 
 const MIN_CAPACITY = 16;
 
@@ -41,7 +41,7 @@ export class WriteLog {
   }
 
   /** Returns the record of a write. */
-  at(position: number): Address {
+  at(position: number): RecordAddress {
     return this.#addresses[position - this.#base]!;
   }
 
@@ -59,7 +59,7 @@ export class WriteLog {
   }
 
   /** Appends a write. Its revision must be at least `lastRevision`. */
-  push(address: Address, revision: Revision): void {
+  push(address: RecordAddress, revision: Revision): void {
     if (this.#end - this.#base === this.#addresses.length) this.#resize();
     if (revision > this.#lastRevision) this.#lastRevisionStart = this.#end;
     this.#lastRevision = revision;

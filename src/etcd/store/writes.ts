@@ -4,7 +4,7 @@ import { partitionRange } from "../../base/lists.ts";
 import { type KeyInterval, type KeyString, toKeyString } from "../../protocol/kv/keys.ts";
 import { EVENT_TYPE, type WatchEvent } from "../../protocol/kv/messages.ts";
 import type { KeyIndex } from "./key-index.ts";
-import { type Address, NO_ADDRESS, type RecordReader } from "./records.ts";
+import { type RecordAddress, NO_ADDRESS, type RecordReader } from "./records.ts";
 import type { WriteLog } from "./write-log.ts";
 
 /** The number of events in a revision from which watches of the same keys share one list. */
@@ -24,7 +24,7 @@ interface Run {
 }
 
 /** Returns the event of a write. At the compaction revision, it has no `prevKv`. */
-export function eventOf({ records, index }: EventSource, address: Address): WatchEvent {
+export function eventOf({ records, index }: EventSource, address: RecordAddress): WatchEvent {
   const kv = records.read(address);
   // A transaction can write a key twice. As in etcd, `prevKv` is from before the transaction.
   const previous = kv.version === 1 ? NO_ADDRESS : index.find(kv.key, kv.modRevision - 1);
@@ -43,7 +43,7 @@ export class RevisionEvents implements Iterable<WatchEvent> {
   /** The position of the first event in the write log. */
   readonly #start: number;
   #runs: Run[] | null = null;
-  /** The keys that searches have visited. The searches of all watches visit mostly the same ones. */
+  /** The keys that searches have visited. Those of all watches visit mostly the same keys. */
   #names: Map<number, KeyString> | null = null;
   /** The events that `within` has created, in order. All watches share them. */
   #created: (WatchEvent | undefined)[] | null = null;
@@ -123,7 +123,7 @@ export class RevisionEvents implements Iterable<WatchEvent> {
     return { from, to: partitionRange(from, run.to, (i) => this.#cachedNameAt(i) < end) };
   }
 
-  #addressAt(i: number): Address {
+  #addressAt(i: number): RecordAddress {
     return this.#source.log.at(this.#start + i);
   }
 

@@ -22,7 +22,7 @@ import { bytes, rangeRequest, type StoreFixture, succeeded } from "./store-fixtu
 /** The size of a page in the files that these functions build. */
 export const PAGE_BYTES = 4_096;
 
-type FileContents = Parameters<typeof writeSnapshotFile>[0];
+type FileContents = Parameters<typeof writeSnapshotFile>[0] & { versions: Iterable<KeyValue> };
 
 let nextImportId = 1;
 
@@ -49,12 +49,15 @@ export function manyVersions(length: number, valueBytes: number): KeyValue[] {
   return Array.from({ length }, (_, n) => versionOf(`k${n}`, "v".repeat(valueBytes), n + 2));
 }
 
-/** Returns a snapshot file. The contents need not be valid. */
-export function fileOf(contents: Partial<FileContents>): Buffer {
+/** Returns a snapshot file. The contents need not be valid, and `versions` are not sorted. */
+export function fileOf({ versions = [], ...contents }: Partial<FileContents>): Buffer {
   const parts = writeSnapshotFile({
     revision: 1,
     compactRevision: -1,
-    versions: [],
+    *sortByRevision() {
+      yield;
+      return versions;
+    },
     leases: [],
     ...contents,
   });

@@ -3,6 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { META } from "../../../../src/etcd/snapshot-file/bbolt.ts";
 import { encodeRevision, encodeVersion } from "../../../../src/etcd/snapshot-file/entries.ts";
+import { KeySpace } from "../../../../src/etcd/store/key-space.ts";
+import { DEFAULT_LAYOUT } from "../../../../src/etcd/store/layout.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
 import {
   clientOf,
@@ -129,6 +131,8 @@ describe("a snapshot file", () => {
     const versions = [2 ** 40, 4_097, 4_095, 2 ** 24, 4_096].map((at, n) =>
       versionOf(`${n}`, "", at),
     );
-    expect((await load(fileOf({ versions, compactRevision: 2 ** 40 + 1 }))).keys).toHaveLength(5);
+    const keys = new KeySpace(DEFAULT_LAYOUT, { revision: 2 ** 41, compactRevision: 2 ** 41 });
+    keys.load(versions);
+    expect((await load(fileOf(keys.contents()))).keys).toHaveLength(5);
   });
 });
