@@ -1,6 +1,5 @@
 /** Applies the steps of an import. README.md states the rules. */
 
-import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/types.ts";
 import {
   IMPORT_STEP,
@@ -59,9 +58,9 @@ export class ImportTracker {
     return this.#staged?.blocks() ?? [];
   }
 
-  /** Adds the next of the `blocks` of a snapshot. */
-  restoreBlock(block: Uint8Array): void {
-    assert(this.#staged?.addBlock(block) === true, "a snapshot has an invalid block of an import");
+  /** Adds the next of the `blocks` of a snapshot. Returns false if it is invalid. */
+  restoreBlock(block: Uint8Array): boolean {
+    return this.#staged?.addBlock(block) ?? false;
   }
 
   /** Discards the import in progress, if there is one. */
@@ -107,7 +106,7 @@ export class ImportTracker {
     const { id, revision, compactRevision } = request;
     if (keys.size > 0 || Math.max(revision, compactRevision) > MAX_IMPORTED_REVISION) return false;
     const revisions = revisionsAfterImport(request, keys.revision);
-    this.#staged = new StagedImport(this.#layout, { ...revisions, id, chunkCount: 0 });
+    this.#staged = new StagedImport(this.#layout, { id, chunkCount: 0, ...revisions });
     return true;
   }
 }

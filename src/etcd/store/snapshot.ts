@@ -14,9 +14,11 @@ import {
   struct,
   uint,
 } from "../../base/schema.ts";
+import { crc32 } from "../../protocol/bytes.ts";
 import { isValidLease } from "../../protocol/kv/import.ts";
+import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
 import { MAX_MEMBERS } from "../../protocol/kv/members.ts";
-import type { KeyValue } from "../../protocol/kv/messages.ts";
+import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 import { EMPTY_REVISION } from "../../protocol/kv/queries.ts";
 import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
@@ -29,9 +31,14 @@ import type { Layout } from "./layout.ts";
 import { type LoadedContents, Store, type StoreContents, type StoreMetadata } from "./store.ts";
 
 /** The number of the only format that this release writes and reads. */
-const FORMAT = 1;
+const FORMAT = 2;
 /** The size at which a block ends, in bytes. The replica encodes one block at a time. */
 const BLOCK_BYTES = 256 * 1_024;
+
+/** A snapshot is truncated, corrupt or in another format. The message is the reason. */
+export class InvalidSnapshotError extends Error {
+  override readonly name = "InvalidSnapshotError";
+}
 
 /** The first value of a snapshot. */
 interface SnapshotHeader extends StoreMetadata {
@@ -81,15 +88,27 @@ const storeMetadata: Schema<StoreMetadata> = struct({
 /** A value after the header. It has whole records of one kind. */
 type SnapshotBlock = readonly [kind: "leases" | "versions" | "import", records: Uint8Array];
 
-/** Yields the values of a snapshot: a header, and then the blocks. */
+/** The last value of a snapshot. The checksum covers all earlier values, in their order. */
+type SnapshotTrailer = readonly [kind: "end", checksum: number];
+
+/** Yields the values of a snapshot: a header, the blocks and a trailer. */
 export function* encodeSnapshot(
   contents: StoreContents,
-): Generator<SnapshotHeader | SnapshotBlock> {
+): Generator<SnapshotHeader | SnapshotBlock | SnapshotTrailer> {
   const { leases, versions, sortByRevision: _sortByRevision, importBlocks, ...metadata } = contents;
-  yield { format: FORMAT, ...metadata };
-  yield* encodeBlocks("leases", leases, writeLease);
-  yield* encodeBlocks("versions", versions, (writer, kv) => writer.keyValue(kv));
-  for (const block of importBlocks) yield ["import", block];
+  function* blocks(): Generator<SnapshotBlock> {
+    yield* encodeBlocks("leases", leases, writeLease);
+    yield* encodeBlocks("versions", versions, (writer, kv) => writer.keyValue(kv));
+    for (const block of importBlocks) yield ["import", block];
+  }
+  const header = { format: FORMAT, ...metadata };
+  let checksum = headerChecksum(header);
+  yield header;
+  for (const block of blocks()) {
+    checksum = blockChecksum(block, checksum);
+    yield block;
+  }
+  yield ["end", checksum];
 }
 
 /** Builds a store from the values of `encodeSnapshot`. It shares no memory with the blocks. */
@@ -98,57 +117,102 @@ export class StoreLoader implements SnapshotLoader<Store> {
   readonly #layout: Layout;
   /** The contents so far, or null before the header. */
   #loaded: LoadedContents | null = null;
+  /** The checksum of the values so far. */
+  #checksum = 0;
+  /** The last key so far whose version is from before the compaction revision. */
+  #lastOldKey = NO_BYTES;
+  #hasEnded = false;
 
   constructor(limits: SizeLimits, layout: Layout) {
     this.#limits = limits;
     this.#layout = layout;
   }
 
-  /** @throws {Error} If the value is not a valid part of a snapshot. The message is the reason. */
+  /** @throws {InvalidSnapshotError} If the value is not a valid part of the snapshot. */
   add(value: unknown): void {
-    if (this.#loaded === null) this.#loaded = loadHeader(value, this.#layout);
-    else loadBlock(this.#loaded, value);
+    if (this.#hasEnded) throw new InvalidSnapshotError("it continues after its end");
+    if (this.#loaded === null) {
+      this.#loaded = loadHeader(value, this.#layout);
+      this.#checksum = headerChecksum(value);
+      return;
+    }
+    const [kind, content]: unknown[] = Array.isArray(value) ? value : [];
+    if (kind === "end") {
+      if (content !== this.#checksum) throw new InvalidSnapshotError("its checksum is wrong");
+      this.#hasEnded = true;
+      return;
+    }
+    if (!(content instanceof Uint8Array))
+      throw new InvalidSnapshotError("a block is not a byte array");
+    if (kind !== "leases" && kind !== "versions" && kind !== "import")
+      throw new InvalidSnapshotError("a block has an unknown kind");
+    this.#checksum = blockChecksum([kind, content], this.#checksum);
+    try {
+      this.#loadBlock(this.#loaded, [kind, content]);
+    } catch (error) {
+      // A `BinaryReader` reports invalid bytes with a RangeError.
+      throw error instanceof RangeError ? new InvalidSnapshotError(error.message) : error;
+    }
   }
 
+  /** @throws {InvalidSnapshotError} If the snapshot is incomplete. */
   finish(): Store {
-    if (this.#loaded === null) throw new Error("it is empty");
+    if (this.#loaded === null) throw new InvalidSnapshotError("it is empty");
+    if (!this.#hasEnded) throw new InvalidSnapshotError("it is truncated");
     return new Store(this.#limits, this.#layout, this.#loaded);
   }
+
+  #loadBlock({ leases, keys, imports }: LoadedContents, [kind, records]: SnapshotBlock): void {
+    const reader = new BinaryReader(records);
+    switch (kind) {
+      case "leases":
+        while (!reader.isAtEnd) leases.push(readLease(reader));
+        break;
+      case "versions":
+        if (!keys.load(this.#readVersions(reader, keys.compactRevision)))
+          throw new InvalidSnapshotError("a version of a key is invalid");
+        break;
+      case "import":
+        if (!imports.restoreBlock(records))
+          throw new InvalidSnapshotError("a block of an import is invalid");
+    }
+  }
+
+  /** Yields views of the versions in a block. `KeySpace.load` makes the other checks. */
+  *#readVersions(reader: BinaryReader, compactRevision: Revision): Generator<KeyValue> {
+    while (!reader.isAtEnd) {
+      const kv = reader.borrowKeyValue();
+      if (kv.modRevision < compactRevision) {
+        if (kv.version === 0 || compareBytes(this.#lastOldKey, kv.key) >= 0)
+          throw new InvalidSnapshotError("a version before the compaction revision is invalid");
+        this.#lastOldKey = kv.key;
+      }
+      yield kv;
+    }
+    // The caller may reuse the memory of the block.
+    this.#lastOldKey = this.#lastOldKey.slice();
+  }
+}
+
+function headerChecksum(header: unknown): number {
+  const toJson = (_: string, value: unknown) => (typeof value === "bigint" ? `${value}n` : value);
+  return crc32(JSON.stringify(header, toJson));
+}
+
+function blockChecksum([kind, records]: SnapshotBlock, previous: number): number {
+  return crc32(records, crc32(kind, previous));
 }
 
 function loadHeader(value: unknown, layout: Layout): LoadedContents {
   if ((value as Partial<SnapshotHeader> | null | undefined)?.format !== FORMAT)
-    throw new Error("its format is unknown");
+    throw new InvalidSnapshotError("its format is unknown");
   const metadata = storeMetadata.read(value);
   if (metadata instanceof DecodeError)
-    throw new Error(`its header is invalid (${metadata.reason})`);
+    throw new InvalidSnapshotError(`its header is invalid (${metadata.reason})`);
   if (metadata.compactRevision > metadata.revision)
-    throw new Error("it is compacted beyond its revision");
+    throw new InvalidSnapshotError("it is compacted beyond its revision");
   const keys = new KeySpace(layout, metadata);
   return { metadata, leases: [], keys, imports: new ImportTracker(layout, metadata.imports) };
-}
-
-function loadBlock({ leases, keys, imports }: LoadedContents, block: unknown): void {
-  const [kind, records]: unknown[] = Array.isArray(block) ? block : [];
-  if (!(records instanceof Uint8Array)) throw new Error("a block is not a byte array");
-  const reader = new BinaryReader(records);
-  switch (kind) {
-    case "leases":
-      while (!reader.isAtEnd) leases.push(readLease(reader));
-      break;
-    case "versions":
-      if (!keys.load(readVersions(reader))) throw new Error("a version of a key is invalid");
-      break;
-    case "import":
-      imports.restoreBlock(records);
-      break;
-    default:
-      throw new Error("a block has an unknown kind");
-  }
-}
-
-function* readVersions(reader: BinaryReader): Generator<KeyValue> {
-  while (!reader.isAtEnd) yield reader.borrowKeyValue();
 }
 
 function* encodeBlocks<Item>(
@@ -180,6 +244,6 @@ function readLease(reader: BinaryReader): AgedLease {
     renewalIndex: reader.integer(),
     age: { ageMs: reader.integer(), outageMs: reader.integer(), recordedAtMs: reader.integer() },
   };
-  if (!isValidLease(lease)) throw new Error("a lease is invalid");
+  if (!isValidLease(lease)) throw new InvalidSnapshotError("a lease is invalid");
   return lease;
 }

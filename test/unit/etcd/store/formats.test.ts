@@ -6,6 +6,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
+import { InvalidSnapshotError } from "../../../../src/etcd/store/snapshot.ts";
 import { BinaryReader, BinaryWriter } from "../../../../src/protocol/kv/binary.ts";
 import {
   decodeCommand,
@@ -105,7 +106,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
 
 const GOLDEN_SNAPSHOT = [
   {
-    format: 1,
+    format: 2,
     revision: 5,
     compactRevision: 4,
     clusterId: "id",
@@ -123,6 +124,7 @@ const GOLDEN_SNAPSHOT = [
       ["0161 02 02 01 0131 0007", "0162 00 04 00 00 0000", "0161 02 05 02 0133 0007"].join(""),
     ),
   ],
+  ["end", 107_392_407],
 ];
 
 describe("the binary encoding", () => {
@@ -186,7 +188,7 @@ describe("a command", () => {
 });
 
 describe("a snapshot", () => {
-  it("has the bytes of format 1", () => {
+  it("has the bytes of format 2", () => {
     const fixture = new StoreFixture();
     fixture.apply({ type: "setClusterId", clusterId: "id" });
     fixture.timeMs = 1;
@@ -208,7 +210,7 @@ describe("a snapshot", () => {
     expect(fixture.snapshot()).toEqual(GOLDEN_SNAPSHOT);
   });
 
-  it.each([[{ format: 2 }], [[1, null, 1, -1, 0]], [null]])(
+  it.each([[{ format: 1 }], [{ format: 3 }], [[1, null, 1, -1, 0]], [null]])(
     "is rejected if its header %# has an unknown format",
     (header) => {
       expect(() => new StoreFixture().restore([header])).toThrow(/its format is unknown/);
@@ -216,7 +218,7 @@ describe("a snapshot", () => {
   );
 
   it("is rejected if a block has an unknown kind", () => {
-    const values = [...GOLDEN_SNAPSHOT, ["alarms", fromHex("00")]];
+    const values = [...GOLDEN_SNAPSHOT.slice(0, -1), ["alarms", fromHex("00")]];
     expect(() => new StoreFixture().restore(values)).toThrow(/unknown kind/);
   });
 
@@ -239,10 +241,25 @@ describe("a snapshot", () => {
   it.each([[7], [["versions", "text"]], [["leases", fromHex("00 00 05 01 00 00 00")]]])(
     "is rejected if it has the block %j",
     (block) => {
-      const values = [...GOLDEN_SNAPSHOT, block];
+      const values = [...GOLDEN_SNAPSHOT.slice(0, -1), block];
       expect(() => new StoreFixture().restore(values)).toThrow(/not a byte array|is invalid/);
     },
   );
+
+  it.each([
+    ["a key twice before the compaction revision", "0161 02 02 01 00 0000 0161 02 03 02 00 0000"],
+    ["keys out of order before that revision", "0162 02 02 01 00 0000 0161 03 03 01 00 0000"],
+    ["a tombstone before that revision", "0161 00 03 00 00 0000"],
+    ["revisions out of order", "0161 05 05 01 00 0000 0162 04 04 01 00 0000"],
+    ["a gap in the version numbers", "0161 02 02 01 00 0000 0161 02 05 03 00 0000"],
+    ["the deletion of a missing key", "0161 00 05 00 00 0000"],
+    ["an empty key", "00 05 05 01 00 0000"],
+    ["a value that is longer than its block", "0161 05 05 01 09 0000"],
+  ])("is rejected before its checksum if it has %s", (_, hex) => {
+    const loader = new StoreFixture().definition.createLoader();
+    loader.add(GOLDEN_SNAPSHOT[0]);
+    expect(() => loader.add(["versions", fromHex(hex)])).toThrow(InvalidSnapshotError);
+  });
 
   it("splits many leases and versions into small values", () => {
     const fixture = new StoreFixture();
@@ -253,7 +270,7 @@ describe("a snapshot", () => {
       );
     for (const key of "abcdef") fixture.put(key, key.repeat(100_000));
     const contents = fixture.store.contents();
-    const blocks = fixture.snapshot().slice(1) as [string, Uint8Array][];
+    const blocks = fixture.snapshot().slice(1, -1) as [string, Uint8Array][];
     expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(400_000);
     fixture.reload();
     expect(fixture.store.contents().leases).toEqual(contents.leases);
