@@ -98,6 +98,22 @@ describe("a lease with a TTL of 2 s, whose server is slower than another", () =>
   });
 });
 
+describe("an idle server", () => {
+  it("frees the memory of the versions that a compaction has discarded", async () => {
+    const reclaim = vi.spyOn(KeySpace.prototype, "reclaim");
+    onTestFinished(() => reclaim.mockRestore());
+    server = await etcd.startServer();
+    for (let i = 0; i < 40; i++)
+      await etcd.put(server, i % 5 === 0 ? `live${i}` : `k${i}`, ".".repeat(100));
+    const { revision } = (await deleteAll()).header;
+    await etcd.sim.wait(server.api.compact({ revision, physical: false }, DEFAULT_CALL));
+    await etcd.sim.runFor(1_000);
+    expect(reclaim.mock.calls.length).toBeGreaterThan(1);
+    expect((reclaim.mock.contexts[0] as KeySpace).canReclaim).toBe(false);
+    expect(await etcd.list(server)).toHaveLength(8);
+  });
+});
+
 describe("a starting server", () => {
   const KEYS = 50;
   const VALUE = ".".repeat(5_000);

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { SIZE_LIMITS } from "../../../../src/protocol/kv/limits.ts";
 import { isReadOnlyTxn } from "../../../../src/protocol/kv/validation.ts";
 import { randomCommand, randomRange } from "../../../support/etcd/store-commands.ts";
-import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
+import { StoreFixture, TINY_LAYOUT } from "../../../support/etcd/store-fixture.ts";
 import { StoreModel } from "../../../support/etcd/store-model.ts";
 
 /** Limits that a few commands reach. */
@@ -21,7 +21,7 @@ describe("the store", () => {
   it("has the same results, events, leases and sizes as the model", () => {
     fc.assert(
       fc.property(randomLimits, randomSteps, (limits, steps) => {
-        const fixture = new StoreFixture(limits);
+        const fixture = new StoreFixture(limits, TINY_LAYOUT);
         const { store } = fixture;
         const model = new StoreModel(limits);
         const actual: unknown[] = [];
@@ -31,6 +31,7 @@ describe("the store", () => {
           const result = model.apply(command, fixture.index + 1);
           if (command.type === "txn" && isReadOnlyTxn(command.request))
             expect(store.readTxn(command.request)).toEqual(result);
+          store.reclaim();
           actual.push([
             ...[fixture.apply(command), store.range(range)],
             ...[[...fixture.change.events], store.compactRevision],
