@@ -10,6 +10,11 @@ export function textChecksum(text: string): string {
   return crc32(text).toString(16).padStart(8, "0");
 }
 
+/** Compares byte arrays in the runtime, which is slow to call but many times faster than a loop. */
+export function compareLongBytes(a: Uint8Array, b: Uint8Array): number {
+  return Buffer.compare(a, b);
+}
+
 const ZEROS = new Uint8Array(65_536);
 
 /**

@@ -9,11 +9,14 @@
  *            207/            207/            3...     the heads after the prefix "/jobs/1"
  */
 
+import { compareLongBytes } from "../../protocol/bytes.ts";
 import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import type { RecordAddress, RecordReader } from "./records.ts";
+import { MAX_LOOP_BYTES, type RecordAddress, type RecordReader } from "./records.ts";
 
 const HEAD_BYTES = 4;
+/** The longest prefix that a leaf uses, because each search compares it byte by byte. */
+const MAX_PREFIX_BYTES = 256;
 
 /** The keys to consider: those that exist now, or also the deleted keys that have a history. */
 export type KeySelection = "existing" | "retained";
@@ -50,7 +53,7 @@ export class Leaf {
   /** Returns true if the leaf has a first entry, and `isAfter` is true for it. */
   startsAfter(key: Uint8Array, revision: Revision): boolean {
     if (this.length === 0) return false;
-    const order = compareBytes(this.#firstKey, key);
+    const order = this.#compareFirstKey(key);
     return order === 0 ? this.isAfter(0, key, revision) : order > 0;
   }
 
@@ -64,7 +67,7 @@ export class Leaf {
   /** Returns the position of the first entry for which `isAfter` is true, or else the length. */
   search(key: Uint8Array, revision: Revision): number {
     if (this.length === 0 || !this.#hasPrefix(key))
-      return compareBytes(key, this.#firstKey) < 0 ? 0 : this.length;
+      return this.#compareFirstKey(key) > 0 ? 0 : this.length;
     const head = this.#headOf(key);
     let low = 0;
     for (let high = this.length; low < high;) {
@@ -178,6 +181,11 @@ export class Leaf {
     else if (end < target.#firstEnd) target.#firstEnd = end;
   }
 
+  #compareFirstKey(key: Uint8Array): number {
+    if (key.length > MAX_LOOP_BYTES) return compareLongBytes(this.#firstKey, key);
+    return compareBytes(this.#firstKey, key);
+  }
+
   #copyFirstKey(): void {
     this.#firstKey = this.length === 0 ? NO_BYTES : this.#records.key(this.addresses[0]!).slice();
   }
@@ -191,7 +199,7 @@ export class Leaf {
     this.#prefixLength = sharedLength(
       this.#firstKey,
       records.key(addresses[length - 1]!),
-      Infinity,
+      MAX_PREFIX_BYTES,
     );
     for (let position = 0; position < length; position++)
       this.#heads[position] = this.#headOf(records.key(addresses[position]!));

@@ -7,6 +7,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { compareLongBytes } from "../../protocol/bytes.ts";
 import { NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { KeyValue, LeaseId, Revision } from "../../protocol/kv/messages.ts";
 
@@ -25,8 +26,8 @@ const OFFSET_BITS = 17;
 const MAX_BUFFERS = 2 ** (32 - OFFSET_BITS);
 /** The size of the first buffer. Further ones double the total, so a small store stays small. */
 const MIN_BUFFER_BYTES = 1_024;
-/** The length up to which a loop copies bytes faster than the runtime can create a view of them. */
-const MAX_LOOP_BYTES = 128;
+/** The length up to which a loop copies or compares bytes faster than a call of the runtime. */
+export const MAX_LOOP_BYTES = 128;
 /** The share of a buffer above which a record gets a buffer of its own, and so never moves. */
 const MAX_RECORD_SHARE = 1 / 4;
 /** The share of live bytes below which the live records of a buffer are moved out of it. */
@@ -203,7 +204,13 @@ export class RecordReader {
     const offset = offsetOf(address);
     const length = fields.getUint32(offset + KEY_LENGTH, true);
     const start = offset + HEADER_BYTES;
-    for (let i = 0, end = Math.min(length, otherLength); i < end; i++) {
+    const end = Math.min(length, otherLength);
+    if (end > MAX_LOOP_BYTES)
+      return compareLongBytes(
+        this.key(address),
+        other.subarray(otherStart, otherStart + otherLength),
+      );
+    for (let i = 0; i < end; i++) {
       const order = bytes[start + i]! - other[otherStart + i]!;
       if (order !== 0) return order;
     }
