@@ -3,12 +3,14 @@
 import { describe, expect, it } from "vitest";
 import { type Random, seededRandom } from "../../../../src/base/random.ts";
 import { toFragments } from "../../../../src/etcd/server/watch-events.ts";
+import { KeySpace } from "../../../../src/etcd/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../src/etcd/store/layout.ts";
 import { MAX_PINNED_RATIO } from "../../../../src/etcd/store/unpin.ts";
 import type { StoreCommand } from "../../../../src/protocol/kv/commands.ts";
 import type { KeyValue, WatchCreateRequest } from "../../../../src/protocol/kv/messages.ts";
 import { pick } from "../../../../src/sim/random-streams.ts";
 import {
+  bytes,
   deleteRequest,
   formatKvs,
   op,
@@ -25,7 +27,7 @@ const LEASES = [1n, -2n, 1n << 32n];
 
 /** Returns a key with one of several shared prefixes, of which some are prefixes of others. */
 function randomKey(random: Random): string {
-  const prefix = pick(random, ["a", "a\0\0", "/long/shared/", "/long/shared/prefix/", "\xff"]);
+  const prefix = pick(random, ["a", "a\0\0", "/shared/", "/shared/prefix/", "\xff".repeat(300)]);
   return prefix + pick(random, ["", "\0", "0000", "1"]) + Math.floor(random() * 6);
 }
 
@@ -41,7 +43,7 @@ function randomCommand(random: Random, { store }: StoreFixture): StoreCommand {
   if (choice < 0.89) return { type: "revoke", id: pick(random, LEASES) };
   if (choice < 0.96)
     return { type: "compact", revision: store.revision - pick(random, [0, 1, 20]) };
-  const last = `\xff\xff${key}`;
+  const last = "\xff".repeat(301) + key;
   return { type: "txn", request: txnRequest([op.put(last), op.delete(last, "\0"), op.put(last)]) };
 }
 
@@ -99,6 +101,21 @@ describe("a store with tiny buffers and leaves", () => {
     for (const [step, observed] of actual.entries())
       expect(finish(observed)).toEqual(finish(expected[step]));
     expect(reclaims).toBeGreaterThan(5);
+  });
+});
+
+describe("a store with over 16,384 buffers", () => {
+  it("finds, moves and deletes the records whose addresses have the highest bit set", () => {
+    const keys = new KeySpace({ ...DEFAULT_LAYOUT, bufferBytes: 256 });
+    // Each of these records gets a buffer of its own, and the later ones share buffers.
+    for (let i = 0; i < 17_000; i++) keys.put(2, bytes(`a${i}`), new Uint8Array(100), 0n);
+    for (let i = 0; i < 12; i++) keys.put(2, bytes(`b${i}`), bytes("v"), i % 4 === 0 ? 1n : 2n);
+    keys.delete(3, 2n);
+    keys.compact(4);
+    expect(keys.canReclaim).toBe(true);
+    while (keys.canReclaim) keys.reclaim();
+    expect(formatKvs([...keys.scan(deleteRequest("b", "c"))])).toEqual(["b0=v", "b4=v", "b8=v"]);
+    expect([keys.delete(5, 1n), keys.size]).toEqual([3, 17_000]);
   });
 });
 
