@@ -368,6 +368,7 @@ export class KeySpace {
 
   /** Makes `kv` the current version of its key instead of `previous`, which may be `NO_ADDRESS`. */
   #put(kv: KeyValue, previous: RecordAddress): void {
+    if (previous !== NO_ADDRESS) this.#leaseKeys.detach(previous);
     const historyBytes = previous === NO_ADDRESS ? 0 : this.#retire(previous);
     const address = this.#records.addVersion(kv, historyBytes);
     this.#index.add(kv.key, address, kv.modRevision);
@@ -377,11 +378,15 @@ export class KeySpace {
     this.#logWrite(address, kv.modRevision, historyBytes);
   }
 
-  /** Deletes the keys in a range. If `lease` is given, it deletes only the keys of that lease. */
+  /**
+   * Deletes the keys in a range. If `lease` is given, it deletes only the keys of that lease, and
+   * the caller must detach them.
+   */
   #deleteRange(revision: Revision, range: KeyRange, lease?: LeaseId): void {
     const records = this.#records;
     this.#index.delete(range, revision, (address) => {
-      if (lease !== undefined && records.lease(address) !== lease) return false;
+      if (lease === undefined) this.#leaseKeys.detach(address);
+      else if (records.lease(address) !== lease) return false;
       const historyBytes = this.#retire(address) + records.keyLength(address) + OVERHEAD_BYTES;
       const tombstone = records.addTombstoneFor(address, revision, historyBytes);
       this.#logWrite(tombstone, revision, historyBytes);
@@ -391,16 +396,16 @@ export class KeySpace {
 
   #deleteAttached(revision: Revision, lease: LeaseId): void {
     const addresses = this.#leaseKeys.sorted(lease, this.#layout.maxSortedLeaseKeys);
+    this.#leaseKeys.detachAll(lease);
     if (addresses === null) return this.#deleteRange(revision, EVERY_KEY, lease);
     for (const address of addresses)
-      this.#deleteRange(revision, { key: this.#records.key(address), rangeEnd: NO_BYTES });
+      this.#deleteRange(revision, { key: this.#records.key(address), rangeEnd: NO_BYTES }, lease);
   }
 
   /** Stops counting a version as current, and returns its size in bytes. */
   #retire(address: RecordAddress): number {
     const records = this.#records;
     const bytes = records.keyLength(address) + records.valueLength(address) + OVERHEAD_BYTES;
-    this.#leaseKeys.detach(address);
     this.#size--;
     this.#currentBytes -= bytes;
     return bytes;

@@ -32,6 +32,11 @@ export class LeaseKeys {
     this.#join(lease, records.link(address, LINK.previous), records.link(address, LINK.next));
   }
 
+  /** Detaches all versions of a lease, without visiting them. None of them may stay current. */
+  detachAll(id: LeaseId): void {
+    this.#heads.delete(id);
+  }
+
   /** Returns the current versions of a lease in key order, or null if there are over `limit`. */
   sorted(id: LeaseId, limit: number): RecordAddress[] | null {
     const records = this.#records;
