@@ -28,7 +28,7 @@ export interface Limits {
   readonly maxCalls: number;
   /** The number of HTTP/2 streams that a connection may reset in a burst. */
   readonly maxResets: number;
-  /** The total size of unfinished requests and unread responses above which large requests fail. */
+  /** The total size of pending requests and unread responses above which large requests fail. */
   readonly maxBufferedBytes: number;
   /** The estimated memory of the large reads and responses above which further ones wait. */
   readonly maxAdmittedBytes: number;
@@ -36,6 +36,8 @@ export interface Limits {
 
 /** The size up to which a message is accepted even if the buffers are full. */
 const SMALL_MESSAGE_BYTES = 16 << 10;
+/** The estimated memory of each item in a list of a decoded request, such as an operation. */
+const ITEM_BYTES = 300;
 /** The time within which a client must finish a request that it has started. */
 export const REQUEST_TIMEOUT_MS = 20_000;
 /** The time for which a call may occupy memory without progress while other calls need it. */
@@ -89,7 +91,7 @@ export class CallRegistry {
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
   readonly reportOverload: ReportOverload;
-  /** The total size of the unfinished requests and unread responses. */
+  /** The total size of the unfinished or unanswered requests, and of the unread responses. */
   bufferedBytes = 0;
   readonly meter: RequestMeter;
   readonly #limits: Limits;
@@ -320,17 +322,36 @@ class Call implements ResponseStream<object> {
 
   #readUnaryRequest(method: UnaryMethod): void {
     const { reader, isLenient } = this.#channel;
-    this.#request ??= reader.read(method.request);
+    if (this.#request === null) {
+      this.#request = reader.read(method.request);
+      if (this.#request !== null) {
+        // A compressed request, or one with many operations, is far larger once it is decoded.
+        const bytes = reader.messageBytes + countItems(this.#request) * ITEM_BYTES;
+        if (!this.#registry.admit(bytes, this.#requestBytes)) throw etcdError("tooManyRequests");
+        this.#setRequestBytes(bytes);
+      }
+    }
     if (this.#request !== null && reader.pendingBytes > 0 && !isLenient)
       throw new EtcdError(GRPC_STATUS.internal, "grpc: the method takes only one request");
     if (this.#inputState === "open") return;
     const isEmptyRequest = isLenient && reader.pendingBytes === 0;
     const request = this.#request ?? (isEmptyRequest ? decodeJson(method.request, "{}") : null);
     if (request === null) throw this.#channel.truncationError();
+    const registry = this.#registry;
+    const heldBytes = this.#requestBytes;
     this.#stopReading();
-    method.invoke(this.#registry.api, request, this.#options).then(
-      (response) => this.#respond(response),
-      (error) => this.#fail(error),
+    const outcome = method.invoke(registry.api, request, this.#options);
+    // The server holds the request until it has a response, even if the client cancels the call.
+    registry.bufferedBytes += heldBytes;
+    outcome.then(
+      (response) => {
+        registry.bufferedBytes -= heldBytes;
+        this.#respond(response);
+      },
+      (error) => {
+        registry.bufferedBytes -= heldBytes;
+        this.#fail(error);
+      },
     );
   }
 
@@ -401,4 +422,12 @@ class Call implements ResponseStream<object> {
     this.#registry.bufferedBytes += bytes - this.#requestBytes;
     this.#requestBytes = bytes;
   }
+}
+
+/** Counts the items in all lists of a decoded request, at any depth. */
+function countItems(value: unknown): number {
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return 0;
+  let count = Array.isArray(value) ? value.length : 0;
+  for (const field of Object.values(value)) count += countItems(field);
+  return count;
 }

@@ -16,6 +16,8 @@ const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** Collects the chunks of a body, and decodes the messages in it. */
 export abstract class MessageReader {
+  /** The uncompressed size of the latest message, whose byte arrays may refer to all of it. */
+  messageBytes = 0;
   /** The bytes that have been received but not decoded. */
   protected pending = NO_BYTES;
   /** The unused space directly after `pending`, in a buffer that this reader has allocated. */
@@ -92,7 +94,9 @@ export class GrpcReader extends MessageReader {
       throw new EtcdError(GRPC_STATUS.internal, `grpc: unexpected compression flag ${flag}`);
     if (pending.length < GRPC_PREFIX_BYTES + length) return null;
     const bytes = this.take(GRPC_PREFIX_BYTES + length).subarray(GRPC_PREFIX_BYTES);
-    return decodeProtobuf(schema, flag === 1 ? decompress(bytes) : bytes);
+    const plain = flag === 1 ? decompress(bytes) : bytes;
+    this.messageBytes = plain.length;
+    return decodeProtobuf(schema, plain);
   }
 }
 
@@ -146,6 +150,7 @@ export class JsonReader extends MessageReader {
     const length = this.#findEnd();
     if ((length ?? this.pending.length) > MAX_JSON_BYTES) throw etcdError("requestTooLarge");
     if (length === null) return null;
+    this.messageBytes = length;
     const message = decodeJson(schema, this.take(length).toString());
     // The limit applies to the size in Protocol Buffers, so that both transports accept the same
     // requests. That size is never twice the size in JSON.

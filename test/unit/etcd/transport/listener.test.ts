@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { constants } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
+import { gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { GRPC_STATUS } from "../../../../src/protocol/kv/errors.ts";
 import { listenEtcd } from "../../../../src/etcd/transport/listener.ts";
@@ -126,6 +127,30 @@ describe("the limits of the etcd listener", () => {
     const excess = await fixture.connect(httpPost("/v3/watch", "{}"));
     await vi.waitUntil(() => excess.isClosed, WAIT);
     expect([first.isClosed, second.isClosed]).toEqual([false, false]);
+  });
+
+  it("count a request until the server has its response, even if it is canceled", async () => {
+    const fixture = await TransportFixture.start({ maxBufferedBytes: 100_000 });
+    const large = `{${" ".repeat(60_000)}}`;
+    const pending = Promise.withResolvers<object>();
+    fixture.api.respond = (method) => (method === "range" ? pending.promise : {});
+    const connection = await fixture.connect(httpPost("/v3/kv/range", large));
+    const { signal } = (await vi.waitUntil(() => fixture.api.calls[0], WAIT)).call;
+    connection.socket.destroy();
+    await vi.waitUntil(() => signal!.aborted, WAIT);
+    expect((await fixture.post("/v3/kv/put", large)).status).toBe(429);
+    pending.resolve({});
+    expect((await fixture.post("/v3/kv/put", large)).status).toBe(200);
+  });
+
+  it("count the decoded size of a compressed request, and of one with many items", async () => {
+    const fixture = await TransportFixture.start({ maxBufferedBytes: 20_000 });
+    const txn = JSON.stringify({ compare: Array.from({ length: 100 }, () => ({})) });
+    expect((await fixture.post("/v3/kv/txn", txn)).status).toBe(429);
+    // A key of 32,768 bytes.
+    const put = Buffer.concat([Buffer.of(0x0a, 0x80, 0x80, 0x02), Buffer.alloc(32_768)]);
+    const message = grpcMessage(gzipSync(put), 1);
+    expect((await fixture.callGrpc("KV/Put", message, { "grpc-encoding": "gzip" })).status).toBe(8);
   });
 
   it("reject only large requests while unfinished ones fill the buffers", async () => {
