@@ -3,6 +3,9 @@
 import { commonPrefixLength, type KeyInterval, type KeyString } from "../../protocol/kv/keys.ts";
 import type { RevisionEvents } from "../store/writes.ts";
 
+/** The most events of a revision whose keys are looked up one by one. */
+const MAX_SEARCHED_EVENTS = 256;
+
 /**
  * A set of nonempty intervals, grouped by the longest prefix that all keys of an interval share.
  * Only a group whose prefix is a prefix of a key can contain that key. A search therefore takes one
@@ -48,7 +51,8 @@ export class IntervalIndex<Item extends KeyInterval> {
   /** Returns the items whose intervals contain the key of any event. */
   concernedBy(events: RevisionEvents): Iterable<Item> {
     // After a large deletion, a search for each item takes fewer steps than one for each event.
-    if (this.#items.size * events.writeCount < events.length)
+    // It is also the only one whose steps do not grow with the number of matches.
+    if (this.#items.size * events.writeCount < events.length || events.length > MAX_SEARCHED_EVENTS)
       return [...this.#items].filter((item) => events.touches(item));
     const items = new Set<Item>();
     for (const name of events.names()) this.forEachContaining(name, (item) => items.add(item));

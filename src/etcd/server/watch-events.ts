@@ -10,10 +10,7 @@ import { sizeOf } from "../store/key-space.ts";
 import { BufferUsage } from "../store/unpin.ts";
 import { MIN_SHARED_EVENTS } from "../store/writes.ts";
 
-/**
- * The size of the events at which a fragment ends, or a batch of past events ends with its current
- * revision. gRPC clients accept messages of 4 MB by default.
- */
+/** The size of the events at which a fragment ends. gRPC clients accept 4 MB by default. */
 export const RESPONSE_BYTES = 1_000_000;
 
 /** The events of consecutive responses. There are several only if the client allows fragments. */

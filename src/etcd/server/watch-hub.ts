@@ -3,6 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../os/clock.ts";
 import type {
+  KeyRange,
   ResponseHeader,
   Revision,
   WatchCreateRequest,
@@ -10,7 +11,7 @@ import type {
 } from "../../protocol/kv/messages.ts";
 import type { KeyInterval } from "../../protocol/kv/keys.ts";
 import type { Store } from "../store/store.ts";
-import type { RevisionEvents } from "../store/writes.ts";
+import { MIN_SHARED_EVENTS, type RevisionEvents } from "../store/writes.ts";
 import { IntervalIndex } from "./interval-index.ts";
 
 /**
@@ -20,6 +21,14 @@ import { IntervalIndex } from "./interval-index.ts";
 export const PROGRESS_INTERVAL_MS = 5_000;
 /** The number of watches at which a server rejects further ones. */
 export const MAX_WATCHES = 100_000;
+/** The total size of the keys and range ends of a server's watches, in bytes. */
+export const MAX_WATCH_KEY_BYTES = 32_000_000;
+/**
+ * The number of events that all watches together may receive while one command is applied, in
+ * addition to {@link PUBLISHED_COPIES} times its events. The remaining watches catch up in steps.
+ */
+export const MAX_PUBLISHED_EVENTS = 1_000_000;
+const PUBLISHED_COPIES = 4;
 /** The number of past events that all watches together examine before other work runs. */
 export const CATCH_UP_STEP_EVENTS = 10_000;
 
@@ -44,8 +53,8 @@ export interface Watch extends KeyInterval {
 export interface WatchOwner {
   /** Receives the events of the newest revision that are in the range of a watch. */
   handleEvents(watch: Watch, events: readonly WatchEvent[]): void;
-  /** Called when an import has added all revisions after `previous` at once. */
-  handleImport(watch: Watch, previous: Revision): void;
+  /** Called if the revisions after `previous` are not published, but must be read as history. */
+  handleUnpublished(watch: Watch, previous: Revision): void;
   /** Called every {@link PROGRESS_INTERVAL_MS} for each watch that wants progress notifications. */
   handleProgressDue(watch: Watch): void;
   /** Sends past events. Examines about `budget` events at most, and returns their number. */
@@ -65,6 +74,7 @@ export class WatchHub {
   /** The large revision that a lagging watch has read last. The progress timer frees it. */
   #shared: { readonly revision: Revision; readonly events: RevisionEvents } | null = null;
   #watchCount = 0;
+  #keyBytes = 0;
   #isStepScheduled = false;
   #cancelProgressTimer: (() => void) | null = null;
 
@@ -83,14 +93,15 @@ export class WatchHub {
     return this.#watchCount;
   }
 
-  /** True if the server has {@link MAX_WATCHES} watches. */
-  get isFull(): boolean {
-    return this.#watchCount >= MAX_WATCHES;
+  /** Returns true if one more watch fits within the limits on their number and their keys. */
+  hasRoomFor(range: KeyRange): boolean {
+    return this.#watchCount < MAX_WATCHES && this.#keyBytes + bytesOf(range) <= MAX_WATCH_KEY_BYTES;
   }
 
   /** Starts to pass new events to a watch. */
   add(watch: Watch): void {
     this.#watchCount++;
+    this.#keyBytes += bytesOf(watch.request);
     this.#index.add(watch);
     if (!watch.request.progressNotify) return;
     this.#wantingProgress.add(watch);
@@ -100,6 +111,7 @@ export class WatchHub {
   /** Removes a watch that has been added. */
   delete(watch: Watch): void {
     this.#watchCount--;
+    this.#keyBytes -= bytesOf(watch.request);
     this.#index.delete(watch);
     this.#wantingProgress.delete(watch);
   }
@@ -107,8 +119,16 @@ export class WatchHub {
   /** Delivers the events of one command. Call it before the store applies the next command. */
   publish(events: RevisionEvents): void {
     if (this.#watchCount === 0) return;
+    let budget = MAX_PUBLISHED_EVENTS + PUBLISHED_COPIES * events.length;
+    const sharedLists = new Set<readonly WatchEvent[]>();
     for (const watch of this.#index.concernedBy(events)) {
+      if (budget <= 0) {
+        watch.owner.handleUnpublished(watch, this.history.revision - 1);
+        continue;
+      }
       const matching = events.within(watch);
+      if (!sharedLists.has(matching)) budget -= matching.length;
+      if (matching.length >= MIN_SHARED_EVENTS) sharedLists.add(matching);
       assert(
         matching[0]!.kv.modRevision === this.history.revision,
         "an event was published after a later revision had been applied",
@@ -127,7 +147,7 @@ export class WatchHub {
 
   /** Makes every watch read the revisions that an import has added after `previous`. */
   handleImport(previous: Revision): void {
-    for (const watch of this.#index.all()) watch.owner.handleImport(watch, previous);
+    for (const watch of this.#index.all()) watch.owner.handleUnpublished(watch, previous);
   }
 
   /** Calls `owner.catchUp` once, after pending I/O and after the streams that asked earlier. */
@@ -165,4 +185,8 @@ export class WatchHub {
       else this.#scheduleProgress();
     });
   }
+}
+
+function bytesOf({ key, rangeEnd }: KeyRange): number {
+  return key.length + rangeEnd.length;
 }

@@ -22,19 +22,18 @@ import {
 } from "../../protocol/kv/messages.ts";
 import { MIN_SHARED_EVENTS } from "../store/writes.ts";
 import { rangeContains, toInterval } from "../../protocol/kv/keys.ts";
-import {
-  type Fragments,
-  passesFilters,
-  RESPONSE_BYTES,
-  sizeOfEvent,
-  toFragments,
-} from "./watch-events.ts";
+import { type Fragments, passesFilters, sizeOfEvent, toFragments } from "./watch-events.ts";
 import type { Watch, WatchHub, WatchOwner } from "./watch-hub.ts";
 
 /** The number of responses that a client may leave unread before its requests are paused. */
 export const MAX_UNREAD_RESPONSES = 1_000;
 /** The cost of finding a position in the history and responding, as a number of examined events. */
 const BATCH_COST_EVENTS = 20;
+/**
+ * The size at which a batch of past events ends with its current revision. It is small, because
+ * each of thousands of streams can hold a batch that its client does not read.
+ */
+export const BATCH_BYTES = 16_000;
 /** The watch ID of a response that concerns no single watch. */
 const NO_WATCH = -1n;
 
@@ -45,6 +44,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   readonly #watches = new Map<bigint, Watch>();
   /** The first revision that each lagging watch has not reported, in the order of their turns. */
   readonly #lagging = new Map<Watch, Revision>();
+  /** The watches whose start revision was in the future when it was last checked. */
+  readonly #early = new Set<Watch>();
   #nextId = 0n;
   /** The number of responses since the stream became full, or 0 if it can take more. */
   #unreadCount = 0;
@@ -87,7 +88,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     else this.#sendEvents(watch, wanted, revision);
   }
 
-  handleImport(watch: Watch, previous: Revision): void {
+  handleUnpublished(watch: Watch, previous: Revision): void {
     if (!this.#isUpToDate(watch)) return;
     this.#lagging.set(watch, Math.max(previous + 1, watch.request.startRevision));
     this.#hub.requestTurn(this);
@@ -138,7 +139,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     if (request.startRevision > 0 && request.startRevision <= this.#hub.history.revision) {
       this.#lagging.set(watch, request.startRevision);
       this.#hub.requestTurn(this);
-    }
+    } else if (request.startRevision > 0) this.#early.add(watch);
     this.#send(id, { created: true });
   }
 
@@ -148,7 +149,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     if (isEmpty) return "mvcc: watcher range is empty";
     if (request.watchId !== 0n && this.#watches.has(request.watchId))
       return "mvcc: duplicate watch ID provided on the WatchStream";
-    return this.#hub.isFull ? etcdError("tooManyRequests").message : null;
+    return this.#hub.hasRoomFor(request) ? null : etcdError("tooManyRequests").message;
   }
 
   #chooseId(): bigint {
@@ -167,6 +168,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     assert(this.#watches.get(watch.id) === watch, "a watch was removed twice");
     this.#watches.delete(watch.id);
     this.#lagging.delete(watch);
+    this.#early.delete(watch);
     this.#hub.delete(watch);
   }
 
@@ -178,7 +180,10 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   #maybeSendRequestedProgress(): void {
     if (!this.#isProgressRequested || this.#lagging.size > 0) return;
     this.#isProgressRequested = false;
-    for (const watch of this.#watches.values()) if (!this.#isUpToDate(watch)) return;
+    for (const watch of this.#early) {
+      if (!this.#isUpToDate(watch)) return;
+      this.#early.delete(watch);
+    }
     if (this.#watches.size > 0) this.#send(NO_WATCH, {});
   }
 
@@ -202,7 +207,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     let revision = 0;
     for (const event of history.eventsFrom(from)) {
       const { modRevision, key } = event.kv;
-      if (modRevision > revision && (examined >= budget || bytes >= RESPONSE_BYTES)) {
+      if (modRevision > revision && (examined >= budget || bytes >= BATCH_BYTES)) {
         this.#lagging.set(watch, modRevision);
         break;
       }

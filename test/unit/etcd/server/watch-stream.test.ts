@@ -1,7 +1,7 @@
 /** Tests watches on a real store, with a client whose reading the test controls. */
 
 import * as fc from "fast-check";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { WATCH_FILTER, type WatchResponse } from "../../../../src/protocol/kv/messages.ts";
 import {
   CATCH_UP_STEP_EVENTS,
@@ -9,7 +9,11 @@ import {
   PROGRESS_INTERVAL_MS,
   WatchHub,
 } from "../../../../src/etcd/server/watch-hub.ts";
-import { MAX_UNREAD_RESPONSES, WatchStream } from "../../../../src/etcd/server/watch-stream.ts";
+import {
+  BATCH_BYTES,
+  MAX_UNREAD_RESPONSES,
+  WatchStream,
+} from "../../../../src/etcd/server/watch-stream.ts";
 import { RESPONSE_BYTES } from "../../../../src/etcd/server/watch-events.ts";
 import { MIN_SHARED_EVENTS } from "../../../../src/etcd/store/writes.ts";
 import { FakeTime } from "../../../support/client/fake-time.ts";
@@ -140,6 +144,53 @@ describe("creating and canceling a watch", () => {
       "#0 @1: created",
     ]);
   });
+
+  it("rejects a watch while the keys of all watches are too large", () => {
+    const other = new WatchStream(hub, new FakeResponseStream());
+    const request = createWatch("a".repeat(500_000), "b".repeat(500_000));
+    for (let count = 0; count < 32; count++) other.handleRequest(request);
+    watch("a");
+    other.handleRequest({ cancelRequest: { watchId: 0n } });
+    watch("a");
+    expect(received()).toEqual([
+      "#-1 @1: created, canceled, etcdserver: too many requests",
+      "#0 @1: created",
+    ]);
+  });
+});
+
+describe("the work for many watches", () => {
+  const fill = (keys: number): void => {
+    for (let at = 0; at < keys; at++) put(`k${at}`);
+  };
+  const countEvents = (): number =>
+    client.take().reduce((sum, { events }) => sum + events.length, 0);
+
+  it("is limited while a command is applied, and the other watches catch up", () => {
+    fill(2_000);
+    for (let count = 0; count < 600; count++) watch("k", "l");
+    write(op.delete("k", "l"));
+    expect(countEvents()).toBe(504 * 2_000);
+    runDeferred();
+    expect(countEvents()).toBe(96 * 2_000);
+  });
+
+  it("does not grow with their number for a request for progress", () => {
+    for (let count = 0; count < 100; count++) watch("a");
+    const reads = vi.spyOn(fixture.store, "revision", "get");
+    requestProgress();
+    expect(reads.mock.calls.length).toBeLessThan(5);
+    expect(received().at(-1)).toMatch(/^#-1 @1/);
+  });
+
+  it("leaves only a small batch of past events with a client that does not read", () => {
+    fill(2_000);
+    client.room = 2;
+    watch("k", "l", { startRevision: 1 });
+    runDeferred();
+    const count = countEvents();
+    expect([count > 0, count <= 160]).toEqual([true, true]);
+  });
 });
 
 describe.each(["new", "past"])("%s events", (age) => {
@@ -214,7 +265,7 @@ describe("the start revision", () => {
   });
 
   it("gives a partial batch of past events the revision of its last event", () => {
-    for (let count = 0; count < 3; count++) put("a", ".".repeat(0.6 * RESPONSE_BYTES));
+    for (let count = 0; count < 3; count++) put("a", ".".repeat(0.6 * BATCH_BYTES));
     put("b");
     watch("a", "", { startRevision: 1 });
     runDeferred();
