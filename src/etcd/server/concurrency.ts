@@ -15,7 +15,7 @@
 
 import type { Clock } from "../../os/clock.ts";
 import { EMPTY_COMPARE, EMPTY_RANGE } from "../../protocol/kv/commands.ts";
-import { deadlineError, EtcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
+import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../protocol/kv/errors.ts";
 import { compareBytes, type KeyInterval, NO_BYTES, toInterval } from "../../protocol/kv/keys.ts";
 import {
   type CampaignRequest,
@@ -55,6 +55,11 @@ import { IntervalIndex } from "./interval-index.ts";
 const DEFAULT_TTL_SECONDS = 60;
 /** The number of changes that an observer may leave unread. Beyond that, it misses the oldest. */
 export const MAX_UNREAD_CHANGES = 64;
+/**
+ * The total size of the names and values of the pending calls of Lock, Campaign and Observe, in
+ * bytes. Each call holds several copies of its name.
+ */
+export const MAX_WAITER_BYTES = 16_000_000;
 
 // Clients recognize these errors by etcd's texts.
 const KEY_LOST = new EtcdError(GRPC_STATUS.unknown, "mutex: session is expired");
@@ -95,6 +100,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
    * writing it again.
    */
   readonly #granted = new WeakSet<KeyValue>();
+  #waiterBytes = 0;
 
   constructor(api: KeyApi, store: Pick<Store, "range" | "revision">, clock: Clock) {
     this.#api = api;
@@ -147,7 +153,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
     call: EtcdCall,
   ): AsyncGenerator<ElectionLeaderResponse> {
     const first = firstContender(name);
-    const waiter = this.#openWaiter(call);
+    const waiter = this.#openWaiter(call, name.length);
     const unread: ElectionLeaderResponse[] = [];
     let latest: KeyValue | undefined;
     let unsubscribe = (): void => {};
@@ -155,7 +161,10 @@ export class ConcurrencyServices implements ConcurrencyApi {
       // This linearizable read keeps a lagging server from reporting a former leader.
       const { header } = await this.#api.range(first, call);
       const onChange = (): void => {
-        const kv = this.#find(first);
+        // The oldest key stays the oldest until it is deleted, so only then search all keys.
+        const current = latest && this.#find(oneKey(latest.key));
+        const isSameLeader = current && current.createRevision === latest!.createRevision;
+        const kv = isSameLeader ? current : this.#find(first);
         if (kv === undefined || (latest !== undefined && isSameVersion(kv, latest))) return;
         latest = kv;
         unread.push({ header: { ...header, revision: this.#store.revision }, kv });
@@ -200,7 +209,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
     value: Uint8Array | null,
     call: EtcdCall,
   ): Promise<{ header: ResponseHeader; leader: LeaderKey }> {
-    const waiter = this.#openWaiter(call);
+    const waiter = this.#openWaiter(call, name.length + (value?.length ?? 0));
     // Do not apply the client's deadline to the writes below. If the client gives up, the server
     // must still learn whether the client's key was created, in order to delete it.
     const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader };
@@ -292,7 +301,9 @@ export class ConcurrencyServices implements ConcurrencyApi {
     }
   }
 
-  #openWaiter(call: EtcdCall): Waiter {
+  #openWaiter(call: EtcdCall, bytes: number): Waiter {
+    if (this.#waiterBytes + bytes > MAX_WAITER_BYTES) throw etcdError("tooManyRequests");
+    this.#waiterBytes += bytes;
     const { signal, timeoutMs } = call;
     const cancel = (): void => fail(waiter, signal!.reason as EtcdError, true);
     const expire = (): void => fail(waiter, deadlineError(), true);
@@ -301,6 +312,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
       cancelTimer?.();
       signal?.removeEventListener("abort", cancel);
       this.#waiters.delete(waiter);
+      this.#waiterBytes -= bytes;
     };
     const waiter: Waiter = { call, failure: null, isAbandoned: false, wake: () => {}, close };
     this.#waiters.add(waiter);
