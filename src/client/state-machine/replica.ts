@@ -204,7 +204,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
    */
   propose(command: Command, options?: ProposeOptions): Promise<Result> {
-    return this.#propose(command, options, false);
+    return this.#propose(command, options, false, (result) => result);
   }
 
   /**
@@ -213,19 +213,40 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * @internal
    */
   proposeUrgently(command: Command, options?: ProposeOptions): Promise<Result> {
-    return this.#propose(command, options, true);
+    return this.#propose(command, options, true, (result) => result);
   }
 
-  #propose(
+  /**
+   * Works like `propose`, but passes the result to `onResult` before the next command is applied,
+   * and resolves with the value that it returns. `onResult` must not throw.
+   *
+   * @internal
+   */
+  proposeAndThen<Mapped>(
+    command: Command,
+    options: ProposeOptions,
+    onResult: (result: Result) => Mapped | Promise<Mapped>,
+  ): Promise<Mapped> {
+    return this.#propose(command, options, false, onResult);
+  }
+
+  #propose<Mapped>(
     command: Command,
     options: ProposeOptions | undefined,
     isUrgent: boolean,
-  ): Promise<Result> {
+    onResult: (result: Result) => Mapped | Promise<Mapped>,
+  ): Promise<Mapped> {
     return new Promise((resolve, reject) => {
       if (options !== undefined) checkOptions(options, PROPOSE_OPTION_RULES);
       this.#throwIfRefusing();
       this.#validate(command);
-      this.#proposals.add(command, options, resolve, reject, isUrgent);
+      this.#proposals.add(
+        command,
+        options,
+        (result) => resolve(onResult(result)),
+        reject,
+        isUrgent,
+      );
       this.#pacer.release();
     });
   }

@@ -1,6 +1,7 @@
 /**
  * Remembers the results of recent commands, because `client.kv` appends a command itself and then
- * asks any server for its result. Every server computes the same results.
+ * asks any server for its result. Every server computes the same results, but it evaluates a
+ * deferred result only when a client asks for it.
  */
 
 import { partitionPoint } from "../../base/lists.ts";
@@ -10,7 +11,9 @@ import type { StoreResult } from "../../protocol/kv/commands.ts";
 import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type { KeyValue, ResponseOp, Revision } from "../../protocol/kv/messages.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
+import { DeferredResult } from "../store/deferred-result.ts";
 import { sizeOf } from "../store/key-space.ts";
+import type { AppliedResult } from "../store/store.ts";
 
 /**
  * The number of command results that fill one generation of the result cache, which keeps the
@@ -31,6 +34,8 @@ const REFERENCE_BYTES = 8;
 /** A reply with all of its keys, or an error. The reply to a plain put is only its revision. */
 export type RecentResult = StoreReply<"result" | "lease"> | EtcdErrorName | Revision;
 
+type Entry = RecentResult | DeferredResult;
+
 /** The results of recent commands, by log index. */
 export class RecentResults {
   readonly #clock: Clock;
@@ -40,6 +45,8 @@ export class RecentResults {
    */
   readonly #withKeys = new Generations();
   readonly #withoutKeys = new Generations();
+  /** The deferred results that have been evaluated, and whose clients are fetching their pages. */
+  readonly #evaluated = new Generations();
   /** The callbacks that wait for the command at each index. */
   readonly #waiting = new Map<LogIndex, Set<() => void>>();
 
@@ -48,16 +55,35 @@ export class RecentResults {
   }
 
   /** Records the result of the command at `index`, which must exceed all earlier indexes. */
-  add(index: LogIndex, result: StoreResult): void {
-    const recent = toRecentResult(result);
-    const hasKeys = typeof recent === "object" && recent.type === "result" && recent.kvs.length > 0;
-    (hasKeys ? this.#withKeys : this.#withoutKeys).add(index, recent);
+  add(index: LogIndex, result: AppliedResult): void {
+    if (result instanceof DeferredResult) this.#withKeys.add(index, result);
+    else {
+      const recent = toRecentResult(result);
+      const hasKeys =
+        typeof recent === "object" && recent.type === "result" && recent.kvs.length > 0;
+      (hasKeys ? this.#withKeys : this.#withoutKeys).add(index, recent);
+    }
     this.#waiting.get(index)?.forEach((finish) => finish());
   }
 
-  /** Returns undefined if the command is too old, is not applied yet, or precedes the snapshot. */
-  get(index: LogIndex): RecentResult | undefined {
-    return this.#withoutKeys.get(index) ?? this.#withKeys.get(index);
+  /**
+   * Returns undefined if the command is too old, is not applied yet, precedes the snapshot, or has
+   * read a revision that was compacted before the first call.
+   *
+   * @param onEvaluate - Receives the cost of a deferred result that this call evaluates.
+   */
+  get(index: LogIndex, onEvaluate?: (keys: number) => void): RecentResult | undefined {
+    const entry =
+      this.#withoutKeys.get(index) ?? this.#evaluated.get(index) ?? this.#withKeys.get(index);
+    if (!(entry instanceof DeferredResult)) return entry;
+    if (entry.partial !== null) onEvaluate?.(entry.cost);
+    const response = entry.finish();
+    // Keep the keys only in the cache that counts them, and never evaluate them again.
+    entry.discard();
+    if (response === null) return undefined;
+    const recent = toRecentResult(response);
+    this.#evaluated.add(index, recent);
+    return recent;
   }
 
   /** Resolves when the result at `index` is added, or after `timeoutMs`. */
@@ -84,14 +110,16 @@ class Generations {
   /** The versions that `#newerBytes` includes. Results share a version, so it counts only once. */
   readonly #counted = new Set<KeyValue>();
 
-  add(index: LogIndex, result: RecentResult): void {
+  add(index: LogIndex, entry: Entry): void {
     if (this.#newer.size >= GENERATION_RESULTS || this.#newerBytes >= GENERATION_BYTES) {
       this.#older = this.#newer;
       this.#newer = new Generation();
       this.#newerBytes = 0;
       this.#counted.clear();
     }
-    this.#newer.add(index, result);
+    this.#newer.add(index, entry);
+    if (entry instanceof DeferredResult) this.#newerBytes += entry.bytes;
+    const result = entry instanceof DeferredResult ? toRecentResult(entry.partial!) : entry;
     if (typeof result !== "object") return;
     this.#newerBytes += REPLY_BYTES;
     if (result.type === "lease") return;
@@ -102,7 +130,7 @@ class Generations {
     }
   }
 
-  get(index: LogIndex): RecentResult | undefined {
+  get(index: LogIndex): Entry | undefined {
     return this.#newer.get(index) ?? this.#older.get(index);
   }
 }
@@ -110,20 +138,31 @@ class Generations {
 /** Results in log order. Every server adds every result, and lists do that faster than a `Map`. */
 class Generation {
   readonly #indexes: LogIndex[] = [];
-  readonly #results: RecentResult[] = [];
+  readonly #results: Entry[] = [];
 
   get size(): number {
     return this.#indexes.length;
   }
 
-  add(index: LogIndex, result: RecentResult): void {
-    this.#indexes.push(index);
-    this.#results.push(result);
+  add(index: LogIndex, entry: Entry): void {
+    if (index > (this.#indexes.at(-1) ?? 0)) {
+      this.#indexes.push(index);
+      this.#results.push(entry);
+    } else {
+      // Clients ask for deferred results in any order.
+      const position = this.#positionOf(index);
+      this.#indexes.splice(position, 0, index);
+      this.#results.splice(position, 0, entry);
+    }
   }
 
-  get(index: LogIndex): RecentResult | undefined {
-    const position = partitionPoint(this.#indexes, (other) => other < index);
+  get(index: LogIndex): Entry | undefined {
+    const position = this.#positionOf(index);
     return this.#indexes[position] === index ? this.#results[position] : undefined;
+  }
+
+  #positionOf(index: LogIndex): number {
+    return partitionPoint(this.#indexes, (other) => other < index);
   }
 }
 

@@ -6,8 +6,8 @@ import {
   type RaftClient,
   type StateMachineReplica,
 } from "../../index.ts";
-import { encodeCommand, type StoreCommand, type StoreResult } from "../../protocol/kv/commands.ts";
-import type { Store } from "../store/store.ts";
+import { encodeCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
+import type { AppliedResult, Store } from "../store/store.ts";
 
 /** The timeout of a checkpoint or an expiry. It must allow for several syncs of a slow disk. */
 const LEASE_WRITE_TIMEOUT_MS = 30_000;
@@ -20,7 +20,7 @@ const LEASE_WRITE_TIMEOUT_MS = 30_000;
 const UNKNOWN_CLUSTER_ID = "unknown";
 
 /** A replica of the state machine `etcd`. */
-export type StoreReplica = StateMachineReplica<Store, Uint8Array, StoreResult>;
+export type StoreReplica = StateMachineReplica<Store, Uint8Array, AppliedResult>;
 
 /**
  * Resolves once the replica has applied every command that was committed before the call.

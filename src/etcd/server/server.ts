@@ -63,8 +63,9 @@ import {
   SIZE_LIMITS,
   type SizeLimits,
 } from "../../protocol/kv/limits.ts";
-import { STEP_KEYS } from "../store/range.ts";
-import type { Store, StoreChange } from "../store/store.ts";
+import { DeferredResult } from "../store/deferred-result.ts";
+import { SMALL_READ_KEYS } from "../store/range.ts";
+import type { AppliedResult, Store, StoreChange } from "../store/store.ts";
 import {
   isReadOnlyTxn,
   isSerializableTxn,
@@ -77,11 +78,12 @@ import { ConcurrencyServices } from "./concurrency.ts";
 import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { hashHistory } from "./hash.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
-import { estimateTxnKeys, rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
+import { rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { LeaseTimers } from "./lease-timers.ts";
 import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { NativeQueries } from "./native-queries.ts";
+import { OwnResults } from "./own-results.ts";
 import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
 import { Reclaimer } from "./reclaimer.ts";
@@ -156,6 +158,7 @@ export class EtcdServer implements EtcdApi {
   readonly #downloads: SnapshotDownloads;
   readonly #meter: RequestMeter;
   readonly #native: NativeQueries;
+  readonly #ownResults = new OwnResults();
   readonly #leaseTimers: LeaseTimers;
   readonly #leaderMonitor: LeaderMonitor;
   readonly #reclaimer: Reclaimer;
@@ -217,12 +220,15 @@ export class EtcdServer implements EtcdApi {
     const { limits = SIZE_LIMITS, onProgress, ...replicateOptions } = rest;
     let server: EtcdServer | null = null;
     const results = new RecentResults(clock);
-    const onApplied = (change: StoreChange, index: LogIndex, result: StoreResult): void => {
+    const onApplied = (change: StoreChange, index: LogIndex, result: AppliedResult): void => {
       onProgress?.();
       results.add(index, result);
       if (server !== null) server.#handleChange(change);
     };
-    const definition = createStoreDefinition({ onApplied, limits });
+    const onCompacting = (revision: Revision): void => {
+      if (server !== null) server.#ownResults.handleCompacting(revision);
+    };
+    const definition = createStoreDefinition({ onApplied, onCompacting, limits });
     const replica = await client.replicate(RESERVED_NAME, definition, {
       ...replicateOptions,
       allowReserved: true,
@@ -280,7 +286,7 @@ export class EtcdServer implements EtcdApi {
     const defect = validateRange(request);
     if (defect !== null) return Promise.reject(etcdError(defect));
     const keys = this.#store.estimateKeys(request);
-    if (keys > STEP_KEYS)
+    if (keys > SMALL_READ_KEYS)
       return this.#readLarge(keys, rangeInSteps(this.#store, request), call, request.serializable);
     return this.#read((store) => store.range(request), call, request.serializable);
   }
@@ -301,8 +307,8 @@ export class EtcdServer implements EtcdApi {
     const defect = validateTxn(request);
     if (defect !== null) return Promise.reject(etcdError(defect));
     if (!isReadOnlyTxn(request)) return this.#write({ type: "txn", request }, call);
-    const keys = estimateTxnKeys(this.#store, request);
-    if (keys > STEP_KEYS)
+    const keys = this.#store.txnCost(request);
+    if (keys > SMALL_READ_KEYS)
       return this.#readLarge(
         keys,
         txnInSteps(this.#store, request),
@@ -346,7 +352,8 @@ export class EtcdServer implements EtcdApi {
     const renew = (id: bigint): Promise<LeaseTtlResponse> => {
       const record = this.#meter.start("etcd", "LeaseKeepAlive");
       const command = encodeCommand({ type: "renew", id });
-      const renewal = this.#propose<"renew">(command, renewalCall, "proposeUrgently");
+      const result = this.#replica.proposeUrgently(command, { timeoutMs: timeoutOf(renewalCall) });
+      const renewal = this.#respondToWrite<"renew">(result, renewalCall);
       renewal.then(
         () => record(null),
         (error) => record(error instanceof EtcdError ? error.status : GRPC_STATUS.internal),
@@ -360,17 +367,18 @@ export class EtcdServer implements EtcdApi {
     { id, keys }: LeaseTimeToLiveRequest,
     call: EtcdCall,
   ): Promise<LeaseTimeToLiveResponse> {
-    return this.#read((store) => {
+    // The store does not know the number of a lease's keys without listing them.
+    return this.#readList(keys ? this.#store.usage().keys : 0, call, (store) => {
       const header = this.#header();
       const lease = store.lease(id);
       if (lease === null) return { header, id, ttl: -1, grantedTtl: 0, keys: [] };
       const ttl = Math.floor(this.#leaseTimers.remainingMs(id) / 1_000);
       return { header, id, ttl, grantedTtl: lease.ttl, keys: keys ? store.leaseKeys(id) : [] };
-    }, call);
+    });
   }
 
   leaseLeases(_request: object, call: EtcdCall): Promise<LeaseLeasesResponse> {
-    return this.#read((store) => {
+    return this.#readList(this.#store.usage().leases, call, (store) => {
       // As in etcd, the lease that expires first comes first.
       const leases = store
         .leases()
@@ -378,7 +386,7 @@ export class EtcdServer implements EtcdApi {
         .sort((a, b) => a.remainingMs - b.remainingMs)
         .map(({ id }) => ({ id }));
       return { header: this.#header(), leases };
-    }, call);
+    });
   }
 
   memberList(_request: object, call: EtcdCall): Promise<MemberListResponse> {
@@ -506,6 +514,20 @@ export class EtcdServer implements EtcdApi {
     return this.#respond(result);
   }
 
+  /** Serves a linearizable read that lists up to `count` items in one step. */
+  #readList<Response extends EmptyResponse>(
+    count: number,
+    call: EtcdCall,
+    select: (store: Store) => Response,
+  ): Promise<Response> {
+    if (count <= SMALL_READ_KEYS) return this.#read(select, call);
+    function* steps(store: Store): Steps<Response> {
+      yield;
+      return select(store);
+    }
+    return this.#readLarge(count, steps(this.#store), call, false);
+  }
+
   async #write<Type extends StoreCommand["type"]>(
     command: StoreCommand & { readonly type: Type },
     call: EtcdCall,
@@ -519,19 +541,21 @@ export class EtcdServer implements EtcdApi {
     this.#pendingCalls++;
     this.#pendingBytes += length;
     try {
-      return await this.#propose<Type>(encoded, call);
+      const result = this.#replica.proposeAndThen(encoded, { timeoutMs: timeoutOf(call) }, (own) =>
+        own instanceof DeferredResult ? this.#ownResults.evaluate(own, call) : own,
+      );
+      return await this.#respondToWrite<Type>(result, call);
     } finally {
       this.#pendingCalls--;
       this.#pendingBytes -= length;
     }
   }
 
-  #propose<Type extends StoreCommand["type"]>(
-    encoded: Uint8Array,
+  #respondToWrite<Type extends StoreCommand["type"]>(
+    proposal: Promise<AppliedResult>,
     call: EtcdCall,
-    method: "propose" | "proposeUrgently" = "propose",
   ): Promise<StoreResponses[Type]> {
-    return this.#replica[method](encoded, { timeoutMs: timeoutOf(call) }).then(
+    return proposal.then(
       (result) => this.#respond(result as StoreResult<Type>),
       (error: unknown) => Promise.reject(toEtcdError(error, call)),
     );

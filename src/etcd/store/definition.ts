@@ -1,14 +1,15 @@
 /** Defines the state machine `etcd`, whose state is a `Store`. */
 
 import type { LogIndex, SnapshotLoader, StateMachine } from "../../index.ts";
-import { decodeCommand, type StoreResult } from "../../protocol/kv/commands.ts";
+import { decodeCommand } from "../../protocol/kv/commands.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../protocol/kv/limits.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
 import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";
 import { encodeSnapshot, StoreLoader } from "./snapshot.ts";
-import { Store, type StoreChange } from "./store.ts";
+import { type AppliedResult, Store, type StoreChange } from "./store.ts";
 
 /** The definition of the state machine. Its commands are the results of `encodeCommand`. */
-export interface StoreDefinition extends StateMachine<Store, Uint8Array, StoreResult> {
+export interface StoreDefinition extends StateMachine<Store, Uint8Array, AppliedResult> {
   snapshot(store: Store): Generator;
   createLoader(): SnapshotLoader<Store>;
 }
@@ -19,7 +20,9 @@ export interface StoreDefinitionOptions {
    * Called at the end of each command, including those that a starting replica replays. It is not
    * called for the contents of a snapshot. It may read the store. If it throws, the replica stops.
    */
-  readonly onApplied?: (change: StoreChange, index: LogIndex, result: StoreResult) => void;
+  readonly onApplied?: (change: StoreChange, index: LogIndex, result: AppliedResult) => void;
+  /** Called before a command compacts at `revision`. It may finish deferred results. */
+  readonly onCompacting?: (revision: Revision) => void;
   /** Smaller limits for a test. All replicas must have the same limits. */
   readonly limits?: SizeLimits;
   /** A smaller layout for a test. */
@@ -28,11 +31,11 @@ export interface StoreDefinitionOptions {
 
 /** Returns the definition to pass to `RaftClient.replicate`. */
 export function createStoreDefinition(options: StoreDefinitionOptions = {}): StoreDefinition {
-  const { onApplied, limits = SIZE_LIMITS, layout = DEFAULT_LAYOUT } = options;
+  const { onApplied, onCompacting, limits = SIZE_LIMITS, layout = DEFAULT_LAYOUT } = options;
   return {
     initial: () => new Store(limits, layout),
     apply(store, command, context) {
-      const { result, change } = store.apply(decodeCommand(command), context);
+      const { result, change } = store.apply(decodeCommand(command), context, onCompacting);
       onApplied?.(change, context.index, result);
       return result;
     },

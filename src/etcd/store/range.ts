@@ -11,10 +11,20 @@ import {
 } from "../../protocol/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
+import {
+  COMPARED_BYTES_PER_KEY,
+  MAX_REQUEST_BYTES,
+  MAX_TXN_OPERATIONS,
+} from "../../protocol/kv/limits.ts";
 import { unpinAll } from "./unpin.ts";
 
 /** The number of keys that a Range request examines before it pauses for other requests. */
-export const STEP_KEYS = 2_048;
+const STEP_KEYS = 2_048;
+/**
+ * The cost, as a number of keys, up to which the reads of a request or a command are evaluated at
+ * once. A transaction can read as many single keys.
+ */
+export const SMALL_READ_KEYS = MAX_TXN_OPERATIONS;
 
 /** The keys that a range returns. */
 export type SelectedKeys = Pick<RangeResponse, "kvs" | "more">;
@@ -49,7 +59,7 @@ export function readRange(keys: KeySpace, request: RangeRequest): Omit<RangeResp
   };
 }
 
-/** Estimates the number of keys that a range examines, without examining them. */
+/** Estimates the cost of a range as a number of keys, without examining them. */
 export function estimateKeys(keys: KeySpace, request: RangeRequest): number {
   if (request.rangeEnd.length === 0) return 1;
   const hasLimit =
@@ -57,9 +67,22 @@ export function estimateKeys(keys: KeySpace, request: RangeRequest): number {
   const selected = request.countOnly ? 0 : hasLimit ? request.limit : Infinity;
   // A count at a past revision also examines the later writes.
   const examined = selected + (request.revision > 0 ? keys.revision - request.revision : 0);
-  return examined <= STEP_KEYS
-    ? Math.max(0, examined)
-    : Math.min(examined, keys.countRetained(request));
+  if (examined <= SMALL_READ_KEYS) return Math.max(0, examined);
+  return scanCost(keys, Math.min(examined, keys.countRetained(request)), sortedBytesOf(request));
+}
+
+/**
+ * Returns the cost, as a number of keys, of examining `count` keys and comparing up to
+ * `comparedBytes` of each value.
+ */
+export function scanCost(keys: KeySpace, count: number, comparedBytes: number): number {
+  const bytes = Math.min(count * comparedBytes, keys.currentBytes + keys.historyBytes);
+  return count + Math.floor(bytes / COMPARED_BYTES_PER_KEY);
+}
+
+/** Returns the most bytes of each value that the order of a range can depend on. */
+export function sortedBytesOf({ sortTarget, countOnly }: RangeRequest): number {
+  return sortTarget === SORT_TARGET.value && !countOnly ? MAX_REQUEST_BYTES : 0;
 }
 
 /**
@@ -67,7 +90,7 @@ export function estimateKeys(keys: KeySpace, request: RangeRequest): number {
  * between the steps. Returns null if the revision is compacted before all keys have been found.
  */
 export function* selectKeys(
-  keys: KeySpace,
+  keys: Pick<KeySpace, "scan" | "compactRevision">,
   request: RangeRequest,
   revision: number,
 ): Steps<SelectedKeys | null> {
@@ -103,7 +126,7 @@ export function* selectKeys(
     kvs = yield* sortInSteps(
       kvs,
       isDescending ? (a, b) => comparator(b, a) : comparator,
-      STEP_KEYS,
+      sortStepOf(request, kvs),
     );
   const more = kvs.length > limit;
   if (more) kvs.length = limit;
@@ -113,6 +136,13 @@ export function* selectKeys(
       kvs[position] = { ...kv, value: NO_BYTES };
     }
   return { kvs: yield* unpinAll(kvs), more };
+}
+
+/** Returns the number of keys that one step can sort, which is lower if it compares long values. */
+function sortStepOf(request: RangeRequest, kvs: readonly KeyValue[]): number {
+  if (request.sortTarget !== SORT_TARGET.value) return STEP_KEYS;
+  const longest = kvs.reduce((length, { value }) => Math.max(length, value.length), 0);
+  return Math.ceil(STEP_KEYS / (1 + longest / COMPARED_BYTES_PER_KEY));
 }
 
 /** Returns the part of a range that a scan has yet to visit, given the next key that it visits. */

@@ -22,18 +22,18 @@ import type {
   TxnResponse,
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
-import type { StoreCommand, StoreResult } from "../../protocol/kv/commands.ts";
+import { EMPTY_RANGE, type StoreCommand, type StoreResult } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
 import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
 import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
 import type { ImportRequest } from "../../protocol/kv/import.ts";
+import { DeferredReads, DeferredResult } from "./deferred-result.ts";
 import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
 import { type AgedLease, type LeaseAge, LeaseRegistry, type StoreLease } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
-  maxTxnReadBytes,
   MIN_LEASE_TTL_SECONDS,
   OVERHEAD_BYTES,
   type SizeLimits,
@@ -42,8 +42,14 @@ import { compactedEvents } from "./quiet-range.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
 import { unpinAll } from "./unpin.ts";
 import type { RevisionEvents } from "./writes.ts";
-import { estimateKeys, readRange, type SelectedKeys, selectKeys } from "./range.ts";
-import { readsMoreThan } from "./txn-cost.ts";
+import {
+  estimateKeys,
+  readRange,
+  type SelectedKeys,
+  selectKeys,
+  SMALL_READ_KEYS,
+} from "./range.ts";
+import { isTooCostly, txnCost } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
 
@@ -79,6 +85,9 @@ export interface LoadedContents {
   readonly imports: ImportTracker;
 }
 
+/** The result of a command. One that reads many keys evaluates them only on demand. */
+export type AppliedResult = StoreResult | DeferredResult;
+
 /** The effects of one command. */
 export interface StoreChange {
   /** The events of the revision that the command has created, if any, in order. */
@@ -98,7 +107,8 @@ export interface StoreChange {
 
 /**
  * The state of the state machine `etcd`. Only `apply` changes it. Later commands do not change
- * anything that a method has returned, and the caller must not change it either.
+ * anything that a method has returned, and the caller must not change it either. A compaction can
+ * however prevent the evaluation of a `DeferredResult`.
  *
  * Of each response header, the store sets only the revision. The server fills in the outermost
  * header, and leaves those inside a transaction as they are, as etcd does.
@@ -119,6 +129,8 @@ export class Store {
   #renewedLease: StoreLease | null = null;
   /** The lease that the current command has removed. */
   #removedLeaseId: LeaseId | null = null;
+  /** The listener that the caller has passed with the current command. */
+  #onCompacting: ((revision: Revision) => void) | undefined;
 
   /** @param loaded - The contents of a snapshot. Without them, the store is empty. */
   constructor(limits: SizeLimits, layout: Layout, loaded?: LoadedContents) {
@@ -229,8 +241,19 @@ export class Store {
     return selectKeys(this.#keys, request, revision);
   }
 
+  /** Returns an upper bound on the work of a transaction, as a number of keys. */
+  txnCost(request: TxnRequest): number {
+    return txnCost(this.#keys, request);
+  }
+
   /** Evaluates a transaction that has passed `validateTxn` and `isReadOnlyTxn`. */
   readTxn(request: TxnRequest): TxnResponse | EtcdErrorName {
+    const result = this.beginReadTxn(request);
+    return result instanceof DeferredResult ? result.finish()! : result;
+  }
+
+  /** Works like `readTxn`, but defers the ranges if they are large. */
+  beginReadTxn(request: TxnRequest): TxnResponse | DeferredResult<TxnResponse> | EtcdErrorName {
     assert(isReadOnlyTxn(request), "a transaction that writes must be proposed as a command");
     return this.#txn(request);
   }
@@ -296,17 +319,24 @@ export class Store {
     };
   }
 
-  /** Applies a command. A command that fails changes nothing. */
+  /**
+   * Applies a command. A command that fails changes nothing.
+   *
+   * @param onCompacting - Called before the command compacts at a revision, so that the caller can
+   *   finish the deferred results of earlier commands.
+   */
   apply(
     command: StoreCommand,
     context: ApplyContext,
-  ): { readonly result: StoreResult; readonly change: StoreChange } {
+    onCompacting?: (revision: Revision) => void,
+  ): { readonly result: AppliedResult; readonly change: StoreChange } {
     // An import leaves this object unchanged, so it counts as a command without events.
     const keys = this.#keys;
     const { revision, historyBytes, processedKeys } = keys;
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
+    this.#onCompacting = onCompacting;
     const result = this.#execute(command, context);
     assert(
       typeof result !== "string" || this.revision === revision,
@@ -333,10 +363,15 @@ export class Store {
   #compactAfterWrite(revision: Revision, historyBytes: number, { timeMs }: ApplyContext): void {
     this.#history.handleWrite(revision, timeMs);
     const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
-    if (target !== null) this.#keys.compact(target);
+    if (target !== null) this.#compactAt(target);
   }
 
-  #execute(command: StoreCommand, context: ApplyContext): StoreResult {
+  #compactAt(revision: Revision): void {
+    this.#onCompacting?.(revision);
+    this.#keys.compact(revision);
+  }
+
+  #execute(command: StoreCommand, context: ApplyContext): AppliedResult {
     switch (command.type) {
       case "put": {
         const { request } = command;
@@ -344,8 +379,11 @@ export class Store {
         if (request.lease !== 0n && this.lease(request.lease) === null) return "leaseNotFound";
         return this.#check([{ requestPut: request }]) ?? this.#put(request);
       }
-      case "deleteRange":
-        return this.#deleteRange(command.request);
+      case "deleteRange": {
+        const { request } = command;
+        const cost = request.prevKv ? this.#keys.countRetained(request) : 0;
+        return this.#deferringReads(cost, (reads) => this.#deleteRange(request, reads));
+      }
       case "txn":
         return this.#txn(command.request);
       case "import":
@@ -392,7 +430,7 @@ export class Store {
         // indexes of a restored or recovered log continue after a gap, so the index exceeds them.
         // The offset accounts for imported revisions, which took no commands.
         if (this.#clusterId !== null && this.#clusterId !== command.clusterId)
-          this.#keys.compact(
+          this.#compactAt(
             Math.max(context.index + this.#imports.state.revisionOffset, this.#writeRevision),
           );
         this.#clusterId = command.clusterId;
@@ -420,45 +458,73 @@ export class Store {
     );
   }
 
-  #range(request: RangeRequest): RangeResponse {
+  /** Runs a command. Unless its cost is small, `run` gets a list in which to defer its reads. */
+  #deferringReads<Response extends TxnResponse | DeleteRangeResponse>(
+    cost: number,
+    run: (reads: DeferredReads | null) => Response,
+  ): Response | DeferredResult<Response> {
+    const reads = cost > SMALL_READ_KEYS ? new DeferredReads(this.#keys) : null;
+    const response = run(reads);
+    return reads === null || reads.isEmpty ? response : new DeferredResult(response, reads, cost);
+  }
+
+  #range(request: RangeRequest, reads: DeferredReads | null = null): RangeResponse {
+    if (reads !== null && request.rangeEnd.length > 0) {
+      const response = { header: this.#header(), kvs: [], more: false, count: 0 };
+      reads.add(request, (found) => Object.assign(response, found));
+      return response;
+    }
     const { kvs, more, count } = readRange(this.#keys, request);
     return { header: this.#header(), kvs, more, count };
   }
 
-  #put(request: PutRequest): PutResponse {
+  #put(request: PutRequest, reads: DeferredReads | null = null): PutResponse {
     const { key } = request;
     const needsPrevious = request.prevKv || request.ignoreValue || request.ignoreLease;
     const previous = needsPrevious ? this.#keys.get(key) : null;
     const value = request.ignoreValue ? previous!.value : request.value;
     const lease = request.ignoreLease ? previous!.lease : request.lease;
     this.#keys.put(this.#writeRevision, key, value, lease);
+    reads?.handlePut(key);
     return { header: this.#header(), prevKv: request.prevKv ? previous : null };
   }
 
-  #deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
-    const prevKvs = request.prevKv ? runToCompletion(unpinAll([...this.#keys.scan(request)])) : [];
+  #deleteRange(request: DeleteRangeRequest, reads: DeferredReads | null): DeleteRangeResponse {
+    const { key, rangeEnd, prevKv } = request;
+    const prevKvs =
+      prevKv && reads === null ? runToCompletion(unpinAll([...this.#keys.scan(request)])) : [];
+    if (prevKv)
+      reads?.add({ ...EMPTY_RANGE, key, rangeEnd }, ({ kvs }) =>
+        Object.assign(response, { prevKvs: kvs }),
+      );
     const deleted = this.#keys.delete(this.#writeRevision, request);
-    return { header: this.#header(), deleted, prevKvs };
+    if (deleted > 0) reads?.handleDeletion(request);
+    const response: DeleteRangeResponse = { header: this.#header(), deleted, prevKvs };
+    return response;
   }
 
-  #txn(request: TxnRequest): TxnResponse | EtcdErrorName {
-    const storeBytes = Math.min(this.dataBytes + this.historyBytes, this.quotaBytes);
-    if (readsMoreThan(this.#keys, request, maxTxnReadBytes(storeBytes))) return "tooManyOperations";
+  #txn(request: TxnRequest): TxnResponse | DeferredResult<TxnResponse> | EtcdErrorName {
+    const cost = txnCost(this.#keys, request);
+    if (isTooCostly(this.#keys, cost)) return "tooManyOperations";
     const plan = planTxn(this.#keys, request);
     const error = this.#check(plan.operations);
     if (error !== null) return error;
-    return { ...this.#runBranch(request, plan), header: this.#header() };
+    return this.#deferringReads(cost, (reads) => ({
+      ...this.#runBranch(request, plan, reads),
+      header: this.#header(),
+    }));
   }
 
-  #runBranch(request: TxnRequest, plan: TxnPlan): TxnResponse {
+  #runBranch(request: TxnRequest, plan: TxnPlan, reads: DeferredReads | null): TxnResponse {
     const succeeded = plan.succeeded.has(request);
     const operations = succeeded ? request.success : request.failure;
     const responses = operations.map((operation): ResponseOp => {
-      if (operation.requestRange) return { responseRange: this.#range(operation.requestRange) };
-      if (operation.requestPut) return { responsePut: this.#put(operation.requestPut) };
-      if (operation.requestDeleteRange)
-        return { responseDeleteRange: this.#deleteRange(operation.requestDeleteRange) };
-      return { responseTxn: this.#runBranch(operation.requestTxn!, plan) };
+      const { requestRange, requestPut, requestDeleteRange, requestTxn } = operation;
+      if (requestRange) return { responseRange: this.#range(requestRange, reads) };
+      if (requestPut) return { responsePut: this.#put(requestPut, reads) };
+      if (requestDeleteRange)
+        return { responseDeleteRange: this.#deleteRange(requestDeleteRange, reads) };
+      return { responseTxn: this.#runBranch(requestTxn!, plan, reads) };
     });
     // etcd leaves the header of a nested transaction empty.
     return { header: this.#header(0), succeeded, responses };
@@ -477,7 +543,7 @@ export class Store {
   #compact(revision: Revision): StoreResult<"compact"> {
     if (revision <= this.compactRevision) return "compacted";
     if (revision > this.revision) return "futureRevision";
-    this.#keys.compact(revision);
+    this.#compactAt(revision);
     return { header: this.#header() };
   }
 

@@ -1,57 +1,51 @@
 /**
- * Bounds the time and memory of a transaction before it runs. Every replica evaluates a command,
- * also after a restart, so one that exhausted the memory would stop all servers permanently.
+ * Bounds the time and memory of a transaction before it runs. The bound comes from the counts in
+ * the index, so computing it examines no key. Its unit is the work of examining one key.
  */
 
 import {
+  COMPARE_TARGET,
   type KeyRange,
   type RangeRequest,
   type RequestOp,
-  SORT_ORDER,
   SORT_TARGET,
   type TxnRequest,
 } from "../../protocol/kv/messages.ts";
-import { type KeySpace, sizeOf } from "./key-space.ts";
-import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
-import { hasFilter } from "./range.ts";
+import { MAX_REQUEST_BYTES, MAX_TXN_SCANS, MIN_TXN_KEYS } from "../../protocol/kv/limits.ts";
+import type { KeySpace } from "./key-space.ts";
+import { hasFilter, scanCost, sortedBytesOf } from "./range.ts";
+
+const EVERY_KEY: KeyRange = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /**
- * Returns true if the conditions, ranges and deletions in all branches of a transaction together
- * cover versions of more than `maxBytes`. Those that name a single key count nothing.
+ * Returns the cost of the conditions, ranges and deletions in all branches of a transaction. Those
+ * that name a single key count nothing, because the limits on a request bound them.
  */
-export function readsMoreThan(keys: KeySpace, request: TxnRequest, maxBytes: number): boolean {
+export function txnCost(keys: KeySpace, request: TxnRequest): number {
   const operations = operationsOf(request);
-  const hasDeletion = operations.some(({ requestDeleteRange }) => requestDeleteRange);
-  let bytes = 0;
-
-  const addRange = (
-    range: KeyRange,
-    revision = keys.revision,
-    limit = Infinity,
-    isDescending = false,
-  ): void => {
-    if (range.rangeEnd.length === 0) return;
-    let count = 0;
-    for (const kv of keys.scan(range, revision, isDescending)) {
-      if (bytes > maxBytes || count++ >= limit) return;
-      bytes += sizeOf(kv);
+  let putCount = 0;
+  let cost = 0;
+  for (const { requestTxn, requestPut, requestDeleteRange, requestRange } of operations) {
+    if (requestPut) putCount++;
+    for (const condition of requestTxn?.compare ?? []) {
+      if (condition.rangeEnd.length === 0) continue;
+      const comparedBytes = condition.target === COMPARE_TARGET.value ? condition.value.length : 0;
+      cost += scanCost(keys, keys.countRetained(condition), comparedBytes);
     }
-  };
-
-  for (const { requestTxn, requestDeleteRange, requestRange: range } of operations) {
-    if (requestTxn) for (const condition of requestTxn.compare) addRange(condition);
-    if (requestDeleteRange) addRange(requestDeleteRange);
-    if (range && range.rangeEnd.length > 0) {
-      const isPast = range.revision > 0;
-      // A range at an old revision also passes the keys that did not exist then.
-      if (isPast) bytes += keys.countRetained(range) * OVERHEAD_BYTES;
-      const revision = isPast ? range.revision : keys.revision;
-      const isDescending = range.sortOrder === SORT_ORDER.descend;
-      addRange(range, revision, maxKeysOf(range, hasDeletion), isDescending);
+    if (requestDeleteRange && requestDeleteRange.rangeEnd.length > 0)
+      cost += keys.countRetained(requestDeleteRange) + putCount;
+    if (requestRange && requestRange.rangeEnd.length > 0) {
+      const count = Math.min(keys.countRetained(requestRange) + putCount, maxKeysOf(requestRange));
+      cost += scanCost(keys, count, sortedBytesOf(requestRange));
     }
-    if (bytes > maxBytes) return true;
   }
-  return false;
+  return cost;
+}
+
+/** Returns true if a transaction of this cost must be rejected. */
+export function isTooCostly(keys: KeySpace, cost: number): boolean {
+  if (cost <= MIN_TXN_KEYS) return false;
+  return cost > MAX_TXN_SCANS * scanCost(keys, keys.countRetained(EVERY_KEY), MAX_REQUEST_BYTES);
 }
 
 /** Returns a transaction as an operation, followed by the operations in all of its branches. */
@@ -63,9 +57,10 @@ function operationsOf(requestTxn: TxnRequest): RequestOp[] {
 }
 
 /** Returns the number of keys, from the start of its scan, that a range can examine or return. */
-function maxKeysOf(range: RangeRequest, hasDeletion: boolean): number {
+function maxKeysOf(range: RangeRequest): number {
+  // A range at an old revision passes the keys that did not exist then, even to count.
+  if (range.revision > 0) return Infinity;
   if (range.countOnly) return 0;
-  // After a deletion, any of the keys may be among the first.
-  const needsAllKeys = hasDeletion || hasFilter(range) || range.sortTarget !== SORT_TARGET.key;
+  const needsAllKeys = hasFilter(range) || range.sortTarget !== SORT_TARGET.key;
   return range.limit > 0 && !needsAllKeys ? range.limit : Infinity;
 }

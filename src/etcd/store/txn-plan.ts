@@ -77,12 +77,19 @@ export function growsByMoreThan(
   if (putBytes <= bytes) return false;
 
   const written = new Map<KeyString, Pick<KeyValue, "key" | "value"> | null>();
+  let freedBytes = 0;
   for (const { requestPut: put, requestDeleteRange: deletion } of operations) {
     if (put && !put.ignoreValue) written.set(toKeyString(put.key), put);
     if (!deletion) continue;
     for (const [name, kv] of written)
       if (kv !== null && rangeContains(deletion, kv.key)) written.set(name, null);
-    for (const { key } of keys.scan(deletion)) written.set(toKeyString(key), null);
+    for (const kv of keys.scan(deletion)) {
+      const name = toKeyString(kv.key);
+      if (!written.has(name)) freedBytes += sizeOf(kv);
+      // Stop once the puts are sure to fit, so that the map stays small for any deletion.
+      if (putBytes - freedBytes <= bytes) return false;
+      written.set(name, null);
+    }
   }
   let growth = 0;
   for (const [name, after] of written) {

@@ -13,14 +13,19 @@
 export const MAX_TXN_OPERATIONS = 128;
 
 /**
- * Returns the maximum number of bytes of stored data that one transaction may read, which protects
- * the servers' memory. The limit is at least three times the store's size, so that a transaction
- * can compare, read and delete all keys. It follows the size instead of the quota, because the
- * servers of a small store may not have the memory for a full one.
+ * The number of keys that the conditions, ranges and deletions of one transaction may cover
+ * together in a store of any size. Comparing values counts as further keys.
  */
-export function maxTxnReadBytes(storeBytes: number): number {
-  return Math.max(150_000_000, 3 * storeBytes);
-}
+export const MIN_TXN_KEYS = 500_000;
+
+/**
+ * The number of times that one transaction may cover the whole store, if that is more than
+ * {@link MIN_TXN_KEYS}. It lets a transaction compare, read and delete all keys.
+ */
+export const MAX_TXN_SCANS = 3;
+
+/** The number of bytes of values whose comparison counts as much as examining one key. */
+export const COMPARED_BYTES_PER_KEY = 1_000;
 
 /** The smallest quota, in bytes. It has room for five of the largest requests. */
 export const MIN_QUOTA_BYTES = 8_000_000;

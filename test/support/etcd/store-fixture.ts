@@ -18,10 +18,11 @@ import {
   type StoreResponses,
   type StoreResult,
 } from "../../../src/protocol/kv/commands.ts";
+import { DeferredResult } from "../../../src/etcd/store/deferred-result.ts";
 import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
 import { DEFAULT_LAYOUT, type Layout } from "../../../src/etcd/store/layout.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import type { Store, StoreChange } from "../../../src/etcd/store/store.ts";
+import type { AppliedResult, Store, StoreChange } from "../../../src/etcd/store/store.ts";
 
 /** A layout in which a few keys fill several buffers and leaves. */
 export const TINY_LAYOUT: Layout = { bufferBytes: 512, leafEntries: 4, maxSortedLeaseKeys: 2 };
@@ -116,11 +117,18 @@ export class StoreFixture {
     this.store = this.definition.initial();
   }
 
-  /** Applies a command at the next index. */
+  /** Applies a command at the next index, and evaluates its result at once. */
   apply<Command extends StoreCommand>(command: Command): StoreResult<Command["type"]> {
+    const result = this.applyOnly(command);
+    const complete = result instanceof DeferredResult ? result.finish() : result;
+    return complete as StoreResult<Command["type"]>;
+  }
+
+  /** Applies a command at the next index, as a replica does for which no client waits. */
+  applyOnly(command: StoreCommand): AppliedResult {
     const decoded = decodeValue(encodeValue("command", encodeCommand(command))) as Uint8Array;
     const context = { index: ++this.index, timeMs: this.timeMs };
-    return this.definition.apply(this.store, decoded, context) as StoreResult<Command["type"]>;
+    return this.definition.apply(this.store, decoded, context);
   }
 
   /** Applies a put. */

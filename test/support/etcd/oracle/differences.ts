@@ -109,7 +109,11 @@ export const DIFFERENCES = {
       "All nested transactions share the limit of 128 operations, even in both branches.",
   },
   transactionCost: {
-    description: "The ranges of one transaction may cover 150 MB, or three times a larger store.",
+    description:
+      "The ranges of one transaction may cover 500,000 keys, or three times a larger store.",
+  },
+  compactedResult: {
+    description: "A compaction can overtake the large result of a write, which is then lost.",
   },
   conditionsOnly: {
     description: "A transaction without operations is linearizable. In etcd, it may be stale.",

@@ -81,6 +81,14 @@ describe("a range in steps", () => {
     expect(read(header.revision)).toBe("compacted");
   });
 
+  it("sorts only a few long values in each step", () => {
+    const fixture = new StoreFixture();
+    for (let at = 0; at < 64; at++) fixture.put(`k${at}`, "v".repeat(300_000));
+    const request = rangeRequest("k", "l", { sortTarget: SORT_TARGET.value, sortOrder: ascend });
+    expect([...rangeInSteps(fixture.store, request)].length).toBeGreaterThan(8);
+    expect(fixture.store.estimateKeys(request)).toBeGreaterThan(64 * 300);
+  });
+
   it("is not needed for a count or a page of a large range", () => {
     const { store } = createStore();
     const requests = [{ countOnly: true }, { limit: 500 }, { limit: 1, minModRevision: 9 }, {}];

@@ -8,6 +8,7 @@ import {
 } from "../../../../src/etcd/server/recent-results.ts";
 import { MISSING_KEY } from "../../../../src/etcd/store/key-space.ts";
 import { systemClock } from "../../../../src/os/clock.ts";
+import { op, StoreFixture, txnRequest } from "../../../support/etcd/store-fixture.ts";
 
 const header = { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0 };
 
@@ -41,5 +42,37 @@ describe("RecentResults", () => {
     results.add(1, first);
     for (let index = 2; index <= 2_000; index++) results.add(index, createLater());
     expect(results.get(1)).toBeDefined();
+  });
+
+  describe("with deferred results", () => {
+    /** Returns the results of commands that each read 200 keys. */
+    function addReads(count: number, rangeEnd = "l") {
+      const fixture = new StoreFixture();
+      for (let at = 0; at < 200; at++) fixture.put(`k${at}`);
+      const results = new RecentResults(systemClock);
+      const request = txnRequest([op.put("done"), op.range("k", rangeEnd)]);
+      for (let index = 1; index <= count; index++)
+        results.add(index, fixture.applyOnly({ type: "txn", request }));
+      return { fixture, results };
+    }
+
+    it("evaluates them in any order, and retains the keys for further pages", () => {
+      const { results } = addReads(2);
+      const fetched = [results.get(2), results.get(1)];
+      expect(fetched).toMatchObject([{ revision: 203 }, { revision: 202 }]);
+      expect([results.get(2) === fetched[0], results.get(1) === fetched[1]]).toEqual([true, true]);
+    });
+
+    it("has no result for one whose revision is compacted before the first request", () => {
+      const { fixture, results } = addReads(2);
+      results.get(1);
+      fixture.apply({ type: "compact", revision: fixture.store.revision });
+      expect([typeof results.get(1), results.get(2)]).toEqual(["object", undefined]);
+    });
+
+    it("counts the requests that they retain", () => {
+      const { results } = addReads(40, "l".repeat(1e6));
+      expect([results.get(1), typeof results.get(40)]).toEqual([undefined, "object"]);
+    });
   });
 });

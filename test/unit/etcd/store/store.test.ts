@@ -5,6 +5,7 @@ import {
   COMPARE_RESULT,
   COMPARE_TARGET,
   EVENT_TYPE,
+  type RequestOp,
   SORT_ORDER,
   SORT_TARGET,
 } from "../../../../src/protocol/kv/messages.ts";
@@ -119,57 +120,72 @@ describe("a transaction", () => {
 
 describe("the keys that a transaction may read", () => {
   const times = <Item>(length: number, item: Item): Item[] => Array<Item>(length).fill(item);
-  /** Returns a store in which the keys from "b" up to "z" count 10 MB, and "a" has no value. */
-  const largeStore = () =>
-    storeWith("a=", ..."bcdefghijk".split("").map((key) => `${key}=${"v".repeat(999_899)}`));
+  /** Returns a store with `count` keys from "k" up to "l". */
+  const storeOf = (count: number, value = ""): StoreFixture => {
+    const fixture = new StoreFixture();
+    for (let first = 0; first < count; first += 100)
+      fixture.txn(Array.from({ length: 100 }, (_, at) => op.put(`k${first + at}`, value)));
+    return fixture;
+  };
+  const isRejected = (fixture: StoreFixture, success: RequestOp[]): boolean =>
+    fixture.applyOnly({ type: "txn", request: txnRequest(success) }) === "tooManyOperations";
 
-  it("are limited to 150 MB, also without writes", () => {
-    const { store } = largeStore();
-    const read = (count: number) => store.readTxn(txnRequest(times(count, op.range("b", "z"))));
-    expect(typeof read(15)).toBe("object");
-    expect(read(16) === "tooManyOperations").toBe(true);
+  it("are limited to 500,000, also without writes", () => {
+    const { store } = storeOf(5_000);
+    const read = (count: number) =>
+      store.beginReadTxn(txnRequest(times(count, op.range("k", "l"))));
+    expect([typeof read(100), read(101)]).toEqual(["object", "tooManyOperations"]);
   });
 
-  it("grow with the size of the store, but not with its unused quota", () => {
-    const fixture = largeStore();
-    const isRejected = (count: number) =>
-      fixture.txn(times(count, op.range("b", "z"))) === "tooManyOperations";
-    expect(isRejected(16)).toBe(true);
-    for (let key = 0; key < 50; key++) fixture.put(`z${key}`, "v".repeat(1e6));
-    expect([isRejected(18), isRejected(19)]).toEqual([false, true]);
+  it("grow with the size of the store", () => {
+    const fixture = storeOf(170_000);
+    const rejections = [3, 4].map((count) => isRejected(fixture, times(count, op.range("k", "l"))));
+    expect(rejections).toEqual([false, true]);
   });
 
   it.each([
-    ["conditions", op.txn([], [], times(16, condition("b", { rangeEnd: bytes("z") })))],
-    ["deletions", op.txn(times(16, op.delete("b", "z")))],
+    ["conditions", op.txn([], [], times(101, condition("k", { rangeEnd: bytes("l") })))],
+    ["deletions", op.txn(times(101, op.delete("k", "l")))],
     [
       "sorted ranges",
-      op.txn(times(16, op.range("b", "z", { limit: 1, sortTarget: SORT_TARGET.value }))),
+      op.txn(times(101, op.range("k", "l", { limit: 1, sortTarget: SORT_TARGET.mod }))),
     ],
-    ["filtered ranges", op.txn(times(16, op.range("b", "z", { limit: 1, minModRevision: 99 })))],
-    [
-      "limited ranges that a deletion can shift",
-      op.txn([op.delete("a"), ...times(16, op.range("a", "z", { limit: 1 }))]),
-    ],
+    ["filtered ranges", op.txn(times(101, op.range("k", "l", { limit: 1, minModRevision: 99 })))],
   ])("include those of %s, which are rejected before any write", (_, operation) => {
-    const fixture = largeStore();
-    expect(fixture.txn([op.put("0"), operation]) === "tooManyOperations").toBe(true);
-    expect(fixture.store.revision).toBe(12);
+    const fixture = storeOf(5_000);
+    expect(isRejected(fixture, [op.put("0"), operation])).toBe(true);
+    expect(fixture.store.revision).toBe(51);
+  });
+
+  it("include one for each 1,000 bytes of values that it may compare", () => {
+    const value = "v".repeat(10_000);
+    const fixture = storeOf(500, value);
+    const sorted = (sortTarget: number) => times(100, op.range("k", "l", { sortTarget }));
+    const compared = (target: number) => [
+      op.txn(
+        [],
+        [],
+        times(100, condition("k", { rangeEnd: bytes("l"), target, value: bytes(value) })),
+      ),
+    ];
+    const requests = [
+      ...[SORT_TARGET.mod, SORT_TARGET.value].map(sorted),
+      ...[COMPARE_TARGET.mod, COMPARE_TARGET.value].map(compared),
+    ];
+    expect(requests.map((each) => isRejected(fixture, each))).toEqual([false, true, false, true]);
   });
 
   it("include deleted keys for a range at an old revision, also after a snapshot", () => {
-    const fixture = new StoreFixture();
-    for (let batch = 0; batch < 120; batch++)
-      fixture.txn(Array.from({ length: 100 }, (_, at) => op.put(`k${batch}.${at}`)));
+    const fixture = storeOf(5_000);
     fixture.delete("k", "l");
-    const request = txnRequest(times(128, op.range("k", "l", { revision: 1 })));
+    const request = txnRequest(times(128, op.range("k", "l", { revision: 1, limit: 1 })));
     expect(fixture.store.readTxn(request)).toBe("tooManyOperations");
     fixture.reload();
     expect(fixture.store.readTxn(request)).toBe("tooManyOperations");
   });
 
   it.each([{ limit: 1 }, { countOnly: true }])("exclude those that %j skips", (fields) => {
-    const result = largeStore().txn([op.put("0"), ...times(127, op.range("a", "z", fields))]);
+    const result = storeOf(5_000).txn([op.put("0"), ...times(127, op.range("a", "z", fields))]);
     expect(succeeded(result).responses).toHaveLength(128);
   });
 });
