@@ -10,7 +10,7 @@ import {
   type GrpcStatus,
 } from "../../protocol/kv/errors.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
-import type { KeyValue } from "../../protocol/kv/messages.ts";
+import type { KeyValue, TxnRequest } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
@@ -27,6 +27,7 @@ import { SUSPICION_MS } from "./leader-monitor.ts";
 import type { LeaseTimers } from "./lease-timers.ts";
 import { type RecentResult, type RecentResults, toRecentResult } from "./recent-results.ts";
 import type { StoreReplica } from "./replica.ts";
+import type { TurnBudget } from "./turn-budget.ts";
 import type { WatchPolls } from "./watch-polls.ts";
 
 /**
@@ -54,6 +55,7 @@ export interface NativeQueriesDependencies {
   readonly meter: Pick<RequestMeter, "start">;
   readonly results: Pick<RecentResults, "get" | "waitFor">;
   readonly polls: Pick<WatchPolls, "poll">;
+  readonly budget: TurnBudget;
   readonly leaseTimers: Pick<LeaseTimers, "remainingMs">;
   /** Called for each query, because thousands of them can run without a pause. */
   readonly onProgress?: (() => void) | undefined;
@@ -83,8 +85,14 @@ export class NativeQueries {
     try {
       const own = queries.filter((query) => this.#isForThisStore(query));
       const evaluate = await this.#prepare(own, readIndex);
-      const storeId = this.#deps.replica.id;
-      return encodeReplies(storeId, queries, (query) => {
+      const { budget, replica } = this.#deps;
+      // A poll has paid for its page when it read it.
+      const isPoll = queries.length === 1 && queries[0]!.type === "watch";
+      if (!isPoll) while (budget.nextTurn !== null) await budget.nextTurn;
+      const storeId = replica.id;
+      const replies = encodeReplies(storeId, queries, (query) => {
+        // The client sends the remaining queries of the batch again.
+        if (!isPoll && budget.nextTurn !== null) return null;
         // If the client knows a newer store, this server has yet to notice the deletion of its own.
         if (query.storeId > storeId) return null;
         const reply = this.#isForThisStore(query) ? evaluate(query) : this.#error("storeReplaced");
@@ -92,6 +100,8 @@ export class NativeQueries {
         record(query, failureOf(reply));
         return reply;
       });
+      if (!isPoll) budget.spend(0, replies?.length);
+      return replies;
     } catch (error) {
       if (!isRaftError(error)) throw error;
       for (const query of queries) record(query, GRPC_STATUS.unavailable);
@@ -146,7 +156,7 @@ export class NativeQueries {
   }
 
   #evaluate(query: StoreQuery): StoreReply | null {
-    const { store, results, leaseTimers } = this.#deps;
+    const { store, results, leaseTimers, budget } = this.#deps;
     switch (query.type) {
       case "range":
         return this.#range(query);
@@ -158,7 +168,7 @@ export class NativeQueries {
         return { type: "lease", id, ttl: store.lease(id)?.ttl ?? 0, remainingMs };
       }
       case "result": {
-        const result = results.get(query.index);
+        const result = results.get(query.index, (keys) => budget.spend(keys));
         return result === undefined ? null : this.#toReply(result, query.skip);
       }
       case "quota": {
@@ -175,6 +185,8 @@ export class NativeQueries {
     const limit = Math.min(wanted, MAX_PAGE_KEYS);
     const countOnly = limit === 0;
     const request = { ...EMPTY_RANGE, key, rangeEnd, revision, keysOnly, limit, countOnly };
+    if (rangeEnd.length > 0)
+      this.#spendOn({ compare: [], success: [{ requestRange: request }], failure: [] });
     const response = validateRange(request) ?? this.#deps.store.range(request);
     if (typeof response === "string") return this.#error(response);
     const { header, count, kvs } = response;
@@ -186,8 +198,14 @@ export class NativeQueries {
     if (command?.type !== "txn" || !isReadOnlyTxn(command.request))
       return this.#error("invalidQuery");
     const { request } = command;
-    const result = validateTxn(request) ?? this.#deps.store.readTxn(request);
-    return this.#toReply(toRecentResult(result), 0);
+    const defect = validateTxn(request);
+    if (defect !== null) return this.#error(defect);
+    this.#spendOn(request);
+    return this.#toReply(toRecentResult(this.#deps.store.readTxn(request)), 0);
+  }
+
+  #spendOn(request: TxnRequest): void {
+    this.#deps.budget.spend(this.#deps.store.txnCost(request));
   }
 
   async #watch(query: StoreQuery<"watch">): Promise<StoreReply | null> {

@@ -88,6 +88,7 @@ import { RecentResults } from "./recent-results.ts";
 import { catchUp, type StoreReplica, storeClusterId } from "./replica.ts";
 import { Reclaimer } from "./reclaimer.ts";
 import { SnapshotDownloads } from "./snapshot-downloads.ts";
+import { TurnBudget } from "./turn-budget.ts";
 import { WatchHub } from "./watch-hub.ts";
 import { WatchPolls } from "./watch-polls.ts";
 import { WatchStream } from "./watch-stream.ts";
@@ -188,7 +189,8 @@ export class EtcdServer implements EtcdApi {
     this.#leaseTimers = new LeaseTimers(clock, replica, store);
     this.concurrency = new ConcurrencyServices(this, store, clock);
     this.#downloads = new SnapshotDownloads(store, clock, () => this.#header());
-    this.#polls = new WatchPolls(store, clock);
+    const budget = new TurnBudget(clock);
+    this.#polls = new WatchPolls(store, clock, budget);
     this.#meter = options.meter ?? new RequestMeter(clock);
     this.#native = new NativeQueries({
       meter: this.#meter,
@@ -196,6 +198,7 @@ export class EtcdServer implements EtcdApi {
       store,
       results,
       polls: this.#polls,
+      budget,
       leaseTimers: this.#leaseTimers,
       onProgress: options.onProgress,
     });

@@ -15,8 +15,10 @@ import {
   WATCH_POLL_MS,
 } from "../../protocol/kv/queries.ts";
 import { sizeOf } from "../store/key-space.ts";
+import { MAX_EXAMINED_KEYS } from "../store/quiet-range.ts";
 import type { RevisionEvents } from "../store/writes.ts";
 import { IntervalIndex } from "./interval-index.ts";
+import type { TurnBudget } from "./turn-budget.ts";
 import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "./watch-hub.ts";
 
 /** A watch request of `client.kv` that has no events to return yet, and waits for the next one. */
@@ -33,12 +35,14 @@ interface WaitingPoll extends KeyInterval {
 export class WatchPolls {
   readonly #history: WatchHistory;
   readonly #clock: Clock;
+  readonly #budget: TurnBudget;
   readonly #index = new IntervalIndex<WaitingPoll>();
   #size = 0;
 
-  constructor(history: WatchHistory, clock: Clock) {
+  constructor(history: WatchHistory, clock: Clock, budget: TurnBudget) {
     this.#history = history;
     this.#clock = clock;
+    this.#budget = budget;
   }
 
   /** The number of polls that are waiting. */
@@ -47,11 +51,11 @@ export class WatchPolls {
   }
 
   /** Returns a page of events. If there are none yet, waits for up to {@link WATCH_POLL_MS}. */
-  poll(query: StoreQuery<"watch">): Promise<StoreReply<"events"> | "compacted"> {
+  async poll(query: StoreQuery<"watch">): Promise<StoreReply<"events"> | "compacted"> {
+    while (this.#budget.nextTurn !== null) await this.#budget.nextTurn;
     const history = this.#history;
     const page = this.#read(query, this.#startOf(query));
-    if (page === "compacted" || page.kvs.length > 0 || page.from <= history.revision)
-      return Promise.resolve(page);
+    if (page === "compacted" || page.kvs.length > 0 || page.from <= history.revision) return page;
     return new Promise((resolve) => {
       const finish = (revision: Revision): void => {
         cancelTimer();
@@ -59,7 +63,11 @@ export class WatchPolls {
         this.#size--;
         // The watched keys did not change before `revision`, so continue there. Reading from the
         // original revision would fail if that was compacted during the wait.
-        resolve(this.#read(query, Math.max(revision, page.from)));
+        const from = Math.max(revision, page.from);
+        const skip = from === query.from ? query.skip : 0;
+        // If other polls have used up the turn, let the client ask again.
+        if (this.#budget.nextTurn !== null) resolve({ type: "events", kvs: [], from, skip });
+        else resolve(this.#read(query, from));
       };
       const poll = { ...toInterval(query), from: page.from, finish };
       const cancelTimer = this.#clock.after(WATCH_POLL_MS, () => finish(history.revision + 1));
@@ -99,8 +107,10 @@ export class WatchPolls {
   /** Reads a page from revision `start` on. It may end inside a revision, which can be huge. */
   #read(query: StoreQuery<"watch">, start: Revision): StoreReply<"events"> | "compacted" {
     const history = this.#history;
-    if (start < history.compactRevision && history.compactedEvents(query, start)?.length !== 0)
-      return "compacted";
+    if (start < history.compactRevision) {
+      if (query.rangeEnd.length > 0) this.#budget.spend(MAX_EXAMINED_KEYS);
+      if (history.compactedEvents(query, start)?.length !== 0) return "compacted";
+    }
     const kvs: KeyValue[] = [];
     let bytes = 0;
     let examined = 0;
@@ -112,7 +122,9 @@ export class WatchPolls {
       from = kv.modRevision;
       if (bytes >= BATCH_BYTES || examined++ >= CATCH_UP_STEP_EVENTS)
         return { type: "events", kvs, from, skip };
-      if (!rangeContains(query, kv.key)) continue;
+      const isWatched = rangeContains(query, kv.key);
+      this.#budget.spend(1, isWatched ? sizeOf(kv) : 0);
+      if (!isWatched) continue;
       kvs.push(kv);
       bytes += sizeOf(kv);
     }

@@ -16,7 +16,7 @@ import {
 import type { KeySpace } from "./key-space.ts";
 
 /** The number of keys above which a range is not examined, because that would delay other calls. */
-const MAX_EXAMINED_KEYS = 100_000;
+export const MAX_EXAMINED_KEYS = 100_000;
 
 /**
  * Lets a watch start at the compacted revision `from` if its keys have not changed since. Returns

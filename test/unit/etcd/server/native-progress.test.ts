@@ -6,6 +6,7 @@ import {
   type NativeQueriesDependencies,
 } from "../../../../src/etcd/server/native-queries.ts";
 import type { StoreReplica } from "../../../../src/etcd/server/replica.ts";
+import { TurnBudget } from "../../../../src/etcd/server/turn-budget.ts";
 import type { Store } from "../../../../src/etcd/store/store.ts";
 import { encodeQueries } from "../../../../src/protocol/kv/query-codec.ts";
 import { stub } from "../../../support/stub.ts";
@@ -19,6 +20,7 @@ describe("NativeQueries", () => {
       meter: { start: () => () => {} },
       leaseTimers: { remainingMs: () => 0 },
       results: stub({}),
+      budget: new TurnBudget({ defer: () => {} }),
       onProgress,
     });
     const query = { type: "lease", storeId: 2, id: 1n } as const;

@@ -1,0 +1,42 @@
+/** Limits the work that the queries of `client.kv` do before other requests can run. */
+
+import type { Clock } from "../../os/clock.ts";
+import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
+
+/**
+ * The size of the replies at which a turn ends. An examined key counts as `OVERHEAD_BYTES`. The
+ * query that reaches the limit may exceed it.
+ */
+export const TURN_BYTES = 16_000_000;
+
+/**
+ * The work that remains in the current turn. One confirmation by the leader, or one write, can
+ * release thousands of queries, whose replies would otherwise all be in memory at once.
+ */
+export class TurnBudget {
+  readonly #clock: Pick<Clock, "defer">;
+  #spentBytes = 0;
+  #nextTurn: Promise<void> | null = null;
+
+  constructor(clock: Pick<Clock, "defer">) {
+    this.#clock = clock;
+  }
+
+  /** Null while queries may run. Otherwise a promise after which the caller must check again. */
+  get nextTurn(): Promise<void> | null {
+    return this.#nextTurn;
+  }
+
+  /** Records that a query has examined `keys` keys, and has produced `bytes` bytes. */
+  spend(keys: number, bytes = 0): void {
+    this.#spentBytes += keys * OVERHEAD_BYTES + bytes;
+    if (this.#spentBytes < TURN_BYTES) return;
+    this.#nextTurn ??= new Promise((resolve) =>
+      this.#clock.defer(() => {
+        this.#spentBytes = 0;
+        this.#nextTurn = null;
+        resolve();
+      }),
+    );
+  }
+}
