@@ -1,0 +1,181 @@
+/** Tests that no request buys unbounded time or memory, by counting keys and bytes. */
+
+import { describe, expect, it } from "vitest";
+import { runToCompletion, type Steps } from "../../src/base/steps.ts";
+import type { EtcdCall } from "../../src/etcd/api.ts";
+import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { TURN_BYTES } from "../../src/etcd/server/turn-budget.ts";
+import { encodeCommand } from "../../src/protocol/kv/commands.ts";
+import { SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
+import { ANY_STORE, type StoreQuery } from "../../src/protocol/kv/queries.ts";
+import { decodeReplies, encodeQueries } from "../../src/protocol/kv/query-codec.ts";
+import { countExaminedKeys } from "../support/etcd/examined-keys.ts";
+import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
+import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+import { bytes, formatKvs, op, rangeRequest, txnRequest } from "../support/etcd/store-fixture.ts";
+
+const KEYS = 1_000;
+const times = <Item>(length: number, item: Item): Item[] => Array<Item>(length).fill(item);
+
+/** Starts a cluster with one server, whose store has the keys from "k1000" to "k1999". */
+async function startWithKeys() {
+  const etcd = await SimulatedEtcdFixture.start();
+  const server = await etcd.startServer();
+  for (let first = 0; first < KEYS; first += 125) {
+    const puts = Array.from({ length: 125 }, (_, at) => op.put(`k${1_000 + first + at}`, "v"));
+    await etcd.sim.wait(server.api.txn(txnRequest(puts), DEFAULT_CALL));
+  }
+  return { etcd, sim: etcd.sim, server, api: server.api };
+}
+
+/** Returns a call whose large work waits until the test admits it, as behind unread responses. */
+function queuedCall() {
+  const waiting: (() => void)[] = [];
+  const runLarge = async <Result>(_bytes: number, steps: Steps<Result>): Promise<Result> => {
+    await new Promise<void>((resolve) => waiting.push(resolve));
+    return runToCompletion(steps);
+  };
+  const call: EtcdCall = { ...DEFAULT_CALL, runLarge };
+  return { call, waiting, admitAll: () => waiting.splice(0).forEach((admit) => admit()) };
+}
+
+describe("the ranges of a writing transaction", () => {
+  it("are evaluated by the server that responds, but by no other and at no start", async () => {
+    const { etcd, sim, api } = await startWithKeys();
+    const other = await etcd.startServer();
+    const order = { sortTarget: SORT_TARGET.value, sortOrder: SORT_ORDER.ascend, limit: 1 };
+    const request = txnRequest([op.put("k1500", "a"), ...times(10, op.range("k", "l", order))]);
+    const examined = countExaminedKeys();
+    const { responses } = await sim.wait(api.txn(request, DEFAULT_CALL));
+    expect(formatKvs(responses[10]!.responseRange!.kvs)).toEqual(["k1500=a"]);
+    await etcd.put(other, "after");
+    await etcd.put(await etcd.startServer(), "after");
+    expect(examined.count).toBeLessThanOrEqual(10 * KEYS);
+  });
+
+  it("wait for admission, and survive a compaction up to a limit", async () => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    const { call, waiting, admitAll } = queuedCall();
+    const request = txnRequest([op.put("done"), ...times(127, op.range("k", "l"))]);
+    const examined = countExaminedKeys();
+    const calls = Array.from({ length: 6 }, () => api.txn(request, call));
+    const { revision } = (await etcd.put(server, "k1000", "later")).header;
+    expect([examined.count, waiting.length]).toEqual([0, 6]);
+    await sim.wait(api.compact({ revision, physical: false }, DEFAULT_CALL));
+    expect(examined.count).toBe(4 * 127 * KEYS);
+    admitAll();
+    expect(await sim.wait(Promise.all(calls.map(outcomeOf)))).toEqual([
+      ...times(4, "ok"),
+      ...times(2, expect.stringMatching(/^2 the write has taken effect/)),
+    ]);
+    const { kvs } = (await calls[0]!).responses[127]!.responseRange!;
+    expect([kvs.length, formatKvs(kvs)[0]]).toEqual([KEYS, "k1000=v"]);
+  });
+
+  it("are evaluated for client.kv by the one service that it asks, for all pages", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const value = "v".repeat(2_000);
+    await sim.wait(Promise.all(Array.from({ length: 200 }, (_, at) => kv.put(`k${at}`, value))));
+    const examined = countExaminedKeys();
+    const keys = { prefix: "k" };
+    const success = [{ get: keys }, { delete: keys, previous: true }, { get: keys }];
+    const { results } = await sim.wait(kv.transaction({ success }));
+    expect(results.map(({ count, entries }) => [count, entries.length])).toEqual([
+      [200, 200],
+      [200, 200],
+      [0, 0],
+    ]);
+    await sim.runFor(1_000);
+    expect(examined.count).toBe(400);
+  });
+});
+
+describe("a read of many items", () => {
+  it("waits for admission before it lists them", async () => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    const id = await etcd.grant(server, 60);
+    const grants = times(200, { id: 0n, ttl: 60 }).map((each) =>
+      api.leaseGrant(each, DEFAULT_CALL),
+    );
+    await sim.wait(Promise.all(grants));
+    const { call, waiting, admitAll } = queuedCall();
+    const reads = Promise.all([
+      api.range(rangeRequest("k", "l", { limit: 500 }), call).then(({ kvs }) => kvs.length),
+      api.leaseLeases({}, call).then(({ leases }) => leases.length),
+      api.leaseTimeToLive({ id, keys: true }, call).then(({ keys }) => keys.length),
+    ]);
+    await sim.runFor(500);
+    expect(waiting).toHaveLength(3);
+    admitAll();
+    expect(await sim.wait(reads)).toEqual([500, 201, 0]);
+  });
+});
+
+describe("the queries of client.kv", () => {
+  const repliesOf = (body: Uint8Array | null) => {
+    const batch = decodeReplies(body!);
+    return typeof batch === "string" ? [] : batch.replies.filter((reply) => reply !== null);
+  };
+
+  it("end a batch once they have examined many keys", async () => {
+    const { sim, api } = await startWithKeys();
+    const filtered = op.range("k", "l", { minModRevision: 99 });
+    const command = encodeCommand({ type: "txn", request: txnRequest(times(100, filtered)) });
+    const queries = times<StoreQuery>(10, { type: "txn", storeId: ANY_STORE, command });
+    const examined = countExaminedKeys();
+    const replies = repliesOf(await sim.wait(api.handleNative(encodeQueries(queries))));
+    expect([replies.length, examined.count]).toEqual([2, 200 * KEYS]);
+  });
+
+  it.each(["range", "watch"] as const)("of type %s take turns to reply", async (type) => {
+    const etcd = await SimulatedEtcdFixture.start();
+    const server = await etcd.startServer();
+    const target = { storeId: ANY_STORE, key: bytes("a"), rangeEnd: bytes("") };
+    const query: StoreQuery =
+      type === "range"
+        ? { type, ...target, revision: 0, limit: 1, keysOnly: false }
+        : { type, ...target, from: 2, skip: 0 };
+    let turnBytes = 0;
+    let maxTurnBytes = 0;
+    const ask = async (): Promise<void> => {
+      const { length } = (await server.api.handleNative(encodeQueries([query]), 0))!;
+      if (turnBytes === 0) server.simClient.process.clock.defer(() => (turnBytes = 0));
+      maxTurnBytes = Math.max(maxTurnBytes, (turnBytes += length));
+      if (length < 1e6) await ask();
+    };
+    const askAll = () => Promise.all(times(60, ask).map((each) => each()));
+    const polls = type === "watch" ? askAll() : null;
+    await etcd.put(server, "a", "v".repeat(1e6));
+    await etcd.sim.wait(polls ?? askAll());
+    // The test's turns are offset from the server's, so one of them can overlap two.
+    expect(maxTurnBytes).toBeLessThan(2 * TURN_BYTES + 2e6);
+  });
+});
+
+describe("the Lock and Election services", () => {
+  it("reject a call while the names of the pending ones are too large", async () => {
+    const { sim, api } = await startWithKeys();
+    const ended = new AbortController();
+    const observe = (call: EtcdCall) =>
+      outcomeOf(api.concurrency.observe({ name: new Uint8Array(1e6) }, call).next());
+    const observers = times(16, { ...DEFAULT_CALL, signal: ended.signal }).map(observe);
+    const lock = () =>
+      outcomeOf(api.concurrency.lock({ name: bytes("a"), lease: 0n }, DEFAULT_CALL));
+    expect(await sim.wait(lock())).toBe("8 etcdserver: too many requests");
+    ended.abort();
+    await sim.wait(Promise.allSettled(observers));
+    expect(await sim.wait(lock())).toBe("ok");
+  });
+
+  it("do not search the candidates for an observer while the leader stays", async () => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    for (const key of ["e/1", "e/2", "e/3"]) await etcd.put(server, key);
+    const changes = api.concurrency.observe({ name: bytes("e") }, DEFAULT_CALL);
+    await sim.wait(changes.next());
+    const examined = countExaminedKeys();
+    await etcd.put(server, "e/4");
+    await etcd.put(server, "e/1", "new");
+    expect(formatKvs([(await sim.wait(changes.next())).value.kv])).toEqual(["e/1=new"]);
+    expect(examined.count).toBe(0);
+  });
+});
