@@ -10,6 +10,7 @@ import { SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
 import { ANY_STORE, type StoreQuery } from "../../src/protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../src/protocol/kv/query-codec.ts";
 import { countExaminedKeys } from "../support/etcd/examined-keys.ts";
+import { createWatch } from "../support/etcd/fake-response-stream.ts";
 import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { bytes, formatKvs, op, rangeRequest, txnRequest } from "../support/etcd/store-fixture.ts";
@@ -108,6 +109,24 @@ describe("a read of many items", () => {
     expect(waiting).toHaveLength(3);
     admitAll();
     expect(await sim.wait(reads)).toEqual([500, 201, 0]);
+  });
+});
+
+describe("the responses that have the same value", () => {
+  it("share one copy of it", async () => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    // Make the store allocate a buffer of its full size, of which the value is a small part.
+    for (let count = 0; count < 25; count++) await etcd.put(server, "other", "v".repeat(100_000));
+    const watches = [1, 2].map(() => etcd.watch(server, createWatch("a")).stream);
+    await etcd.put(server, "a", "v".repeat(20_000));
+    const request = txnRequest([op.put("b"), ...times(127, op.range("a"))]);
+    const { responses } = await sim.wait(api.txn(request, DEFAULT_CALL));
+    const kvs = [
+      ...responses.slice(1).map(({ responseRange }) => responseRange!.kvs[0]!),
+      ...watches.map((stream) => stream.responses.at(-1)!.events[0]!.kv),
+    ];
+    const buffers = new Set(kvs.map(({ value }) => value.buffer));
+    expect([...buffers].map(({ byteLength }) => byteLength)).toEqual([20_000]);
   });
 });
 

@@ -16,8 +16,8 @@ import type {
 import { DeferredResult } from "../store/deferred-result.ts";
 import type { Store } from "../store/store.ts";
 
-/** The estimated memory of a read for each key. A response shares its values with the store. */
-export const READ_BYTES_PER_KEY = 100;
+/** The estimated memory of a read for each key. Responses share their long values. */
+export const READ_BYTES_PER_KEY = 300;
 
 /**
  * Evaluates a large Range request with pauses, in which other requests can run. Writes during the

@@ -14,6 +14,7 @@ import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { DeferredResult } from "../store/deferred-result.ts";
 import { sizeOf } from "../store/key-space.ts";
 import type { AppliedResult } from "../store/store.ts";
+import { MIN_SHARED_BYTES } from "../store/unpin.ts";
 
 /**
  * The number of command results that fill one generation of the result cache, which keeps the
@@ -25,11 +26,9 @@ export const GENERATION_RESULTS = 100_000;
  * generations. It includes the keys and values that the results refer to.
  */
 export const GENERATION_BYTES = 32_000_000;
-/** The approximate memory of a reply, of each of its operations, and of a reference to a
- *  version. */
+/** The approximate memory of a reply, and of each of its operations. */
 const REPLY_BYTES = 200;
 const OPERATION_BYTES = 64;
-const REFERENCE_BYTES = 8;
 
 /** A reply with all of its keys, or an error. The reply to a plain put is only its revision. */
 export type RecentResult = StoreReply<"result" | "lease"> | EtcdErrorName | Revision;
@@ -107,8 +106,8 @@ class Generations {
   #newer = new Generation();
   #older = new Generation();
   #newerBytes = 0;
-  /** The versions that `#newerBytes` includes. Results share a version, so it counts only once. */
-  readonly #counted = new Set<KeyValue>();
+  /** The offsets of the long values that `#newerBytes` includes, in each buffer. */
+  readonly #counted = new Map<ArrayBufferLike, Set<number>>();
 
   add(index: LogIndex, entry: Entry): void {
     if (this.#newer.size >= GENERATION_RESULTS || this.#newerBytes >= GENERATION_BYTES) {
@@ -124,10 +123,17 @@ class Generations {
     this.#newerBytes += REPLY_BYTES;
     if (result.type === "lease") return;
     this.#newerBytes += result.operations.length * OPERATION_BYTES;
-    for (const kv of result.kvs) {
-      this.#newerBytes += this.#counted.has(kv) ? REFERENCE_BYTES : sizeOf(kv);
-      this.#counted.add(kv);
-    }
+    for (const kv of result.kvs)
+      this.#newerBytes += sizeOf(kv) - (this.#isCounted(kv.value) ? kv.value.length : 0);
+  }
+
+  /** Returns true if the newer generation already shares a value, and records that it has it. */
+  #isCounted({ length, buffer, byteOffset }: Uint8Array): boolean {
+    if (length < MIN_SHARED_BYTES) return false;
+    const offsets = this.#counted.get(buffer) ?? new Set();
+    if (offsets.has(byteOffset)) return true;
+    this.#counted.set(buffer, offsets.add(byteOffset));
+    return false;
   }
 
   get(index: LogIndex): Entry | undefined {

@@ -27,7 +27,7 @@ export const MAX_WATCH_KEY_BYTES = 32_000_000;
  * The number of events that all watches together may receive while one command is applied, in
  * addition to {@link PUBLISHED_COPIES} times its events. The remaining watches catch up in steps.
  */
-export const MAX_PUBLISHED_EVENTS = 1_000_000;
+export const MAX_PUBLISHED_EVENTS = 200_000;
 const PUBLISHED_COPIES = 4;
 /** The number of past events that all watches together examine before other work runs. */
 export const CATCH_UP_STEP_EVENTS = 10_000;

@@ -14,6 +14,14 @@ import type { KeyValue } from "../../protocol/kv/messages.ts";
 export const MAX_PINNED_RATIO = 8;
 /** The number of versions that are examined before a pause. */
 const STEP_VERSIONS = 2_048;
+/** The length from which all results share one copy of a key or a value. */
+export const MIN_SHARED_BYTES = 512;
+
+/**
+ * The copies that results may still refer to, by the buffer and the offset of their original.
+ * Without them, a small request could copy one value for each of its operations or watches.
+ */
+const sharedCopies = new WeakMap<ArrayBufferLike, Map<number, WeakRef<Uint8Array>>>();
 
 /** The bytes that one result uses of each buffer. `add` all its versions before any `unpin`. */
 export class BufferUsage {
@@ -53,5 +61,15 @@ export function* unpinAll(kvs: KeyValue[]): Steps<KeyValue[]> {
 function keepOrCopy(kv: KeyValue, usedBytes: number): KeyValue {
   if (usedBytes * MAX_PINNED_RATIO >= kv.key.buffer.byteLength) return kv;
   const { key, createRevision, modRevision, version, value, lease } = kv;
-  return { key: key.slice(), createRevision, modRevision, version, value: value.slice(), lease };
+  return { key: copyOf(key), createRevision, modRevision, version, value: copyOf(value), lease };
+}
+
+function copyOf(bytes: Uint8Array): Uint8Array {
+  if (bytes.length < MIN_SHARED_BYTES) return bytes.slice();
+  const copies = sharedCopies.get(bytes.buffer) ?? new Map<number, WeakRef<Uint8Array>>();
+  const existing = copies.get(bytes.byteOffset)?.deref();
+  if (existing !== undefined) return existing;
+  const copy = bytes.slice();
+  sharedCopies.set(bytes.buffer, copies.set(bytes.byteOffset, new WeakRef(copy)));
+  return copy;
 }

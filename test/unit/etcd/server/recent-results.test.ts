@@ -12,9 +12,11 @@ import { op, StoreFixture, txnRequest } from "../../../support/etcd/store-fixtur
 
 const header = { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0 };
 
-const value = new Uint8Array(GENERATION_BYTES / 32);
 const plainPut = () => ({ header, prevKv: null });
-const largePut = () => ({ header, prevKv: { ...MISSING_KEY, value } });
+const largePut = () => ({
+  header,
+  prevKv: { ...MISSING_KEY, value: new Uint8Array(GENERATION_BYTES / 32) },
+});
 
 describe("RecentResults", () => {
   it.each([
@@ -30,12 +32,17 @@ describe("RecentResults", () => {
   });
 
   const shared = largePut();
+  // The store returns a new view of a large value for each read.
+  const viewOfShared = () => ({
+    header,
+    prevKv: { ...MISSING_KEY, value: shared.prevKv.value.subarray() },
+  });
   const responses = Array.from({ length: 128 }, () => ({ responsePut: plainPut() }));
   const bulkLoad = { header, succeeded: true, responses };
   it.each([
     ["a put while others return large values", plainPut(), largePut],
     ["a renewal while others return large values", { header, id: 1n, ttl: 2 }, largePut],
-    ["the first of many commands that return the same large value", shared, () => shared],
+    ["the first of many commands that return the same large value", shared, viewOfShared],
     ["the first of many transactions of 128 puts", bulkLoad, () => bulkLoad],
   ])("retains the result of %s", (_, first, createLater) => {
     const results = new RecentResults(systemClock);

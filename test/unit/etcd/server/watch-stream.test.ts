@@ -168,9 +168,9 @@ describe("the work for many watches", () => {
 
   it("is limited while a command is applied, and the other watches catch up", () => {
     fill(2_000);
-    for (let count = 0; count < 600; count++) watch("k", "l");
+    for (let count = 0; count < 200; count++) watch("k", "l");
     write(op.delete("k", "l"));
-    expect(countEvents()).toBe(504 * 2_000);
+    expect(countEvents()).toBe(104 * 2_000);
     runDeferred();
     expect(countEvents()).toBe(96 * 2_000);
   });
