@@ -105,6 +105,31 @@ describe.skipIf(skipReason !== null)("the etcd server, compared with a real etcd
     expect(comparison.coverage.has("Watch: fragment")).toBe(true);
   });
 
+  it("returns the same keys from writes that read so many that they are deferred", async () => {
+    const put = (at: number, value = `${(at * 37) % 1_000}`) => ({
+      request_put: { key: bytes(`k${at}`), value: bytes(value) },
+    });
+    const fill = [100, 200, 300].map((first) =>
+      call("KV/Txn", { success: Array.from({ length: 100 }, (_, at) => put(first + at)) }),
+    );
+    const range = (fields = {}) => ({ request_range: { ...ALL_KEYS, ...fields } });
+    const deletion = { key: bytes("k15"), range_end: bytes("k25"), prev_kv: true };
+    const success = [
+      range(),
+      put(120, "changed"),
+      range({ sort_target: 4, sort_order: 2, limit: 5 }),
+      { request_delete_range: deletion },
+      put(999, "new"),
+      range({ sort_order: 2, keys_only: true }),
+      range({ count_only: true }),
+    ];
+    await check(
+      ...fill,
+      call("KV/Txn", { success }),
+      call("KV/DeleteRange", { ...ALL_KEYS, prev_kv: true }),
+    );
+  });
+
   it("deletes the keys of an expired lease in one revision", async () => {
     const put = (key: string) => ({ request_put: { key: bytes(key), lease: "7" } });
     await check(
