@@ -6,14 +6,21 @@ import type { EtcdCall } from "../../src/etcd/api.ts";
 import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
 import { TURN_BYTES } from "../../src/etcd/server/turn-budget.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
-import { SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
+import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
 import { ANY_STORE, type StoreQuery } from "../../src/protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../src/protocol/kv/query-codec.ts";
 import { countExaminedKeys } from "../support/etcd/examined-keys.ts";
 import { createWatch } from "../support/etcd/fake-response-stream.ts";
 import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
-import { bytes, formatKvs, op, rangeRequest, txnRequest } from "../support/etcd/store-fixture.ts";
+import {
+  bytes,
+  condition,
+  formatKvs,
+  op,
+  rangeRequest,
+  txnRequest,
+} from "../support/etcd/store-fixture.ts";
 
 const KEYS = 1_000;
 const times = <Item>(length: number, item: Item): Item[] => Array<Item>(length).fill(item);
@@ -88,6 +95,27 @@ describe("the ranges of a writing transaction", () => {
     ]);
     await sim.runFor(1_000);
     expect(examined.count).toBe(400);
+  });
+});
+
+describe("a command that is small but slow on every server", () => {
+  const compare = times(
+    128,
+    condition("k", { rangeEnd: bytes("l"), result: COMPARE_RESULT.greater }),
+  );
+  it.each([
+    ["has conditions on many keys", 40, txnRequest([op.put("a")], [], compare)],
+    ["keeps a large value", 20, txnRequest([op.put("large", "", { ignoreValue: true })])],
+  ])("brings the next snapshot forward if it %s", async (_, count, request) => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    await etcd.put(server, "large", "v".repeat(1e6));
+    const hasSnapshot = async (): Promise<boolean> => {
+      await sim.runFor(30_000);
+      return (await sim.wait(sim.admin.stateMachines()))[0]!.snapshot !== null;
+    };
+    expect(await hasSnapshot()).toBe(false);
+    for (let done = 0; done < count; done++) await sim.wait(api.txn(request, DEFAULT_CALL));
+    expect(await hasSnapshot()).toBe(true);
   });
 });
 

@@ -76,7 +76,10 @@ export class Applier<State extends object, Command, Result> {
   appliedIndex: LogIndex;
   /** The term of that entry, or 0 if no entry has been processed. */
   appliedTerm: Term = 0;
-  /** The size of the records after the latest snapshot record, not counting chunks. */
+  /**
+   * The size of the records after the latest snapshot record, not counting chunks, plus the extra
+   * work of their commands.
+   */
   bytesSinceSnapshot = 0;
   /** The size of all records that this replica has read, not counting chunks. */
   #readBytes = 0;
@@ -283,6 +286,7 @@ export class Applier<State extends object, Command, Result> {
       this.#listener.onFailed(encoded, error);
       throw error;
     }
+    this.bytesSinceSnapshot += this.#definition.extraWorkBytes?.(this.state) ?? 0;
     this.#listener.onApplied(encoded, result);
   }
 }

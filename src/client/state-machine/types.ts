@@ -129,6 +129,13 @@ export interface StateMachine<State extends object, Command, Result> {
    * @internal
    */
   isState?(value: object): boolean;
+  /**
+   * Returns the work of the latest command beyond what its size suggests, as the bytes of ordinary
+   * commands that take as long. It counts toward the next snapshot, because each start repeats it.
+   *
+   * @internal
+   */
+  extraWorkBytes?(state: State): number;
 }
 
 /**
@@ -276,6 +283,7 @@ export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> 
   estimateBytes: SYNCHRONOUS_FUNCTION,
   migrate: SYNCHRONOUS_FUNCTION,
   isState: SYNCHRONOUS_FUNCTION,
+  extraWorkBytes: SYNCHRONOUS_FUNCTION,
 };
 
 /** The validation rules for `ProposeOptions`. */

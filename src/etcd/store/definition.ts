@@ -41,6 +41,7 @@ export function createStoreDefinition(options: StoreDefinitionOptions = {}): Sto
     },
     snapshot: (store) => encodeSnapshot(store.contents()),
     estimateBytes: (store) => store.totalBytes,
+    extraWorkBytes: (store) => store.extraWorkBytes,
     createLoader: () => new StoreLoader(limits, layout),
     isState: (value) => value instanceof Store,
   };

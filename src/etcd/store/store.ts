@@ -53,6 +53,9 @@ import { isTooCostly, txnCost } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
 
+/** The bytes of ordinary commands that take about as long to replay as a condition on one key. */
+const CONDITION_BYTES_PER_KEY = 4;
+
 /**
  * The state of a store apart from its keys, leases and imported records. A snapshot stores these
  * fields by name and in one value, so each must keep its name, and be plain data of at most a few
@@ -129,6 +132,7 @@ export class Store {
   #renewedLease: StoreLease | null = null;
   /** The lease that the current command has removed. */
   #removedLeaseId: LeaseId | null = null;
+  #extraWorkBytes = 0;
   /** The listener that the caller has passed with the current command. */
   #onCompacting: ((revision: Revision) => void) | undefined;
 
@@ -212,6 +216,11 @@ export class Store {
    */
   reclaim(): void {
     if (this.canReclaim) this.#keys.reclaim();
+  }
+
+  /** The work of the latest command beyond its size. Read it directly after `apply`. */
+  get extraWorkBytes(): number {
+    return this.#extraWorkBytes;
   }
 
   /** Returns the size of the store and its limit, in constant time. */
@@ -336,6 +345,7 @@ export class Store {
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
+    this.#extraWorkBytes = 0;
     this.#onCompacting = onCompacting;
     const result = this.#execute(command, context);
     assert(
@@ -485,6 +495,7 @@ export class Store {
     const value = request.ignoreValue ? previous!.value : request.value;
     const lease = request.ignoreLease ? previous!.lease : request.lease;
     this.#keys.put(this.#writeRevision, key, value, lease);
+    if (request.ignoreValue) this.#extraWorkBytes += value.length;
     reads?.handlePut(key);
     return { header: this.#header(), prevKv: request.prevKv ? previous : null };
   }
@@ -507,6 +518,7 @@ export class Store {
     const cost = txnCost(this.#keys, request);
     if (isTooCostly(this.#keys, cost)) return "tooManyOperations";
     const plan = planTxn(this.#keys, request);
+    this.#extraWorkBytes += plan.cost * CONDITION_BYTES_PER_KEY;
     const error = this.#check(plan.operations);
     if (error !== null) return error;
     return this.#deferringReads(cost, (reads) => ({

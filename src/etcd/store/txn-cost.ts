@@ -4,6 +4,7 @@
  */
 
 import {
+  type Compare,
   COMPARE_TARGET,
   type KeyRange,
   type RangeRequest,
@@ -27,11 +28,7 @@ export function txnCost(keys: KeySpace, request: TxnRequest): number {
   let cost = 0;
   for (const { requestTxn, requestPut, requestDeleteRange, requestRange } of operations) {
     if (requestPut) putCount++;
-    for (const condition of requestTxn?.compare ?? []) {
-      if (condition.rangeEnd.length === 0) continue;
-      const comparedBytes = condition.target === COMPARE_TARGET.value ? condition.value.length : 0;
-      cost += scanCost(keys, keys.countRetained(condition), comparedBytes);
-    }
+    for (const condition of requestTxn?.compare ?? []) cost += conditionCost(keys, condition);
     if (requestDeleteRange && requestDeleteRange.rangeEnd.length > 0)
       cost += keys.countRetained(requestDeleteRange) + putCount;
     if (requestRange && requestRange.rangeEnd.length > 0) {
@@ -40,6 +37,13 @@ export function txnCost(keys: KeySpace, request: TxnRequest): number {
     }
   }
   return cost;
+}
+
+/** Returns the cost of one condition. */
+export function conditionCost(keys: KeySpace, condition: Compare): number {
+  if (condition.rangeEnd.length === 0) return 0;
+  const comparedBytes = condition.target === COMPARE_TARGET.value ? condition.value.length : 0;
+  return scanCost(keys, keys.countRetained(condition), comparedBytes);
 }
 
 /** Returns true if a transaction of this cost must be rejected. */

@@ -21,6 +21,7 @@ import {
   toKeyString,
 } from "../../protocol/kv/keys.ts";
 import type { LeaseRegistry } from "./lease-registry.ts";
+import { conditionCost } from "./txn-cost.ts";
 
 /** The outcome of the conditions of a transaction. */
 export interface TxnPlan {
@@ -28,21 +29,28 @@ export interface TxnPlan {
   readonly succeeded: ReadonlySet<TxnRequest>;
   /** The ranges, puts and deletions that run, in order. */
   readonly operations: readonly RequestOp[];
+  /** An upper bound on the work of the conditions that were evaluated, as a number of keys. */
+  readonly cost: number;
 }
 
 /** Evaluates the conditions of a transaction, and of the nested transactions that they select. */
 export function planTxn(keys: KeySpace, request: TxnRequest): TxnPlan {
   const succeeded = new Set<TxnRequest>();
   const operations: RequestOp[] = [];
+  let cost = 0;
+  const holds = (compare: Compare): boolean => {
+    cost += conditionCost(keys, compare);
+    return holdsForRange(keys, compare);
+  };
   const visit = (txn: TxnRequest): void => {
-    if (txn.compare.every((compare) => holdsForRange(keys, compare))) succeeded.add(txn);
+    if (txn.compare.every(holds)) succeeded.add(txn);
     for (const operation of succeeded.has(txn) ? txn.success : txn.failure) {
       if (operation.requestTxn) visit(operation.requestTxn);
       else operations.push(operation);
     }
   };
   visit(request);
-  return { succeeded, operations };
+  return { succeeded, operations, cost };
 }
 
 /** Returns the error of the first put that would fail, or else of the first such range, or null. */
