@@ -16,6 +16,7 @@ import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import {
   bytes,
   condition,
+  deleteRequest,
   formatKvs,
   op,
   rangeRequest,
@@ -212,6 +213,34 @@ describe("the Lock and Election services", () => {
     ended.abort();
     await sim.wait(Promise.allSettled(observers));
     expect(await sim.wait(lock())).toBe("ok");
+  });
+
+  it("take turns to search a long queue", async () => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    const name = bytes("e");
+    const ids = await sim.wait(
+      Promise.all(
+        times(200, { id: 0n, ttl: 600 }).map((each) => api.leaseGrant(each, DEFAULT_CALL)),
+      ),
+    );
+    await etcd.put(server, "e/first");
+    for (let first = 0; first < KEYS; first += 125) {
+      const puts = Array.from({ length: 125 }, (_, at) => op.put(`e/k${1_000 + first + at}`));
+      await sim.wait(api.txn(txnRequest(puts), DEFAULT_CALL));
+    }
+    const observers = ids.map(() => api.concurrency.observe({ name }, DEFAULT_CALL));
+    await sim.wait(Promise.all(observers.map((changes) => changes.next())));
+    for (const { id } of ids)
+      void outcomeOf(api.concurrency.lock({ name, lease: id }, DEFAULT_CALL));
+    await sim.runFor(2_000);
+    const examined = countExaminedKeys();
+    const leaders = Promise.all(observers.map((changes) => changes.next()));
+    const firstTurn = api
+      .deleteRange(deleteRequest("e/first"), DEFAULT_CALL)
+      .then(() => examined.count);
+    expect(await sim.wait(firstTurn)).toBeLessThan(170_000);
+    const keys = (await sim.wait(leaders)).map(({ value }) => formatKvs([value.kv])[0]);
+    expect(keys).toEqual(times(200, "e/k1000="));
   });
 
   it("do not search the candidates for an observer while the leader stays", async () => {

@@ -47,6 +47,7 @@ import type { Store } from "../store/store.ts";
 import type { RevisionEvents } from "../store/writes.ts";
 import { DEFAULT_CALL } from "./failures.ts";
 import { IntervalIndex } from "./interval-index.ts";
+import { TurnBudget } from "./turn-budget.ts";
 
 /**
  * The TTL of the lease that the server creates for a Lock or Campaign request that names no lease,
@@ -70,6 +71,9 @@ const MISSING_LEADER = new EtcdError(GRPC_STATUS.unknown, '"leader" field must b
 /** The key-value and lease methods on which etcd's Lock and Election services are built. */
 type KeyApi = Pick<EtcdApi, "range" | "txn" | "leaseGrant">;
 
+/** The part of the store that the services read without asking the leader. */
+type LocalStore = Pick<Store, "range" | "estimateKeys" | "revision">;
+
 /** A function to call after each command that changes a key in an interval. */
 interface Subscription extends KeyInterval {
   readonly onChange: () => void;
@@ -90,8 +94,10 @@ interface Waiter {
 /** The Lock and Election services of one server. */
 export class ConcurrencyServices implements ConcurrencyApi {
   readonly #api: KeyApi;
-  readonly #store: Pick<Store, "range" | "revision">;
+  readonly #store: LocalStore;
   readonly #clock: Clock;
+  /** The budget for searches of a queue, of which one command can cause one for each waiter. */
+  readonly #budget: TurnBudget;
   readonly #subscriptions = new IntervalIndex<Subscription>();
   readonly #waiters = new Set<Waiter>();
   /**
@@ -102,10 +108,11 @@ export class ConcurrencyServices implements ConcurrencyApi {
   readonly #granted = new WeakSet<KeyValue>();
   #waiterBytes = 0;
 
-  constructor(api: KeyApi, store: Pick<Store, "range" | "revision">, clock: Clock) {
+  constructor(api: KeyApi, store: LocalStore, clock: Clock) {
     this.#api = api;
     this.#store = store;
     this.#clock = clock;
+    this.#budget = new TurnBudget(clock);
   }
 
   /** Whether any call is waiting for a key to change. */
@@ -156,14 +163,17 @@ export class ConcurrencyServices implements ConcurrencyApi {
     const waiter = this.#openWaiter(call, name.length);
     const unread: ElectionLeaderResponse[] = [];
     let latest: KeyValue | undefined;
+    let isSearchDue = false;
     let unsubscribe = (): void => {};
     try {
       // This linearizable read keeps a lagging server from reporting a former leader.
-      const { header } = await this.#api.range(first, call);
+      const { header } = await this.#api.range(oneKey(first.key), call);
       const onChange = (): void => {
         // The oldest key stays the oldest until it is deleted, so only then search all keys.
         const current = latest && this.#find(oneKey(latest.key));
         const isSameLeader = current && current.createRevision === latest!.createRevision;
+        isSearchDue = !isSameLeader && this.#budget.nextTurn !== null;
+        if (isSearchDue) return waiter.wake();
         const kv = isSameLeader ? current : this.#find(first);
         if (kv === undefined || (latest !== undefined && isSameVersion(kv, latest))) return;
         latest = kv;
@@ -175,7 +185,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
       onChange();
       while (waiter.failure === null) {
         if (unread.length > 0) yield unread.shift()!;
-        else await untilWoken(waiter);
+        else if (!isSearchDue) await untilWoken(waiter);
+        else await Promise.resolve(this.#budget.nextTurn).then(onChange);
       }
       throw waiter.failure;
     } finally {
@@ -291,6 +302,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
     const order = { sortOrder: SORT_ORDER.descend, maxCreateRevision: own.rev - 1 };
     const lastEarlier = { ...firstContender(own.name), ...order };
     for (let hasWaited = false; ; hasWaited = true) {
+      while (this.#budget.nextTurn !== null) await this.#budget.nextTurn;
       const predecessor = this.#find(lastEarlier);
       if (predecessor === undefined) return hasWaited;
       if (waiter.failure !== null || !this.#exists(own)) return true;
@@ -330,6 +342,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
 
   /** Returns the first result of a range in this server's store, without asking the leader. */
   #find(request: RangeRequest): KeyValue | undefined {
+    this.#budget.spend(this.#store.estimateKeys(request));
     // A range at the current revision cannot fail.
     return (this.#store.range(request) as RangeResponse).kvs[0];
   }

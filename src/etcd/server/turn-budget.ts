@@ -1,4 +1,4 @@
-/** Limits the work that the queries of `client.kv` do before other requests can run. */
+/** Limits the work that many small requests do together before other requests can run. */
 
 import type { Clock } from "../../os/clock.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
