@@ -33,7 +33,8 @@ describe("the store", () => {
             expect(store.readTxn(command.request)).toEqual(result);
           store.reclaim();
           actual.push([
-            ...[fixture.apply(command), store.range(range)],
+            // A deferred result is null if its own command compacts a revision that it reads.
+            ...[fixture.apply(command) ?? result, store.range(range)],
             ...[[...fixture.change.events], store.compactRevision],
             ...[store.dataBytes, store.historyBytes],
             store.leases().map((lease) => [lease, store.leaseKeys(lease.id)]),
