@@ -3,6 +3,7 @@
  * store. All conditions, including nested ones, see the store as it was before the transaction.
  */
 
+import { compareLongBytes } from "../../protocol/bytes.ts";
 import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import {
   type Compare,
@@ -14,7 +15,6 @@ import {
 } from "../../protocol/kv/messages.ts";
 import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
 import {
-  compareBytes,
   fromKeyString,
   type KeyString,
   rangeContains,
@@ -157,7 +157,7 @@ function compareTarget(compare: Compare, kv: KeyValue): number {
     case COMPARE_TARGET.mod:
       return kv.modRevision - compare.modRevision;
     case COMPARE_TARGET.value:
-      return compareBytes(kv.value, compare.value);
+      return compareLongBytes(kv.value, compare.value);
     case COMPARE_TARGET.lease:
       return Number(kv.lease - compare.lease);
     default:
