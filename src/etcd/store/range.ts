@@ -69,15 +69,30 @@ export function estimateKeys(keys: KeySpace, request: RangeRequest): number {
   // A count at a past revision also examines the later writes.
   const examined = selected + (request.revision > 0 ? keys.revision - request.revision : 0);
   if (examined <= SMALL_READ_KEYS) return Math.max(0, examined);
-  return scanCost(keys, Math.min(examined, keys.countRetained(request)), sortedBytesOf(request));
+  return scanCost(
+    keys,
+    Math.min(examined, keys.countRetained(request)),
+    sortedBytesOf(request),
+    request.revision > 0,
+  );
 }
 
 /**
  * Returns the cost, as a number of keys, of examining `count` keys and comparing up to
  * `comparedBytes` of each value.
+ *
+ * @param isPast - Whether the values may be those of an old revision.
  */
-export function scanCost(keys: KeySpace, count: number, comparedBytes: number): number {
-  const bytes = Math.min(count * comparedBytes, keys.currentBytes + keys.historyBytes);
+export function scanCost(
+  keys: KeySpace,
+  count: number,
+  comparedBytes: number,
+  isPast = false,
+): number {
+  const bytes = Math.min(
+    count * comparedBytes,
+    keys.currentBytes + (isPast ? keys.historyBytes : 0),
+  );
   return count + Math.floor(bytes / COMPARED_BYTES_PER_KEY);
 }
 

@@ -33,7 +33,7 @@ export function txnCost(keys: KeySpace, request: TxnRequest): number {
       cost += keys.countRetained(requestDeleteRange) + putCount;
     if (requestRange && requestRange.rangeEnd.length > 0) {
       const count = Math.min(keys.countRetained(requestRange) + putCount, maxKeysOf(requestRange));
-      cost += scanCost(keys, count, sortedBytesOf(requestRange));
+      cost += scanCost(keys, count, sortedBytesOf(requestRange), requestRange.revision > 0);
     }
   }
   return cost;
@@ -49,7 +49,9 @@ export function conditionCost(keys: KeySpace, condition: Compare): number {
 /** Returns true if a transaction of this cost must be rejected. */
 export function isTooCostly(keys: KeySpace, cost: number): boolean {
   if (cost <= MIN_TXN_KEYS) return false;
-  return cost > MAX_TXN_SCANS * scanCost(keys, keys.countRetained(EVERY_KEY), MAX_REQUEST_BYTES);
+  return (
+    cost > MAX_TXN_SCANS * scanCost(keys, keys.countRetained(EVERY_KEY), MAX_REQUEST_BYTES, true)
+  );
 }
 
 /** Returns a transaction as an operation, followed by the operations in all of its branches. */

@@ -175,6 +175,14 @@ describe("the keys that a transaction may read", () => {
     expect(requests.map((each) => isRejected(fixture, each))).toEqual([false, true, false, true]);
   });
 
+  it("include the bytes of the history only for a range at an old revision", () => {
+    const fixture = storeOf(100);
+    for (let count = 0; count < 10; count++) fixture.put("a", "v".repeat(count < 9 ? 1e6 : 0));
+    const sorted = (revision: number) =>
+      times(100, op.range("k", "l", { sortTarget: SORT_TARGET.value, revision }));
+    expect([0, 2].map((revision) => isRejected(fixture, sorted(revision)))).toEqual([false, true]);
+  });
+
   it("include deleted keys for a range at an old revision, also after a snapshot", () => {
     const fixture = storeOf(5_000);
     fixture.delete("k", "l");
