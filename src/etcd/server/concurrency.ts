@@ -61,6 +61,8 @@ export const MAX_UNREAD_CHANGES = 64;
  * bytes. Each call holds several copies of its name.
  */
 export const MAX_WAITER_BYTES = 16_000_000;
+/** The number of grants that a server remembers. A retry of an older one rewrites its key. */
+const MAX_REMEMBERED_GRANTS = 10_000;
 
 // Clients recognize these errors by etcd's texts.
 const KEY_LOST = new EtcdError(GRPC_STATUS.unknown, "mutex: session is expired");
@@ -101,11 +103,11 @@ export class ConcurrencyServices implements ConcurrencyApi {
   readonly #subscriptions = new IntervalIndex<Subscription>();
   readonly #waiters = new Set<Waiter>();
   /**
-   * The keys whose clients this server has told that they hold a lock or lead an election. No
-   * canceled call will delete such a key, so a retry with the same lease can reuse it without
-   * writing it again.
+   * The create revisions of the keys whose clients this server has told that they hold a lock or
+   * lead an election, oldest first. No canceled call will delete such a key, so a retry with the
+   * same lease can reuse it without writing it again.
    */
-  readonly #granted = new WeakSet<KeyValue>();
+  readonly #granted = new Set<number>();
   #waiterBytes = 0;
 
   constructor(api: KeyApi, store: LocalStore, clock: Clock) {
@@ -235,7 +237,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
       if (waiter.failure !== null) throw waiter.failure;
       if (check?.succeeded === false) throw value === null ? KEY_LOST : NOT_LEADER;
       const own = this.#find(oneKey(leader.key));
-      if (own?.createRevision === leader.rev) this.#granted.add(own);
+      if (own?.createRevision === leader.rev) this.#rememberGrant(leader.rev);
       // Report the current revision even if the call did not wait, because the previous holder may
       // have released the lock after this call created its key.
       const acquired = check?.header ?? { ...joined.header, revision: this.#store.revision };
@@ -264,7 +266,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
       const existing = joined.responses[0]!.responseRange?.kvs[0];
       const leader = { name, key, lease, rev: existing?.createRevision ?? joined.header.revision };
       if (existing === undefined || waiter.failure !== null) return { leader, joined };
-      const mayBeWithdrawn = existing.version === 1 && !this.#granted.has(existing);
+      const mayBeWithdrawn = existing.version === 1 && !this.#granted.has(existing.createRevision);
       const wanted = value ?? existing.value;
       if (!mayBeWithdrawn && compareBytes(existing.value, wanted) === 0) return { leader, joined };
       const updated = await this.#ifCreatedAt(leader, [putOp(key, wanted, lease)], call);
@@ -311,6 +313,12 @@ export class ConcurrencyServices implements ConcurrencyApi {
       await untilWoken(waiter);
       unsubscribe();
     }
+  }
+
+  #rememberGrant(createRevision: number): void {
+    this.#granted.add(createRevision);
+    if (this.#granted.size > MAX_REMEMBERED_GRANTS)
+      this.#granted.delete(this.#granted.values().next().value!);
   }
 
   #openWaiter(call: EtcdCall, bytes: number): Waiter {
