@@ -20,16 +20,35 @@ const COMPACT_REVISION = 6;
 const skipReason = noEtcdReason() ?? checkInstalled(ETCDCTL, "etcd-client");
 if (skipReason !== null) console.warn(`skipped: snapshot files of a real etcd (${skipReason})`);
 
-/** Returns the first message with which a method of the JSON API responds, or the `last`th. */
-async function call(port: number, method: string, request: object, last = 1) {
+/** Yields the messages with which a method of the JSON API responds. */
+async function* stream(port: number, method: string, request: object) {
   const { body } = await fetch(`http://127.0.0.1:${port}/v3/${method}`, {
     method: "POST",
     body: JSON.stringify(request),
   });
   let text = "";
-  for await (const chunk of body!)
-    if ((text += Buffer.from(chunk).toString()).split("\n").length > last) break;
-  return JSON.parse(text.split("\n")[last - 1]!);
+  for await (const chunk of body!) {
+    const lines = (text + Buffer.from(chunk).toString()).split("\n");
+    text = lines.pop()!;
+    for (const line of lines) yield JSON.parse(line);
+  }
+  if (text !== "") yield JSON.parse(text);
+}
+
+/** Returns the first message with which a method of the JSON API responds. */
+async function call(port: number, method: string, request: object) {
+  for await (const message of stream(port, method, request)) return message;
+  throw new Error(`${method} has no response`);
+}
+
+/** Returns the events of a watch up to a revision, however the server divides them. */
+async function eventsUpTo(port: number, request: object, revision: string) {
+  const events: { kv: { mod_revision: string } }[] = [];
+  for await (const { result } of stream(port, "watch", request)) {
+    events.push(...(result.events ?? []));
+    if (events.at(-1)?.kv.mod_revision === revision) break;
+  }
+  return events;
 }
 
 /** Writes a history with leases, transactions, deletions, a compaction and a large value. */
@@ -67,7 +86,7 @@ async function observe(port: number) {
     ...{ revision: header.revision, kvs, grantedTTL, leaseKeys: new Set(keys) },
     oldest: (await range(COMPACT_REVISION)).kvs,
     refusal: (await range(COMPACT_REVISION - 1)).message,
-    events: (await call(port, "watch", watch, 2)).result.events,
+    events: await eventsUpTo(port, watch, header.revision),
     leases: new Set((await call(port, "lease/leases", {})).leases),
   };
 }
