@@ -29,8 +29,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   service: ["transport", ...FOUNDATION],
   // The examples import the package by its name, as a user's program does.
   examples: [],
-  // The etcd server also imports src/index.ts, so that it uses only what any program can use.
-  etcd: ["service", "protocol", "os", "base"],
+  // The store also imports src/index.ts, so that it uses only what any program can use.
+  kv: ["service", "protocol", "os", "base"],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
   lookup: ["storage", "transport", ...FOUNDATION],
@@ -41,12 +41,12 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
   ui: ["sim", "playground", "service", "client", ...FOUNDATION],
   sim: ["playground", "node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
-  testing: ["sim", "etcd", "node", "client", ...FOUNDATION],
+  testing: ["sim", "kv", "node", "client", ...FOUNDATION],
   cli: [
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
     ...[
       "playground",
-      "etcd",
+      "kv",
       "ui",
       "recovery",
       "service",
@@ -58,11 +58,17 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The other subfolders of src/etcd that each of its subfolders may import. */
-const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+/** The other subfolders of src/kv that each of its subfolders may import. */
+const ALLOWED_KV_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   store: [],
-  "snapshot-file": ["store"],
-  server: ["store", "snapshot-file"],
+  server: ["store"],
+  etcd: ["server", "store"],
+};
+
+/** The other subfolders of src/kv/etcd that each of its subfolders may import. */
+const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  "snapshot-file": [],
+  server: ["snapshot-file"],
   transport: [],
 };
 
@@ -73,7 +79,7 @@ const PURE = [
   "trace/",
   "playground/",
   "ui/portable/",
-  "etcd/store/",
+  "kv/store/",
   "protocol/kv/",
 ];
 const BROWSER = ["ui/page/", "ui/portable/"];
@@ -113,7 +119,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
     except: [
       "http/gateway.ts",
       "ui/server.ts",
-      "etcd/transport/",
+      "kv/etcd/transport/",
       "service/listen.ts",
       "service/tls/",
     ],
@@ -156,10 +162,16 @@ const SIDE_EFFECTS: readonly Restriction[] = [
 const RESTRICTIONS: readonly Restriction[] = [
   ...SIDE_EFFECTS,
   ...layersOf("", ALLOWED_IMPORTS),
-  ...layersOf("etcd/", ALLOWED_ETCD_IMPORTS),
+  ...layersOf("kv/", ALLOWED_KV_IMPORTS),
+  ...layersOf("kv/etcd/", ALLOWED_ETCD_IMPORTS),
+  {
+    message: "The transport knows neither the server nor the store.",
+    within: ["kv/etcd/transport/"],
+    paths: ["kv/server/", "kv/store/"],
+  },
   {
     message: "Import the file that defines it.",
-    except: ["etcd/"],
+    except: ["kv/"],
     within: foldersIn(""),
     paths: ["index.ts"],
   },
@@ -170,7 +182,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Only etcd's formats may load Protocol Buffers, so that the library stays small.",
-    except: ["etcd/transport/", "protocol/kv/proto/", "etcd/snapshot-file/entries.ts"],
+    except: ["kv/etcd/transport/", "protocol/kv/proto/", "kv/etcd/snapshot-file/entries.ts"],
     modules: { regex: "^@bufbuild/|_pb\\.ts$" },
     allowTypeImports: true,
   },
@@ -224,7 +236,15 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "Node 20 lacks this function.",
     within: [""],
-    except: ["cli/", "http/", "bench/", "service/", "supervisor/", "os/posix/", "etcd/transport/"],
+    except: [
+      "cli/",
+      "http/",
+      "bench/",
+      "service/",
+      "supervisor/",
+      "os/posix/",
+      "kv/etcd/transport/",
+    ],
     properties: ["Map.groupBy", "Object.groupBy", ".withResolvers", "Array.fromAsync"],
   },
 ];

@@ -1,6 +1,6 @@
 /** Simulates the pipe between a node and its store service. */
 
-import type { EtcdServer } from "../etcd/server/server.ts";
+import type { EtcdServer } from "../kv/etcd/server/server.ts";
 import type { SimMachine } from "../sim/machine.ts";
 import type { SimProcess } from "../sim/process.ts";
 

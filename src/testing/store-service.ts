@@ -1,7 +1,7 @@
 /** Runs the key-value store next to a simulated node, as `raft up` does next to a real one. */
 
 import { ignoreRaftError } from "../client/errors.ts";
-import { EtcdServer } from "../etcd/server/server.ts";
+import { EtcdServer } from "../kv/etcd/server/server.ts";
 import { hasStore } from "../node/store-relay.ts";
 import { CURRENT_FORMAT, formatToVersion } from "../protocol/format.ts";
 import type { SimClient } from "../sim/client.ts";

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
+import { createStoreDefinition } from "../../src/kv/store/definition.ts";
 import { parseKeyFile } from "../../src/index.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";

@@ -2,9 +2,9 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
-import { encodeSnapshot } from "../../src/etcd/store/snapshot.ts";
-import type { Store } from "../../src/etcd/store/store.ts";
+import { createStoreDefinition } from "../../src/kv/store/definition.ts";
+import { encodeSnapshot } from "../../src/kv/store/snapshot.ts";
+import type { Store } from "../../src/kv/store/store.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { ignoreRaftError } from "../../src/client/errors.ts";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { payloadsOf, RECORD_KIND, recordHeadersOf } from "../../src/protocol/record.ts";
 import { readPrefix, reservedIdOf } from "../../src/protocol/state-machines.ts";
 import { toClientKey } from "../../src/transport/key.ts";

@@ -2,8 +2,8 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { META, metaChecksum } from "../../src/etcd/snapshot-file/bbolt.ts";
-import { ImportError } from "../../src/etcd/snapshot-file/errors.ts";
+import { META, metaChecksum } from "../../src/kv/etcd/snapshot-file/bbolt.ts";
+import { ImportError } from "../../src/kv/etcd/snapshot-file/errors.ts";
 import {
   clientOf,
   edited,

@@ -6,8 +6,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { EtcdError } from "../../src/protocol/kv/errors.ts";
-import { encodeGrpcMessage, GrpcReader, JsonReader } from "../../src/etcd/transport/framing.ts";
-import { encodeJson } from "../../src/etcd/transport/codecs.ts";
+import { encodeGrpcMessage, GrpcReader, JsonReader } from "../../src/kv/etcd/transport/framing.ts";
+import { encodeJson } from "../../src/kv/etcd/transport/codecs.ts";
 import { TxnRequestSchema } from "../../src/protocol/kv/proto/etcd_pb.ts";
 import {
   grpcHeadersFrame,

@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { captureSnapshot } from "../../src/client/state-machine/snapshot-format.ts";
-import { InvalidSnapshotError } from "../../src/etcd/store/snapshot.ts";
+import { InvalidSnapshotError } from "../../src/kv/store/snapshot.ts";
 import { crc32 } from "../../src/protocol/bytes.ts";
 import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../src/protocol/kv/import.ts";
 import { observe, versionOf } from "../support/etcd/snapshot-files.ts";

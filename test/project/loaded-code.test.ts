@@ -16,8 +16,8 @@ const PARTS = {
   client: /^src\/client\/client\.ts/,
   node: /^src\/(node\/node|raft\/core|storage\/log\/writer)\.ts/,
   logger: /consola/,
-  store: /^src\/etcd\//,
-  servers: /^src\/(http|ui|etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
+  store: /^src\/kv\//,
+  servers: /^src\/(http|ui|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
   tls: /@peculiar|^node:tls/,
   metrics: /prom-client/,
   simulator: /^src\/sim\/(?!scenarios\/names)/,
@@ -67,6 +67,6 @@ describe("the code that a process loads", { timeout: 60_000 }, () => {
   });
 
   it("includes no server for a store service that opens no port", () => {
-    expectParts(listLoadedCode("src/etcd/run.ts"), ["wire", "client", "store"]);
+    expectParts(listLoadedCode("src/kv/run.ts"), ["wire", "client", "store"]);
   });
 });

@@ -1,7 +1,7 @@
 /** Pins the datagrams of one call of etcd's API, which src/transport/TRAFFIC.md explains. */
 
 import { describe, expect, it } from "vitest";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import type { WatchResponse } from "../../src/protocol/kv/messages.ts";
 import { ANY_STORE } from "../../src/protocol/kv/queries.ts";
 import { encodeQueries } from "../../src/protocol/kv/query-codec.ts";

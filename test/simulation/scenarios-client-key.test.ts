@@ -3,9 +3,9 @@
 import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
 import { encodeValue } from "../../src/client/state-machine/plain-data.ts";
-import { EtcdServer } from "../../src/etcd/server/server.ts";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
-import { createStoreDefinition } from "../../src/etcd/store/definition.ts";
+import { EtcdServer } from "../../src/kv/etcd/server/server.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { createStoreDefinition } from "../../src/kv/store/definition.ts";
 import { EMPTY_COMPARE, encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import {

@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { runToCompletion, type Steps } from "../../src/base/steps.ts";
-import type { EtcdCall } from "../../src/etcd/api.ts";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
-import { TURN_BYTES } from "../../src/etcd/server/turn-budget.ts";
+import type { EtcdCall } from "../../src/kv/etcd/api.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { TURN_BYTES } from "../../src/kv/server/turn-budget.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
 import { ANY_STORE, type StoreQuery } from "../../src/protocol/kv/queries.ts";

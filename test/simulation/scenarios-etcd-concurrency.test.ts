@@ -1,8 +1,8 @@
 /** Tests the Lock and Election services under faults. The comparison with etcd tests the rest. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { MAX_UNREAD_CHANGES } from "../../src/etcd/server/concurrency.ts";
-import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/etcd/server/failures.ts";
+import { MAX_UNREAD_CHANGES } from "../../src/kv/etcd/server/concurrency.ts";
+import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
 import { deadlineError } from "../../src/protocol/kv/errors.ts";
 import {
   LEADER_CALL,

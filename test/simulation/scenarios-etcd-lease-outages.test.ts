@@ -5,7 +5,7 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import type { LeaseId } from "../../src/protocol/kv/messages.ts";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { putRequest } from "../support/etcd/store-fixture.ts";
 import {
   SimulatedEtcdFixture,

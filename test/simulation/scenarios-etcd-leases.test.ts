@@ -1,8 +1,8 @@
 /** Tests the leases of etcd servers, on a simulated cluster. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
-import { MAX_EXPIRY_BATCH, TICK_MS } from "../../src/etcd/server/lease-timers.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { MAX_EXPIRY_BATCH, TICK_MS } from "../../src/kv/server/lease-timers.ts";
 import { createWatch } from "../support/etcd/fake-response-stream.ts";
 import {
   SimulatedEtcdFixture,

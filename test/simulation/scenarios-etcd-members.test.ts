@@ -1,8 +1,8 @@
 /** Tests the member list and the leader that etcd servers report, on a simulated cluster. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
-import { MEMBER_EXPIRY_AGE_MS, type ServerIdentity } from "../../src/etcd/server/membership.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { MEMBER_EXPIRY_AGE_MS, type ServerIdentity } from "../../src/kv/etcd/server/membership.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
 import {
   SimulatedEtcdFixture,

@@ -3,8 +3,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import { COMPARE_TARGET } from "../../src/protocol/kv/messages.ts";
-import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/etcd/server/failures.ts";
-import { MAX_PENDING_CALLS } from "../../src/etcd/server/server.ts";
+import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
+import { MAX_PENDING_CALLS } from "../../src/kv/etcd/server/server.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import {
   LEADER_CALL,

@@ -2,9 +2,9 @@
  *  lease. */
 
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { KeySpace } from "../../src/etcd/store/key-space.ts";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
-import { LARGE_COMMAND_KEYS } from "../../src/etcd/server/lease-timers.ts";
+import { KeySpace } from "../../src/kv/store/key-space.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { LARGE_COMMAND_KEYS } from "../../src/kv/server/lease-timers.ts";
 import type { LeaseId } from "../../src/protocol/kv/messages.ts";
 import {
   SimulatedEtcdFixture,

@@ -1,7 +1,7 @@
 /** Tests `client.kv` while nodes and store services fail, lag or are replaced. */
 
 import { describe, expect, it } from "vitest";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 
 describe("a write of client.kv", () => {

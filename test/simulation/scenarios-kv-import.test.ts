@@ -1,11 +1,11 @@
 /** Tests imports and downloads of snapshot files on running servers. */
 
 import { describe, expect, it } from "vitest";
-import { DEFAULT_CALL } from "../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import {
   DOWNLOAD_STALL_TIMEOUT_MS,
   MAX_DOWNLOADS,
-} from "../../src/etcd/server/snapshot-downloads.ts";
+} from "../../src/kv/etcd/server/snapshot-downloads.ts";
 import type { KvClient } from "../../src/index.ts";
 import { IMPORT_STEP } from "../../src/protocol/kv/import.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";

@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import type { RaftError } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice } from "../../diagnostics/format.ts";
-import type { EtcdEvent } from "../../etcd/run.ts";
+import type { EtcdEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
 import { loopbackId } from "../../os/loopback-id.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
@@ -68,7 +68,7 @@ export const etcdCommand: RaftCommand = {
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
     // Import lazily, because `raft help --all` and the shell completion load every command.
-    const { StoreService } = await import("../../etcd/run.ts");
+    const { StoreService } = await import("../../kv/run.ts");
     const service = await StoreService.start({
       endpoint: port,
       tls: port && (await startTls(port, target, log, context)),

@@ -6,9 +6,9 @@ import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
 import { randomSenderId } from "../../client/state-machine/sender-id.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
-import type { ImportErrorCode } from "../../etcd/snapshot-file/errors.ts";
-import type { ImportPhase } from "../../etcd/snapshot-file/importer.ts";
-import type { SnapshotSummary } from "../../etcd/snapshot-file/reader.ts";
+import type { ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";
+import type { ImportPhase } from "../../kv/etcd/snapshot-file/importer.ts";
+import type { SnapshotSummary } from "../../kv/etcd/snapshot-file/reader.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import type { DiskFile } from "../../os/disk.ts";
 import { systemEntropy } from "../../os/entropy.ts";
@@ -43,9 +43,9 @@ export async function importSnapshot(
 ): Promise<ExitCode> {
   const { client, suggestions } = commandClient;
   // Load this code only now, so that the other subcommands start quickly.
-  const { ImportError } = await import("../../etcd/snapshot-file/errors.ts");
-  const { Importer } = await import("../../etcd/snapshot-file/importer.ts");
-  const { SnapshotFile } = await import("../../etcd/snapshot-file/reader.ts");
+  const { ImportError } = await import("../../kv/etcd/snapshot-file/errors.ts");
+  const { Importer } = await import("../../kv/etcd/snapshot-file/importer.ts");
+  const { SnapshotFile } = await import("../../kv/etcd/snapshot-file/reader.ts");
   const { clock, signal, terminal } = context;
   const path = request.key;
   const file = openFile(path, context);

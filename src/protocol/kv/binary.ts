@@ -1,6 +1,6 @@
 /**
  * Writes and reads the integers and byte arrays of which commands, queries and snapshots consist.
- * etcd/store/README.md describes the encoding.
+ * kv/store/README.md describes the encoding.
  */
 
 import type { KeyValue, LeaseId } from "./messages.ts";

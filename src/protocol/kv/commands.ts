@@ -2,7 +2,7 @@
  * Defines the commands of the state machine `etcd`, and their encoding.
  *
  * Commands stay in users' logs, so the codes and the order of the fields in this file must never
- * change. etcd/store/README.md describes the format.
+ * change. kv/store/README.md describes the format.
  */
 
 import type { LogIndex } from "../../base/types.ts";

@@ -1,7 +1,7 @@
 /** Measures the work of the store in keys, so that no test depends on the speed of the machine. */
 
 import { onTestFinished } from "vitest";
-import { KeySpace } from "../../../src/etcd/store/key-space.ts";
+import { KeySpace } from "../../../src/kv/store/key-space.ts";
 
 /** Counts the versions that the scans of all stores return, until the current test ends. */
 export function countExaminedKeys(): { count: number } {

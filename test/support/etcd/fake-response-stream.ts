@@ -1,6 +1,6 @@
 /** Provides the client's end of a streaming call, and builders for watch requests. */
 
-import type { ResponseStream } from "../../../src/etcd/api.ts";
+import type { ResponseStream } from "../../../src/kv/etcd/api.ts";
 import {
   EVENT_TYPE,
   type WatchCreateRequest,

@@ -1,6 +1,6 @@
 /** Provides a simulated cluster with etcd servers, for scripted tests. */
 
-import type { EtcdCall, StreamHandler } from "../../../src/etcd/api.ts";
+import type { EtcdCall, StreamHandler } from "../../../src/kv/etcd/api.ts";
 import { EtcdError } from "../../../src/protocol/kv/errors.ts";
 import type {
   LeaseId,
@@ -10,9 +10,9 @@ import type {
   WatchRequest,
   WatchResponse,
 } from "../../../src/protocol/kv/messages.ts";
-import { DEFAULT_CALL } from "../../../src/etcd/server/failures.ts";
-import type { ServerIdentity } from "../../../src/etcd/server/membership.ts";
-import { EtcdServer } from "../../../src/etcd/server/server.ts";
+import { DEFAULT_CALL } from "../../../src/kv/etcd/server/failures.ts";
+import type { ServerIdentity } from "../../../src/kv/etcd/server/membership.ts";
+import { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";

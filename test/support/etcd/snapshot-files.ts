@@ -2,19 +2,19 @@
 
 import { createHash } from "node:crypto";
 import { runToCompletion } from "../../../src/base/steps.ts";
-import type { ReadableFile } from "../../../src/etcd/snapshot-file/bbolt-reader.ts";
-import { measureBbolt, writeBbolt } from "../../../src/etcd/snapshot-file/bbolt-writer.ts";
+import type { ReadableFile } from "../../../src/kv/etcd/snapshot-file/bbolt-reader.ts";
+import { measureBbolt, writeBbolt } from "../../../src/kv/etcd/snapshot-file/bbolt-writer.ts";
 import {
   BRANCH,
   type BucketEntry,
   HEADER,
   PAGE_TYPE,
-} from "../../../src/etcd/snapshot-file/bbolt.ts";
-import { CHECKSUM_BYTES } from "../../../src/etcd/snapshot-file/entries.ts";
-import { Importer, type ImporterOptions } from "../../../src/etcd/snapshot-file/importer.ts";
-import { SnapshotFile } from "../../../src/etcd/snapshot-file/reader.ts";
-import { writeSnapshotFile } from "../../../src/etcd/snapshot-file/writer.ts";
-import type { Store } from "../../../src/etcd/store/store.ts";
+} from "../../../src/kv/etcd/snapshot-file/bbolt.ts";
+import { CHECKSUM_BYTES } from "../../../src/kv/etcd/snapshot-file/entries.ts";
+import { Importer, type ImporterOptions } from "../../../src/kv/etcd/snapshot-file/importer.ts";
+import { SnapshotFile } from "../../../src/kv/etcd/snapshot-file/reader.ts";
+import { writeSnapshotFile } from "../../../src/kv/etcd/snapshot-file/writer.ts";
+import type { Store } from "../../../src/kv/store/store.ts";
 import type { ImportRequest, RevisionRange } from "../../../src/protocol/kv/import.ts";
 import type { KeyValue } from "../../../src/protocol/kv/messages.ts";
 import { bytes, rangeRequest, type StoreFixture, succeeded } from "./store-fixture.ts";

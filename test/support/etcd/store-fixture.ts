@@ -18,11 +18,11 @@ import {
   type StoreResponses,
   type StoreResult,
 } from "../../../src/protocol/kv/commands.ts";
-import { DeferredResult } from "../../../src/etcd/store/deferred-result.ts";
-import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
-import { DEFAULT_LAYOUT, type Layout } from "../../../src/etcd/store/layout.ts";
+import { DeferredResult } from "../../../src/kv/store/deferred-result.ts";
+import { createStoreDefinition, type StoreDefinition } from "../../../src/kv/store/definition.ts";
+import { DEFAULT_LAYOUT, type Layout } from "../../../src/kv/store/layout.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import type { AppliedResult, Store, StoreChange } from "../../../src/etcd/store/store.ts";
+import type { AppliedResult, Store, StoreChange } from "../../../src/kv/store/store.ts";
 
 /** A layout in which a few keys fill several buffers and leaves. */
 export const TINY_LAYOUT: Layout = { bufferBytes: 512, leafEntries: 4, maxSortedLeaseKeys: 2 };

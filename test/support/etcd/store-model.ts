@@ -16,7 +16,7 @@ import type {
   WatchEvent,
 } from "../../../src/protocol/kv/messages.ts";
 import type { StoreCommand } from "../../../src/protocol/kv/commands.ts";
-import type { StoreLease } from "../../../src/etcd/store/lease-registry.ts";
+import type { StoreLease } from "../../../src/kv/store/lease-registry.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 
 const EMPTY = new Uint8Array(0);

@@ -9,9 +9,9 @@ import {
 } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
-import type { Limits } from "../../../src/etcd/transport/call.ts";
-import { type EtcdListener, listenEtcd } from "../../../src/etcd/transport/listener.ts";
-import type { Overload } from "../../../src/etcd/transport/overload.ts";
+import type { Limits } from "../../../src/kv/etcd/transport/call.ts";
+import { type EtcdListener, listenEtcd } from "../../../src/kv/etcd/transport/listener.ts";
+import type { Overload } from "../../../src/kv/etcd/transport/overload.ts";
 import { type Clock, systemClock } from "../../../src/os/clock.ts";
 import { FakeEtcdApi } from "./fake-etcd-api.ts";
 

@@ -2,9 +2,9 @@
 
 import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import type { KeyValue } from "../../../src/protocol/kv/messages.ts";
-import { createStoreDefinition, type StoreDefinition } from "../../../src/etcd/store/definition.ts";
+import { createStoreDefinition, type StoreDefinition } from "../../../src/kv/store/definition.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import type { Store } from "../../../src/etcd/store/store.ts";
+import type { Store } from "../../../src/kv/store/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";
 import type { DurableRecord } from "./record-tree.ts";

@@ -3,7 +3,7 @@
 import type { Random } from "../../../src/base/random.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../../src/protocol/kv/errors.ts";
-import { EtcdServer } from "../../../src/etcd/server/server.ts";
+import { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { pick } from "../../../src/sim/random-streams.ts";

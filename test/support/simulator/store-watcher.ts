@@ -2,7 +2,7 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { WatchResponse } from "../../../src/protocol/kv/messages.ts";
-import { DEFAULT_CALL } from "../../../src/etcd/server/failures.ts";
+import { DEFAULT_CALL } from "../../../src/kv/etcd/server/failures.ts";
 import { pick } from "../../../src/sim/random-streams.ts";
 import { EMPTY_REVISION, type WatchMessage, type WatchRecord } from "../../chaos/kv-history.ts";
 import { createWatch, FakeResponseStream } from "../etcd/fake-response-stream.ts";

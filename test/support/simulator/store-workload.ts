@@ -4,7 +4,7 @@
  */
 
 import type { Random } from "../../../src/base/random.ts";
-import type { EtcdApi, EtcdCall } from "../../../src/etcd/api.ts";
+import type { EtcdApi, EtcdCall } from "../../../src/kv/etcd/api.ts";
 import { EtcdError, etcdError, type EtcdErrorName } from "../../../src/protocol/kv/errors.ts";
 import {
   COMPARE_TARGET,

@@ -6,14 +6,14 @@ import { findAll, stripCommentsAndStrings } from "./source-text.ts";
 /** The rules. oxlint's `no-restricted-imports` does not distinguish static and dynamic imports. */
 export const SYNTAX_RULES: readonly Rule[] = [
   {
-    title: "src/cli loads src/etcd only on demand",
+    title: "src/cli loads src/kv only on demand",
     check: forEachFile(/^src\/cli\/.*\.ts$/, (text) =>
-      findAll(text, /^(import|export) (?!type )[^;]*\.\.\/etcd\/[^;]*;/gm),
+      findAll(text, /^(import|export) (?!type )[^;]*\.\.\/kv\/(run|etcd|server|store)[^;]*;/gm),
     ),
-    invalid: [{ "src/cli/a.ts": 'import {\n  a,\n  type B,\n} from "../etcd/run.ts";' }],
+    invalid: [{ "src/cli/a.ts": 'import {\n  a,\n  type B,\n} from "../kv/run.ts";' }],
     valid: [
-      { "src/cli/a.ts": 'import type { A } from "../etcd/run.ts";' },
-      { "src/cli/a.ts": 'const { a } = await import("../etcd/run.ts");' },
+      { "src/cli/a.ts": 'import type { A } from "../kv/run.ts";' },
+      { "src/cli/a.ts": 'const { a } = await import("../kv/run.ts");' },
     ],
   },
   {

@@ -1,0 +1,157 @@
+/**
+ * Defines the boundary between the transports, which speak gRPC and JSON, and the server, which
+ * implements etcd's methods.
+ */
+
+import type { Steps } from "../../base/steps.ts";
+import type {
+  AlarmRequest,
+  CampaignRequest,
+  CampaignResponse,
+  CompactionRequest,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  ElectionLeaderRequest,
+  ElectionLeaderResponse,
+  EmptyResponse,
+  HashKvRequest,
+  HashKvResponse,
+  EtcdSnapshotResponse,
+  LeaseGrantRequest,
+  LeaseIdRequest,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+  LeaseTtlResponse,
+  LockRequest,
+  LockResponse,
+  MemberListResponse,
+  ProclaimRequest,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  ResignRequest,
+  Revision,
+  StatusResponse,
+  TxnRequest,
+  TxnResponse,
+  UnlockRequest,
+  WatchRequest,
+  WatchResponse,
+} from "../../protocol/kv/messages.ts";
+import type { StoreUsage } from "../../protocol/status-report.ts";
+
+/** The release of etcd whose behavior the server follows, and which it reports to clients. */
+export const ETCD_VERSION = "3.5.30";
+
+/** What a transport knows about a call, apart from its messages. */
+export interface EtcdCall {
+  /** True if the client wants the call to fail, instead of waiting, while there is no leader. */
+  readonly requiresLeader: boolean;
+  /** The time that the client is willing to wait, in milliseconds. Null if it has set no limit. */
+  readonly timeoutMs: number | null;
+  /** A signal that aborts when the call ends, for example because the client has canceled it. */
+  readonly signal?: AbortSignal;
+  /**
+   * Runs an expensive computation, such as a read of many keys, in short steps so that other
+   * requests are served in between. It first waits until `estimatedBytes` of memory can be
+   * reserved, and holds them until the response has been sent.
+   *
+   * Rejects with an `EtcdError` if the client disconnects or cancels. Undefined for streaming
+   * calls.
+   */
+  readonly runLarge?:
+    | (<Result>(estimatedBytes: number, steps: Steps<Result>) => Promise<Result>)
+    | undefined;
+}
+
+/** The server's side of a streaming call. Its methods do nothing once the call has ended. */
+export interface ResponseStream<Response> {
+  /**
+   * Sends a message, which must stay unchanged afterward, because a large one is encoded later.
+   * Returns false if the server should send no more until `handleDrain`.
+   */
+  send(response: Response): boolean;
+  /** Ends the call, successfully or with an `EtcdError`. */
+  end(error?: Error): void;
+  /** Stops or resumes the delivery of requests, so that a client cannot queue unlimited work. */
+  setPaused(isPaused: boolean): void;
+}
+
+/** Receives the events of a streaming call. No method throws. */
+export interface StreamHandler<Request> {
+  handleRequest(request: Request): void;
+  /** Called when the client has sent its last request. It may still be receiving. */
+  handleRequestsEnd(): void;
+  /** Called when the stream can take messages again, after `send` has returned false. */
+  handleDrain(): void;
+  /** Called once when the call has ended, for any reason. */
+  handleClose(): void;
+}
+
+/**
+ * The methods of etcd that this server supports. A method fails with an `EtcdError`, and any other
+ * error is a bug. The byte arrays of a request must stay unchanged until the method has ended.
+ */
+export interface EtcdApi {
+  readonly concurrency: ConcurrencyApi;
+  range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse>;
+  put(request: PutRequest, call: EtcdCall): Promise<PutResponse>;
+  deleteRange(request: DeleteRangeRequest, call: EtcdCall): Promise<DeleteRangeResponse>;
+  txn(request: TxnRequest, call: EtcdCall): Promise<TxnResponse>;
+  compact(request: CompactionRequest, call: EtcdCall): Promise<EmptyResponse>;
+  watch(stream: ResponseStream<WatchResponse>, call: EtcdCall): StreamHandler<WatchRequest>;
+  leaseGrant(request: LeaseGrantRequest, call: EtcdCall): Promise<LeaseTtlResponse>;
+  leaseRevoke(request: LeaseIdRequest, call: EtcdCall): Promise<EmptyResponse>;
+  leaseKeepAlive(
+    stream: ResponseStream<LeaseTtlResponse>,
+    call: EtcdCall,
+  ): StreamHandler<LeaseIdRequest>;
+  leaseTimeToLive(
+    request: LeaseTimeToLiveRequest,
+    call: EtcdCall,
+  ): Promise<LeaseTimeToLiveResponse>;
+  leaseLeases(request: object, call: EtcdCall): Promise<LeaseLeasesResponse>;
+  memberList(request: object, call: EtcdCall): Promise<MemberListResponse>;
+  status(request: object, call: EtcdCall): Promise<StatusResponse>;
+  hashKv(request: HashKvRequest, call: EtcdCall): Promise<HashKvResponse>;
+  alarm(request: AlarmRequest, call: EtcdCall): Promise<EmptyResponse>;
+  /** Writes a snapshot, which lets the cluster trim its log. */
+  defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;
+  /** Resolves with the values for `/metrics`, or with null while the store is not loaded. */
+  metrics(): Promise<ServerMetrics | null>;
+  /** Returns the parts of a snapshot file that etcd can restore. */
+  snapshot(request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>>;
+  /** Resolves with null if the server can serve a read, and otherwise with the reason. */
+  health(options: { readonly serializable: boolean }): Promise<string | null>;
+}
+
+/** The state of one server, as far as its replica has applied the log. */
+export interface ServerMetrics extends Pick<
+  StoreUsage,
+  "dataBytes" | "quotaBytes" | "keys" | "watches"
+> {
+  readonly memberId: bigint;
+  /** The member ID of the leader, or 0 if there is none. */
+  readonly leaderId: bigint;
+  readonly leaderChanges: number;
+  readonly appliedIndex: number;
+  readonly revision: Revision;
+  /** The oldest revision that can be read, or -1 before the first compaction. */
+  readonly compactRevision: Revision;
+}
+
+/** The Lock and Election services. Their methods fail as those of {@link EtcdApi} do. */
+export interface ConcurrencyApi {
+  /** Waits for a lock. If the call is canceled or reaches its timeout, it leaves the queue. */
+  lock(request: LockRequest, call: EtcdCall): Promise<LockResponse>;
+  unlock(request: UnlockRequest, call: EtcdCall): Promise<EmptyResponse>;
+  /** Waits until the candidate leads, in the same way as `lock`. */
+  campaign(request: CampaignRequest, call: EtcdCall): Promise<CampaignResponse>;
+  proclaim(request: ProclaimRequest, call: EtcdCall): Promise<EmptyResponse>;
+  resign(request: ResignRequest, call: EtcdCall): Promise<EmptyResponse>;
+  leader(request: ElectionLeaderRequest, call: EtcdCall): Promise<ElectionLeaderResponse>;
+  /** Yields the current leader, if any, and then each new leader or value until the call ends. */
+  observe(request: ElectionLeaderRequest, call: EtcdCall): AsyncIterable<ElectionLeaderResponse>;
+}

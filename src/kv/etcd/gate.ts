@@ -1,0 +1,169 @@
+/**
+ * Defines `ApiGate`, which stands between the port and the server, because the port stays open
+ * while servers come and go: before the cluster is bootstrapped, and after a replica has stopped.
+ */
+
+import type { Clock } from "../../os/clock.ts";
+import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "./api.ts";
+import { type EtcdError, etcdError } from "../../protocol/kv/errors.ts";
+
+/** The longest time for which a call waits for a server. */
+export const MAX_GATE_WAIT_MS = 3_000;
+/** The maximum number of calls that wait for a server. Further calls fail immediately. */
+const MAX_WAITING_CALLS = 1_024;
+
+/**
+ * Forwards etcd API calls to the running `EtcdServer`, and holds them back while there is none, for
+ * example while the store loads.
+ *
+ * A held call fails without any effect if no server starts in time. As in etcd, a stream that does
+ * not require a leader waits indefinitely, unless the problem needs an operator.
+ */
+export class ApiGate {
+  /** The methods for the transports. */
+  readonly api: EtcdApi;
+  readonly #clock: Clock;
+  readonly #waiting = new Set<(server: EtcdApi) => void>();
+  #server: EtcdApi | null = null;
+  /** The reason why no server can start before an operator acts, or null if there is none. */
+  #lastingRefusal: EtcdError | null = null;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    const forward = this.#forward.bind(this);
+    this.api = {
+      range: (request, call) => forward(call, (server) => server.range(request, call)),
+      put: (request, call) => forward(call, (server) => server.put(request, call)),
+      deleteRange: (request, call) => forward(call, (server) => server.deleteRange(request, call)),
+      txn: (request, call) => forward(call, (server) => server.txn(request, call)),
+      compact: (request, call) => forward(call, (server) => server.compact(request, call)),
+      leaseGrant: (request, call) => forward(call, (server) => server.leaseGrant(request, call)),
+      leaseRevoke: (request, call) => forward(call, (server) => server.leaseRevoke(request, call)),
+      leaseTimeToLive: (request, call) =>
+        forward(call, (server) => server.leaseTimeToLive(request, call)),
+      leaseLeases: (request, call) => forward(call, (server) => server.leaseLeases(request, call)),
+      memberList: (request, call) => forward(call, (server) => server.memberList(request, call)),
+      status: (request, call) => forward(call, (server) => server.status(request, call)),
+      hashKv: (request, call) => forward(call, (server) => server.hashKv(request, call)),
+      alarm: (request, call) => forward(call, (server) => server.alarm(request, call)),
+      snapshot: (request, call) => forward(call, (server) => server.snapshot(request, call)),
+      defragment: (request, call) => forward(call, (server) => server.defragment(request, call)),
+      watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),
+      leaseKeepAlive: (stream, call) =>
+        this.#forwardStream(stream, call, (to) => to.leaseKeepAlive(stream, call)),
+      concurrency: {
+        lock: (request, call) => forward(call, (to) => to.concurrency.lock(request, call)),
+        unlock: (request, call) => forward(call, (to) => to.concurrency.unlock(request, call)),
+        campaign: (request, call) => forward(call, (to) => to.concurrency.campaign(request, call)),
+        proclaim: (request, call) => forward(call, (to) => to.concurrency.proclaim(request, call)),
+        resign: (request, call) => forward(call, (to) => to.concurrency.resign(request, call)),
+        leader: (request, call) => forward(call, (to) => to.concurrency.leader(request, call)),
+        async *observe(request, call) {
+          yield* await forward(call, (to) =>
+            Promise.resolve(to.concurrency.observe(request, call)),
+          );
+        },
+      },
+      metrics: () => this.#server?.metrics() ?? Promise.resolve(null),
+      health: (options) => this.#server?.health(options) ?? Promise.resolve(this.#refusal.message),
+    };
+  }
+
+  /** Forwards the waiting calls and all later ones to `server`. */
+  open(server: EtcdApi): void {
+    this.#server = server;
+    for (const proceed of this.#waiting) proceed(server);
+  }
+
+  /**
+   * Makes calls wait, and fail if no server starts in time.
+   *
+   * @param lastingRefusal - The error of those calls, if the cause will not end by itself.
+   */
+  shut(lastingRefusal: EtcdError | null = null): void {
+    this.#server = null;
+    this.#lastingRefusal = lastingRefusal;
+  }
+
+  get #refusal(): EtcdError {
+    return this.#lastingRefusal ?? etcdError("noLeader");
+  }
+
+  #forward<T>(call: EtcdCall, invoke: (server: EtcdApi) => Promise<T>): Promise<T> {
+    if (this.#server !== null) return invoke(this.#server);
+    return new Promise((resolve, reject) => {
+      // Fail before the client gives up, so that it learns the reason and that nothing was changed.
+      const waitMs = Math.min(MAX_GATE_WAIT_MS, (call.timeoutMs ?? Infinity) * 0.9);
+      this.#wait(waitMs, (server) => resolve(invoke(server)), reject);
+    });
+  }
+
+  #forwardStream<Request>(
+    stream: ResponseStream<never>,
+    call: EtcdCall,
+    invoke: (server: EtcdApi) => StreamHandler<Request>,
+  ): StreamHandler<Request> {
+    if (this.#server !== null) return invoke(this.#server);
+    let handler: StreamHandler<Request> | null = null;
+    const held: ((to: StreamHandler<Request>) => void)[] = [];
+    const deliver = (event: (to: StreamHandler<Request>) => void): void =>
+      void (handler === null ? held.push(event) : event(handler));
+    stream.setPaused(true);
+    const cancel = this.#wait(
+      call.requiresLeader ? MAX_GATE_WAIT_MS : null,
+      (server) => {
+        // Resume first, because the server may pause the stream again.
+        stream.setPaused(false);
+        const started = invoke(server);
+        for (const event of held) event(started);
+        held.length = 0;
+        handler = started;
+      },
+      // etcd's Go client reports "no leader", but silently retries after any other refusal.
+      (error) => stream.end(call.requiresLeader ? etcdError("noLeader") : error),
+    );
+    return {
+      handleRequest: (request) => deliver((to) => to.handleRequest(request)),
+      handleRequestsEnd: () => deliver((to) => to.handleRequestsEnd()),
+      handleDrain: () => deliver((to) => to.handleDrain()),
+      handleClose() {
+        cancel();
+        deliver((to) => to.handleClose());
+      },
+    };
+  }
+
+  /**
+   * Waits for a server to start, and then calls `onOpen`. Calls `onFailure` if the wait fails.
+   * Returns a function that cancels the wait.
+   *
+   * @param waitMs - The timeout, or null to wait until a problem occurs that needs an operator.
+   */
+  #wait(
+    waitMs: number | null,
+    onOpen: (server: EtcdApi) => void,
+    onFailure: (error: EtcdError) => void,
+  ): () => void {
+    if (this.#waiting.size >= MAX_WAITING_CALLS)
+      return this.#clock.after(0, () => onFailure(this.#refusal));
+    const cancel = (): void => {
+      this.#waiting.delete(proceed);
+      cancelTimer();
+    };
+    const proceed = (server: EtcdApi): void => {
+      cancel();
+      onOpen(server);
+    };
+    const handleTimeout = (): void => {
+      if (waitMs === null && this.#lastingRefusal === null) {
+        cancelTimer = this.#clock.after(MAX_GATE_WAIT_MS, handleTimeout);
+        return;
+      }
+      cancel();
+      onFailure(this.#refusal);
+    };
+    let cancelTimer = this.#clock.after(waitMs ?? MAX_GATE_WAIT_MS, handleTimeout);
+    this.#waiting.add(proceed);
+    return cancel;
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * Maintains etcd's member list, which names the servers that have an etcd port. Those need not be
+ * the nodes of the cluster, so each server registers itself in the store.
+ *
+ * The server of a node stays listed while its machine is down, as a member of etcd does. It leaves
+ * when its node leaves the configuration, or runs without the port. A separate server, which
+ * `raft etcd` starts, has no node that an operator could remove. It therefore stays listed only
+ * while it repeats its registration.
+ */
+
+import { createHash } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
+import type { Incarnation, LogIndex } from "../../../base/types.ts";
+import { isRaftError, type RaftClient } from "../../../index.ts";
+import { type Clock, sleep } from "../../../os/clock.ts";
+import { encodeCommand, type StoreCommand } from "../../../protocol/kv/commands.ts";
+import { MAX_MEMBERS, type MemberRegistration } from "../../../protocol/kv/members.ts";
+import type { EtcdMember } from "../../../protocol/kv/messages.ts";
+import type { StoreMember } from "../../store/member-registry.ts";
+import type { Store } from "../../store/store.ts";
+import { SUSPICION_MS } from "../../server/leader-monitor.ts";
+import { type StoreReplica, tryPropose } from "../../server/replica.ts";
+
+/** The interval at which a server checks whether the member list is up to date. */
+const CHECK_INTERVAL_MS = 2_000;
+/**
+ * The interval at which a standalone server (`raft etcd`) renews its entry in etcd's member list,
+ * to show that it is still running.
+ */
+const RENEWAL_AGE_MS = 10_000;
+/**
+ * The time without a renewal after which a standalone server (`raft etcd`) is removed from etcd's
+ * member list.
+ */
+export const MEMBER_EXPIRY_AGE_MS = 30_000;
+/** The time for which a server waits for the nodes to name their leader or their configuration. */
+const QUERY_TIMEOUT_MS = 2_000;
+/**
+ * The longest time for which a starting server waits for its registration. The wait is limited
+ * because a cluster with full disks accepts no command, but must still serve reads.
+ */
+const START_WAIT_MS = 1_000;
+/** The time for which a stopping `raft etcd` tries to remove itself from etcd's member list. */
+const UNREGISTER_TIMEOUT_MS = 500;
+
+const LOOPBACK_URL = /^\w+:\/\/(localhost|127(\.\d+){3}|\[::1\])(:|\/|$)/i;
+
+/** What a server knows about itself. */
+export interface ServerIdentity extends Omit<MemberRegistration, "id" | "clientUrls"> {
+  /** Returns the URLs at which clients reach the server now. Empty if it has no open port. */
+  readonly clientUrls: () => readonly string[];
+}
+
+/** The member list as one server sees it. */
+export class Membership {
+  /** This server's member ID, which is the same after a restart. */
+  readonly id: bigint;
+  /** Resolves when the server has registered itself, has failed to, or has tried for a second. */
+  readonly started: Promise<void>;
+  readonly #identity: ServerIdentity;
+  readonly #client: Pick<RaftClient, "leader" | "members">;
+  readonly #replica: StoreReplica;
+  readonly #store: Store;
+  readonly #closed = new AbortController();
+  /**
+   * The age of each entry of etcd's member list, keyed by the log index that registered it. The age
+   * counts from when this server first saw the entry, and restarts after a cluster outage.
+   */
+  #agesMs = new Map<LogIndex, number>();
+  /** The node that led the cluster at the last query. */
+  #raftLeader: { readonly term: number; readonly incarnation: Incarnation | undefined } | null =
+    null;
+
+  /** Registers the server in the background. `store` must be the state of `replica`. */
+  constructor(
+    identity: ServerIdentity,
+    client: Pick<RaftClient, "leader" | "members">,
+    replica: StoreReplica,
+    store: Store,
+    clock: Clock,
+  ) {
+    this.id = memberIdOf(identity);
+    this.#identity = identity;
+    this.#client = client;
+    this.#replica = replica;
+    this.#store = store;
+    const firstUpdate = this.#update();
+    this.started = Promise.race([firstUpdate, sleep(clock, START_WAIT_MS, this.#closed.signal)]);
+    void firstUpdate.then(() => this.#run(clock));
+  }
+
+  /** Returns all members, including this server, with the URLs that its clients can use. */
+  list(): EtcdMember[] {
+    const own = this.#describeSelf();
+    const hasOnlyLocalClients = own.clientUrls.every(isLoopbackUrl);
+    const members = [own, ...this.#others].sort((a, b) => (a.id < b.id ? -1 : 1));
+    return members.map(({ id, name, loopbackId, clientUrls }) => {
+      const isLocal = hasOnlyLocalClients && loopbackId === own.loopbackId;
+      const urls = clientUrls.filter((url) => isLocal || !isLoopbackUrl(url));
+      // A server has no address for peers, but clients expect every member to list one.
+      return { id, name, clientUrls: urls, peerUrls: urls, isLearner: false };
+    });
+  }
+
+  /**
+   * Returns the ID of the server on the Raft leader's node, or 0 if no node names a leader. If that
+   * node has no etcd port, the first member stands in, because clients look the ID up in the list.
+   */
+  async leaderId(): Promise<bigint> {
+    // A term has at most one leader, so one query per term suffices.
+    if (this.#raftLeader === null || this.#raftLeader.term < this.#replica.appliedTerm) {
+      const options = { timeoutMs: QUERY_TIMEOUT_MS };
+      const queries = Promise.all([this.#client.leader(options), this.#client.members(options)]);
+      const responses = await queries.catch(ignoreRaftError);
+      if (responses === null) return 0n;
+      const [{ id, term }, { members: nodes }] = responses;
+      this.#raftLeader = { term, incarnation: nodes.find((node) => node.id === id)?.incarnation };
+    }
+    const { incarnation } = this.#raftLeader;
+    const { members } = this.#store;
+    const leader = members.find((member) => member.incarnation === incarnation) ?? members[0];
+    return leader?.id ?? this.id;
+  }
+
+  /** Stops maintaining the list. */
+  close(): void {
+    this.#closed.abort();
+  }
+
+  /** Tries briefly to unregister a separate `raft etcd`. Call it after `close`. */
+  async leave(): Promise<void> {
+    const registered = this.#registered;
+    if (registered?.incarnation !== null) return;
+    const command = encodeCommand(unregister(registered));
+    await this.#replica
+      .propose(command, { timeoutMs: UNREGISTER_TIMEOUT_MS })
+      .catch(ignoreRaftError);
+  }
+
+  get #registered(): StoreMember | undefined {
+    return this.#store.members.find(({ id }) => id === this.id);
+  }
+
+  get #others(): StoreMember[] {
+    return this.#store.members.filter(({ id }) => id !== this.id);
+  }
+
+  #describeSelf(): MemberRegistration {
+    return { ...this.#identity, id: this.id, clientUrls: [...this.#identity.clientUrls()] };
+  }
+
+  async #run(clock: Clock): Promise<void> {
+    const { signal } = this.#closed;
+    for (;;) {
+      await sleep(clock, CHECK_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      this.#advanceAges();
+      await this.#update();
+    }
+  }
+
+  async #update(): Promise<void> {
+    const commands = await this.#findChanges();
+    if (!this.#closed.signal.aborted) await tryPropose(this.#replica, commands);
+  }
+
+  /** Counts checks instead of reading the clock, so that a frozen server expires nothing. */
+  #advanceAges(): void {
+    const members = this.#replica.msSinceContact < SUSPICION_MS ? this.#store.members : [];
+    this.#agesMs = new Map(
+      members.map((member) => [member.index, this.#ageMsOf(member) + CHECK_INTERVAL_MS]),
+    );
+  }
+
+  #ageMsOf({ index }: StoreMember): number {
+    return this.#agesMs.get(index) ?? 0;
+  }
+
+  /** Returns the commands that bring the list up to date. */
+  async #findChanges(): Promise<StoreCommand[]> {
+    const own = this.#describeSelf();
+    const registered = this.#registered;
+    if (own.clientUrls.length === 0) return registered ? [unregister(registered)] : [];
+    const others = this.#others;
+    const due = this.#isRegistrationDue(own) ? [own] : [];
+    const needsConfiguration = [...others, ...due].some(({ incarnation }) => incarnation !== null);
+    const configuration = needsConfiguration
+      ? await this.#client.members({ timeoutMs: QUERY_TIMEOUT_MS }).catch(ignoreRaftError)
+      : { members: [] };
+    if (configuration === null) return [];
+    const isRemoved = ({ incarnation }: MemberRegistration): boolean =>
+      incarnation !== null &&
+      !configuration.members.some((node) => node.incarnation === incarnation);
+    const isExpired = (member: StoreMember): boolean =>
+      member.incarnation === null && this.#ageMsOf(member) >= MEMBER_EXPIRY_AGE_MS;
+    const commands = others.filter((each) => isRemoved(each) || isExpired(each)).map(unregister);
+    if (due.length > 0 && !isRemoved(own)) commands.push({ type: "register", member: own });
+    return commands;
+  }
+
+  #isRegistrationDue(own: MemberRegistration): boolean {
+    const registered = this.#registered;
+    if (registered === undefined) return this.#others.length < MAX_MEMBERS;
+    if (!isDeepStrictEqual(registered, { ...own, index: registered.index })) return true;
+    // A standalone server renews its registration so that the other servers do not remove it. If
+    // there are no others, skip the renewal, which would only make an idle log grow.
+    const canExpire = own.incarnation === null && this.#others.length > 0;
+    return canExpire && this.#ageMsOf(registered) >= RENEWAL_AGE_MS;
+  }
+}
+
+/** Derives an ID from a text. It has 63 bits, because some clients parse IDs as signed integers. */
+export function hashToId(text: string): bigint {
+  return createHash("sha256").update(text).digest().readBigUInt64BE() >> 1n;
+}
+
+/** Identifies the server of a node by that node, and a separate server by its name and URLs. */
+function memberIdOf({ incarnation, name, loopbackId, clientUrls }: ServerIdentity): bigint {
+  const places = clientUrls().map((url) => (isLoopbackUrl(url) ? `${url} ${loopbackId}` : url));
+  return hashToId(incarnation ?? [name, ...places].join(" "));
+}
+
+function isLoopbackUrl(url: string): boolean {
+  return LOOPBACK_URL.test(url);
+}
+
+function unregister({ index }: StoreMember): StoreCommand {
+  return { type: "unregister", registrationIndex: index };
+}
+
+function ignoreRaftError(error: unknown): null {
+  if (!isRaftError(error)) throw error;
+  return null;
+}

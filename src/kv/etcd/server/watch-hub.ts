@@ -1,0 +1,183 @@
+/** Holds what the watch streams of one server share: the index of watches, and the timers. */
+
+import { assert } from "../../../base/assert.ts";
+import type { Clock } from "../../../os/clock.ts";
+import type {
+  KeyRange,
+  ResponseHeader,
+  Revision,
+  WatchCreateRequest,
+  WatchEvent,
+} from "../../../protocol/kv/messages.ts";
+import type { KeyInterval } from "../../../protocol/kv/keys.ts";
+import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "../../server/watch-history.ts";
+import { MIN_SHARED_EVENTS, type RevisionEvents } from "../../store/writes.ts";
+import { IntervalIndex } from "../../server/interval-index.ts";
+
+/**
+ * The interval between the progress notifications of an idle watch that asks for them. etcd's
+ * default is 10 minutes, but a client that reconnects needs a revision that is not yet compacted.
+ */
+export const PROGRESS_INTERVAL_MS = 5_000;
+/** The number of watches at which a server rejects further ones. */
+export const MAX_WATCHES = 100_000;
+/** The total size of the keys and range ends of a server's watches, in bytes. */
+export const MAX_WATCH_KEY_BYTES = 32_000_000;
+/**
+ * The number of events that all watches together may receive while one command is applied, in
+ * addition to {@link PUBLISHED_COPIES} times its events. The remaining watches catch up in steps.
+ */
+export const MAX_PUBLISHED_EVENTS = 200_000;
+const PUBLISHED_COPIES = 4;
+/** One watch. It holds no events. */
+export interface Watch extends KeyInterval {
+  readonly id: bigint;
+  readonly request: WatchCreateRequest;
+  readonly owner: WatchOwner;
+  /** True if the watch has sent no events since the last periodic progress check. */
+  isIdle: boolean;
+  /** The revision in the header of the latest response with events, or 0 before the first. */
+  sentRevision: Revision;
+}
+
+/** The stream of a watch, as the hub sees it. */
+export interface WatchOwner {
+  /** Receives the events of the newest revision that are in the range of a watch. */
+  handleEvents(watch: Watch, events: readonly WatchEvent[]): void;
+  /** Called if the revisions after `previous` are not published, but must be read as history. */
+  handleUnpublished(watch: Watch, previous: Revision): void;
+  /** Called every {@link PROGRESS_INTERVAL_MS} for each watch that wants progress notifications. */
+  handleProgressDue(watch: Watch): void;
+  /** Sends past events. Examines about `budget` events at most, and returns their number. */
+  catchUp(budget: number): number;
+}
+
+/** Passes each new revision to the watches that it concerns, and gives lagging streams turns. */
+export class WatchHub {
+  readonly history: WatchHistory;
+  /** Returns the header of a response. */
+  readonly headerAt: (revision: Revision) => ResponseHeader;
+  readonly #clock: Clock;
+  readonly #index = new IntervalIndex<Watch>();
+  readonly #wantingProgress = new Set<Watch>();
+  /** The streams that wait for a turn to catch up, in the order of their turns. */
+  readonly #waiting = new Set<WatchOwner>();
+  /** The large revision that a lagging watch has read last. The progress timer frees it. */
+  #shared: { readonly revision: Revision; readonly events: RevisionEvents } | null = null;
+  #watchCount = 0;
+  #keyBytes = 0;
+  #isStepScheduled = false;
+  #cancelProgressTimer: (() => void) | null = null;
+
+  constructor(
+    history: WatchHistory,
+    clock: Clock,
+    headerAt: (revision: Revision) => ResponseHeader,
+  ) {
+    this.history = history;
+    this.#clock = clock;
+    this.headerAt = headerAt;
+  }
+
+  /** The number of watches. */
+  get size(): number {
+    return this.#watchCount;
+  }
+
+  /** Returns true if one more watch fits within the limits on their number and their keys. */
+  hasRoomFor(range: KeyRange): boolean {
+    return this.#watchCount < MAX_WATCHES && this.#keyBytes + bytesOf(range) <= MAX_WATCH_KEY_BYTES;
+  }
+
+  /** Starts to pass new events to a watch. */
+  add(watch: Watch): void {
+    this.#watchCount++;
+    this.#keyBytes += bytesOf(watch.request);
+    this.#index.add(watch);
+    if (!watch.request.progressNotify) return;
+    this.#wantingProgress.add(watch);
+    if (this.#cancelProgressTimer === null) this.#scheduleProgress();
+  }
+
+  /** Removes a watch that has been added. */
+  delete(watch: Watch): void {
+    this.#watchCount--;
+    this.#keyBytes -= bytesOf(watch.request);
+    this.#index.delete(watch);
+    this.#wantingProgress.delete(watch);
+  }
+
+  /** Delivers the events of one command. Call it before the store applies the next command. */
+  publish(events: RevisionEvents): void {
+    if (this.#watchCount === 0) return;
+    let budget = MAX_PUBLISHED_EVENTS + PUBLISHED_COPIES * events.length;
+    const sharedLists = new Set<readonly WatchEvent[]>();
+    for (const watch of this.#index.concernedBy(events)) {
+      if (budget <= 0) {
+        watch.owner.handleUnpublished(watch, this.history.revision - 1);
+        continue;
+      }
+      const matching = events.within(watch);
+      if (!sharedLists.has(matching)) budget -= matching.length;
+      if (matching.length >= MIN_SHARED_EVENTS) sharedLists.add(matching);
+      assert(
+        matching[0]!.kv.modRevision === this.history.revision,
+        "an event was published after a later revision had been applied",
+      );
+      watch.owner.handleEvents(watch, matching);
+    }
+  }
+
+  /** Returns the events of a large past revision, without creating them again for each watch. */
+  sharedEventsAt(revision: Revision): RevisionEvents {
+    if (this.#shared?.revision !== revision)
+      this.#shared = { revision, events: this.history.eventsAt(revision) };
+    if (this.#cancelProgressTimer === null) this.#scheduleProgress();
+    return this.#shared.events;
+  }
+
+  /** Makes every watch read the revisions that an import has added after `previous`. */
+  handleImport(previous: Revision): void {
+    for (const watch of this.#index.all()) watch.owner.handleUnpublished(watch, previous);
+  }
+
+  /** Calls `owner.catchUp` once, after pending I/O and after the streams that asked earlier. */
+  requestTurn(owner: WatchOwner): void {
+    this.#waiting.add(owner);
+    this.#scheduleStep();
+  }
+
+  /** Stops the timer. The caller must first close all streams. */
+  close(): void {
+    this.#cancelProgressTimer?.();
+  }
+
+  #scheduleStep(): void {
+    if (this.#isStepScheduled) return;
+    this.#isStepScheduled = true;
+    this.#clock.defer(() => {
+      let budget = CATCH_UP_STEP_EVENTS;
+      for (const owner of this.#waiting) {
+        if (budget <= 0) break;
+        this.#waiting.delete(owner);
+        budget -= owner.catchUp(budget);
+      }
+      this.#isStepScheduled = false;
+      if (this.#waiting.size > 0) this.#scheduleStep();
+    });
+  }
+
+  #scheduleProgress(): void {
+    this.#cancelProgressTimer = this.#clock.after(PROGRESS_INTERVAL_MS, () => {
+      if (this.#waiting.size === 0) this.#shared = null;
+      for (const watch of this.#wantingProgress) watch.owner.handleProgressDue(watch);
+      if (this.#wantingProgress.size === 0 && this.#shared === null)
+        this.#cancelProgressTimer = null;
+      else this.#scheduleProgress();
+    });
+  }
+}
+
+function bytesOf({ key, rangeEnd }: KeyRange): number {
+  return key.length + rangeEnd.length;
+}

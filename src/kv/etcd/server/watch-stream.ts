@@ -1,0 +1,298 @@
+/**
+ * Serves one Watch call, which can have many watches. Each watch is in one of two states:
+ *
+ *                   an event arrives while the client is not reading
+ *     up to date ------------------------------------------------------> lagging
+ *     sends each new revision  <---------------------------------------  reads the store's history
+ *                                  reaches the end of the history
+ *
+ * A lagging watch is only a revision number, so no events are queued for a slow client.
+ */
+
+import { assert } from "../../../base/assert.ts";
+import type { ResponseStream, StreamHandler } from "../api.ts";
+import { etcdError } from "../../../protocol/kv/errors.ts";
+import {
+  type Revision,
+  WATCH_FILTER,
+  type WatchCreateRequest,
+  type WatchEvent,
+  type WatchRequest,
+  type WatchResponse,
+} from "../../../protocol/kv/messages.ts";
+import { MIN_SHARED_EVENTS } from "../../store/writes.ts";
+import { rangeContains, toInterval } from "../../../protocol/kv/keys.ts";
+import { type Fragments, passesFilters, sizeOfEvent, toFragments } from "./watch-events.ts";
+import type { Watch, WatchHub, WatchOwner } from "./watch-hub.ts";
+
+/** The number of responses that a client may leave unread before its requests are paused. */
+export const MAX_UNREAD_RESPONSES = 1_000;
+/** The cost of finding a position in the history and responding, as a number of examined events. */
+const BATCH_COST_EVENTS = 20;
+/**
+ * The size at which a batch of past events ends with its current revision. It is small, because
+ * each of thousands of streams can hold a batch that its client does not read.
+ */
+export const BATCH_BYTES = 16_000;
+/** The watch ID of a response that concerns no single watch. */
+const NO_WATCH = -1n;
+
+/** The watches of one call. Each reports every matching event once, in the order of revisions. */
+export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
+  readonly #hub: WatchHub;
+  readonly #stream: ResponseStream<WatchResponse>;
+  readonly #watches = new Map<bigint, Watch>();
+  /** The first revision that each lagging watch has not reported, in the order of their turns. */
+  readonly #lagging = new Map<Watch, Revision>();
+  /** The watches whose start revision was in the future when it was last checked. */
+  readonly #early = new Set<Watch>();
+  #nextId = 0n;
+  /** The number of responses since the stream became full, or 0 if it can take more. */
+  #unreadCount = 0;
+  /** True if a request for progress is waiting for the lagging watches. */
+  #isProgressRequested = false;
+
+  constructor(hub: WatchHub, stream: ResponseStream<WatchResponse>) {
+    this.#hub = hub;
+    this.#stream = stream;
+  }
+
+  handleRequest({ createRequest, cancelRequest, progressRequest }: WatchRequest): void {
+    if (createRequest) this.#create(createRequest);
+    else if (cancelRequest) this.#cancel(cancelRequest.watchId);
+    else if (progressRequest) this.#isProgressRequested = true;
+    this.#maybeSendRequestedProgress();
+  }
+
+  handleRequestsEnd(): void {
+    // The watches continue. A JSON client always ends its requests after the first one.
+  }
+
+  handleDrain(): void {
+    const wasPaused = this.#unreadCount >= MAX_UNREAD_RESPONSES;
+    this.#unreadCount = 0;
+    if (this.#lagging.size > 0) this.#hub.requestTurn(this);
+    if (wasPaused) this.#stream.setPaused(false);
+  }
+
+  handleClose(): void {
+    for (const watch of this.#watches.values()) this.#remove(watch);
+  }
+
+  handleEvents(watch: Watch, events: readonly WatchEvent[]): void {
+    const revision = events[0]!.kv.modRevision;
+    if (!this.#isUpToDate(watch)) return;
+    const wanted = toFragments(watch.request, events);
+    if (wanted.length === 0) return;
+    if (this.#isBlocked) this.#lagging.set(watch, revision);
+    else this.#sendEvents(watch, wanted, revision);
+  }
+
+  handleUnpublished(watch: Watch, previous: Revision): void {
+    if (!this.#isUpToDate(watch)) return;
+    this.#lagging.set(watch, Math.max(previous + 1, watch.request.startRevision));
+    this.#hub.requestTurn(this);
+  }
+
+  handleProgressDue(watch: Watch): void {
+    if (watch.isIdle && this.#isUpToDate(watch) && !this.#isBlocked) this.#send(watch.id, {});
+    watch.isIdle = true;
+  }
+
+  catchUp(budget: number): number {
+    let spent = 0;
+    // A watch that still lags after a batch moves to the end of the map, so the watches take turns.
+    for (const [watch, from] of this.#lagging) {
+      if (spent >= budget || this.#isBlocked) break;
+      this.#lagging.delete(watch);
+      spent += BATCH_COST_EVENTS + this.#sendBatch(watch, from, budget - spent);
+    }
+    if (this.#lagging.size > 0 && !this.#isBlocked) this.#hub.requestTurn(this);
+    this.#maybeSendRequestedProgress();
+    return spent;
+  }
+
+  get #isBlocked(): boolean {
+    return this.#unreadCount > 0;
+  }
+
+  /** Returns true if a watch has started, and has sent the events of all previous revisions. */
+  #isUpToDate(watch: Watch): boolean {
+    return (
+      this.#watches.get(watch.id) === watch &&
+      watch.request.startRevision <= this.#hub.history.revision &&
+      !this.#lagging.has(watch)
+    );
+  }
+
+  #create(original: WatchCreateRequest): void {
+    const request = copyRequest(original);
+    const interval = toInterval(request);
+    const cancelReason = this.#rejectionOf(request, interval.start >= interval.end);
+    if (cancelReason !== null)
+      return this.#send(NO_WATCH, { created: true, canceled: true, cancelReason });
+
+    const id = request.watchId === 0n ? this.#chooseId() : request.watchId;
+    const watch: Watch = { ...interval, id, request, owner: this, isIdle: true, sentRevision: 0 };
+    this.#watches.set(id, watch);
+    this.#hub.add(watch);
+    if (request.startRevision > 0 && request.startRevision <= this.#hub.history.revision) {
+      this.#lagging.set(watch, request.startRevision);
+      this.#hub.requestTurn(this);
+    } else if (request.startRevision > 0) this.#early.add(watch);
+    this.#send(id, { created: true });
+  }
+
+  /** Returns the reason why a watch cannot be created, in etcd's words, or null if it can. */
+  #rejectionOf(request: WatchCreateRequest, isEmpty: boolean): string | null {
+    if (request.startRevision < 0) return etcdError("compacted").message;
+    if (isEmpty) return "mvcc: watcher range is empty";
+    if (request.watchId !== 0n && this.#watches.has(request.watchId))
+      return "mvcc: duplicate watch ID provided on the WatchStream";
+    return this.#hub.hasRoomFor(request) ? null : etcdError("tooManyRequests").message;
+  }
+
+  #chooseId(): bigint {
+    while (this.#watches.has(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
+  }
+
+  #cancel(id: bigint): void {
+    const watch = this.#watches.get(id);
+    if (watch === undefined) return;
+    this.#remove(watch);
+    this.#send(id, { canceled: true });
+  }
+
+  #remove(watch: Watch): void {
+    assert(this.#watches.get(watch.id) === watch, "a watch was removed twice");
+    this.#watches.delete(watch.id);
+    this.#lagging.delete(watch);
+    this.#early.delete(watch);
+    this.#hub.delete(watch);
+  }
+
+  /**
+   * Tells the client that every watch has sent all events up to the current revision. As in etcd,
+   * there is no response if the stream has no watch, or has one that starts in the future, because
+   * the client would resume that watch too early.
+   */
+  #maybeSendRequestedProgress(): void {
+    if (!this.#isProgressRequested || this.#lagging.size > 0) return;
+    this.#isProgressRequested = false;
+    for (const watch of this.#early) {
+      if (!this.#isUpToDate(watch)) return;
+      this.#early.delete(watch);
+    }
+    if (this.#watches.size > 0) this.#send(NO_WATCH, {});
+  }
+
+  /**
+   * Sends the past events of some whole revisions, starting at `from`, and marks the watch as
+   * lagging if more remain. Returns the number of events that it has examined.
+   */
+  #sendBatch(watch: Watch, from: Revision, budget: number): number {
+    const { history } = this.#hub;
+    const { request } = watch;
+    if (from < history.compactRevision) {
+      this.#skipOrCancel(watch, from);
+      // Checking whether a watch on a key range has missed compacted events can examine many keys,
+      // so count it as the whole work budget. For a single key, the check is cheap.
+      return request.rangeEnd.length === 0 ? 0 : budget;
+    }
+    const events: WatchEvent[] = [];
+    let revisionStart = 0;
+    let examined = 0;
+    let bytes = 0;
+    let revision = 0;
+    for (const event of history.eventsFrom(from)) {
+      const { modRevision, key } = event.kv;
+      if (modRevision > revision && (examined >= budget || bytes >= BATCH_BYTES)) {
+        this.#lagging.set(watch, modRevision);
+        break;
+      }
+      if (modRevision > revision) revisionStart = examined;
+      revision = modRevision;
+      if (examined - revisionStart >= MIN_SHARED_EVENTS) {
+        const earlier = events.filter(({ kv }) => kv.modRevision < revision);
+        this.#sendEvents(watch, toFragments(request, earlier), revision - 1);
+        this.#sendLargeRevision(watch, revision);
+        return examined;
+      }
+      examined++;
+      if (!rangeContains(request, key) || !passesFilters(request, event)) continue;
+      events.push(event);
+      bytes += sizeOfEvent(request, event);
+    }
+    // Some clients resume after the revision in the header, so it must not cover unsent events.
+    this.#sendEvents(
+      watch,
+      toFragments(request, events),
+      this.#lagging.has(watch) ? revision : history.revision,
+    );
+    return examined;
+  }
+
+  /** Sends one past revision, from events that all lagging watches share. */
+  #sendLargeRevision(watch: Watch, revision: Revision): void {
+    if (revision < this.#hub.history.revision) this.#lagging.set(watch, revision + 1);
+    const events = this.#hub.sharedEventsAt(revision).within(watch);
+    this.#sendEvents(watch, toFragments(watch.request, events), revision);
+  }
+
+  /** Sends events in one response, or in consecutive fragments if the client has allowed them. */
+  #sendEvents(watch: Watch, fragments: Fragments, revision: Revision): void {
+    if (fragments.length === 0) return;
+    assert(
+      fragments[0]![0]!.kv.modRevision > watch.sentRevision,
+      "a watch would send an event twice or out of order",
+    );
+    watch.sentRevision = revision;
+    watch.isIdle = false;
+    for (const events of fragments)
+      this.#send(watch.id, { events, fragment: events !== fragments.at(-1) }, revision);
+  }
+
+  /** Advances a watch to the oldest retained revision, or cancels it if it may miss events. */
+  #skipOrCancel(watch: Watch, from: Revision): void {
+    const { history } = this.#hub;
+    const { request } = watch;
+    const events = history.compactedEvents(request, from);
+    if (events === null || (request.prevKv && events.some(({ kv }) => kv.version > 1))) {
+      this.#remove(watch);
+      // As in etcd, the header has no revision, so that no client resumes after the lost events.
+      return this.#send(watch.id, { canceled: true, compactRevision: history.compactRevision }, 0);
+    }
+    this.#lagging.set(watch, history.compactRevision);
+    const wanted = events.filter((event) => passesFilters(request, event));
+    if (wanted.length > 0) this.#sendEvents(watch, toFragments(request, wanted), from);
+  }
+
+  #send(
+    watchId: bigint,
+    fields: Partial<WatchResponse>,
+    revision: Revision = this.#hub.history.revision,
+  ): void {
+    const hasRoom = this.#stream.send({
+      header: this.#hub.headerAt(revision),
+      watchId,
+      created: false,
+      canceled: false,
+      compactRevision: 0,
+      cancelReason: "",
+      fragment: false,
+      events: [],
+      ...fields,
+    });
+    // Events wait for a drain, but requests are still answered, so that a client can cancel.
+    if (!hasRoom && ++this.#unreadCount === MAX_UNREAD_RESPONSES) this.#stream.setPaused(true);
+  }
+}
+
+/** Returns a request that does not refer to the transport's buffers. */
+function copyRequest(request: WatchCreateRequest): WatchCreateRequest {
+  // As in etcd, an empty key stands for the smallest key.
+  const key = request.key.length === 0 ? Uint8Array.of(0) : new Uint8Array(request.key);
+  const filters = Object.values(WATCH_FILTER).filter((each) => request.filters.includes(each));
+  return { ...request, key, rangeEnd: new Uint8Array(request.rangeEnd), filters };
+}

@@ -1,0 +1,433 @@
+/**
+ * Runs one call from its first byte to its last, in the same way for gRPC and JSON, and limits the
+ * memory and time that all calls together can use.
+ */
+
+import type { Readable, Writable } from "node:stream";
+import type { Clock } from "../../../os/clock.ts";
+import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
+import {
+  deadlineError,
+  EtcdError,
+  etcdError,
+  GRPC_STATUS,
+  type GrpcStatus,
+} from "../../../protocol/kv/errors.ts";
+import type { RecordResult, RequestMeter } from "../../request-meter.ts";
+import { decodeJson } from "./codecs.ts";
+import type { MessageReader } from "./framing.ts";
+import type { Method, UnaryMethod } from "./methods.ts";
+import type { ReportOverload } from "./overload.ts";
+import { AdmissionQueue, StepScheduler } from "./pacing.ts";
+import { CANCELED, type ResponseChannel, ResponseWriter } from "./response-writer.ts";
+
+/** The limits that all clients of a listener share. */
+export interface Limits {
+  readonly maxConnections: number;
+  /** The maximum number of open calls, including streams. */
+  readonly maxCalls: number;
+  /** The number of HTTP/2 streams that a connection may reset in a burst. */
+  readonly maxResets: number;
+  /** The total size of pending requests and unread responses above which large requests fail. */
+  readonly maxBufferedBytes: number;
+  /** The estimated memory of the large reads and responses above which further ones wait. */
+  readonly maxAdmittedBytes: number;
+}
+
+/** The size up to which a message is accepted even if the buffers are full. */
+const SMALL_MESSAGE_BYTES = 16 << 10;
+/** The estimated memory of each item in a list of a decoded request, such as an operation. */
+const ITEM_BYTES = 300;
+/** The time within which a client must finish a request that it has started. */
+export const REQUEST_TIMEOUT_MS = 20_000;
+/** The time for which a call may occupy memory without progress while other calls need it. */
+const STALL_TIMEOUT_MS = 5_000;
+/** The time after which a large unary response is dropped unread, because it retains old values. */
+const UNREAD_TIMEOUT_MS = 60_000;
+
+const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1_000,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+};
+
+/** The parts of a call that differ between gRPC and JSON. */
+export interface Channel extends ResponseChannel {
+  /** The IP address of the client. */
+  readonly client: string;
+  readonly input: Readable;
+  /** The destination of the responses, whose `close` event marks the end of the call. */
+  readonly output: Writable;
+  readonly reader: MessageReader;
+  /**
+   * True if an empty body is an empty request, and if malformed input after a request is ignored.
+   * etcd's JSON gateway does both.
+   */
+  readonly isLenient: boolean;
+  /** Returns the error for a body that ends in the middle of a request. */
+  truncationError(): EtcdError;
+}
+
+/**
+ * Creates the description of a call from the values of its headers `hasleader` and `grpc-timeout`.
+ * A malformed timeout is ignored.
+ */
+export function parseCallHeaders(hasLeader: unknown, timeout: unknown): EtcdCall {
+  const match = typeof timeout === "string" ? /^(\d{1,8})([HMSmun])$/.exec(timeout) : null;
+  return {
+    requiresLeader: hasLeader === "true",
+    timeoutMs: match === null ? null : Math.ceil(Number(match[1]) * TIMEOUT_UNITS_MS[match[2]!]!),
+  };
+}
+
+/** The open calls of a listener, and what they share. */
+export class CallRegistry {
+  readonly api: EtcdApi;
+  readonly clock: Clock;
+  readonly calls = new Set<Call>();
+  readonly admission: AdmissionQueue;
+  readonly scheduler: StepScheduler;
+  readonly reportOverload: ReportOverload;
+  /** The total size of the unfinished or unanswered requests, and of the unread responses. */
+  bufferedBytes = 0;
+  readonly meter: RequestMeter;
+  readonly #limits: Limits;
+  readonly #onInternalError: (error: unknown) => void;
+  /** True if a message has been refused for lack of memory since the last `expireCalls`. */
+  #hasRefused = false;
+  #isStopping = false;
+
+  constructor(
+    api: EtcdApi,
+    meter: RequestMeter,
+    clock: Clock,
+    limits: Limits,
+    onInternalError: (error: unknown) => void,
+    reportOverload: ReportOverload,
+  ) {
+    this.api = api;
+    this.reportOverload = reportOverload;
+    this.meter = meter;
+    this.clock = clock;
+    this.#limits = limits;
+    this.admission = new AdmissionQueue(limits.maxAdmittedBytes);
+    this.scheduler = new StepScheduler(clock);
+    this.#onInternalError = onInternalError;
+  }
+
+  /** Starts a call, or rejects it if too many are open. */
+  start(method: Method, channel: Channel, options: EtcdCall): void {
+    const name = method.grpcPath.slice(method.grpcPath.lastIndexOf("/") + 1);
+    const record = method.kind === "unary" ? this.meter.start("etcd", name) : null;
+    if (!this.#isStopping && this.calls.size < this.#limits.maxCalls)
+      return new Call(this, method, channel, options, record).start();
+    const refusal = etcdError(this.#isStopping ? "stopped" : "tooManyRequests");
+    if (!this.#isStopping) this.reportOverload("calls", channel.client);
+    record?.(refusal.status);
+    channel.fail(refusal);
+  }
+
+  /**
+   * Reports whether a message may be buffered.
+   *
+   * @param countedBytes - The part of the message that `bufferedBytes` already includes.
+   */
+  admit(messageBytes: number, countedBytes = 0): boolean {
+    const { maxBufferedBytes } = this.#limits;
+    const otherBytes = this.bufferedBytes - countedBytes;
+    const isAdmitted =
+      messageBytes <= SMALL_MESSAGE_BYTES || otherBytes + messageBytes <= maxBufferedBytes;
+    this.#hasRefused ||= !isAdmitted;
+    return isAdmitted;
+  }
+
+  /** Ends the calls whose clients have stalled. Call this method about once per second. */
+  expireCalls(): void {
+    const nowMs = this.clock.monotonicMs();
+    const isFull = this.#hasRefused || this.bufferedBytes > this.#limits.maxBufferedBytes;
+    this.#hasRefused = false;
+    for (const call of this.calls) call.maybeExpire(nowMs, isFull);
+  }
+
+  /** Rejects new calls and ends the streams. Pending unary calls continue. */
+  stop(): void {
+    this.#isStopping = true;
+    for (const call of this.calls) if (call.isStreaming) call.end(etcdError("stopped"));
+  }
+
+  /** Returns the error that the client receives, and reports `error` if it is a bug. */
+  toEtcdError(error: unknown): EtcdError {
+    if (error instanceof EtcdError) return error;
+    this.#onInternalError(error);
+    return new EtcdError(GRPC_STATUS.internal, `internal error: ${String(error)}`);
+  }
+}
+
+/** One call of a supported method. */
+class Call implements ResponseStream<object> {
+  readonly #registry: CallRegistry;
+  readonly #method: Method;
+  readonly #channel: Channel;
+  readonly #options: EtcdCall;
+  readonly #writer: ResponseWriter;
+  /** Null for a stream, whose duration says nothing about the server. */
+  readonly #record: RecordResult | null;
+  #handler: StreamHandler<unknown> | null = null;
+  /** The request of a unary call, which runs only when the body is complete. */
+  #request: object | null = null;
+  #hasReadRequest = false;
+  /** "ended" means that the body is complete, and "done" that all of it has been handled. */
+  #inputState: "open" | "ended" | "done" = "open";
+  #isPaused = false;
+  #isReading = false;
+  #hasEnded = false;
+  #requestBytes = 0;
+  /** The time at which `maybeExpire` first saw the current unfinished request. */
+  #requestSinceMs: number | null = null;
+  /** The source of `EtcdCall.signal`. It is created on demand, because few methods need it. */
+  #abort: AbortController | null = null;
+  #cancelDeadline: (() => void) | null = null;
+
+  constructor(
+    registry: CallRegistry,
+    method: Method,
+    channel: Channel,
+    options: EtcdCall,
+    record: RecordResult | null,
+  ) {
+    this.#record = record;
+    this.#registry = registry;
+    this.#method = method;
+    this.#channel = channel;
+    this.#writer = new ResponseWriter(registry, channel, method.response, () =>
+      this.#handler?.handleDrain(),
+    );
+    const getSignal = (): AbortSignal =>
+      this.#hasEnded ? AbortSignal.abort(CANCELED) : (this.#abort ??= new AbortController()).signal;
+    this.#options = {
+      requiresLeader: options.requiresLeader,
+      timeoutMs: options.timeoutMs,
+      // A stream would keep the reserved memory for as long as it is open.
+      runLarge: this.isStreaming
+        ? undefined
+        : (bytes, steps) => this.#writer.runLarge(bytes, steps),
+      get signal() {
+        return getSignal();
+      },
+    };
+  }
+
+  get isStreaming(): boolean {
+    return this.#method.kind === "streaming";
+  }
+
+  start(): void {
+    const { input, output } = this.#channel;
+    const { api, calls, clock } = this.#registry;
+    calls.add(this);
+    output.on("close", () => this.#handleClose());
+    input.on("data", (chunk: Buffer) => this.#handleData(chunk));
+    input.on("end", () => {
+      if (this.#inputState === "open") this.#inputState = "ended";
+      this.#readRequests();
+    });
+    if (this.#method.kind === "unary") return;
+    const { timeoutMs } = this.#options;
+    if (timeoutMs !== null) {
+      this.#cancelDeadline = clock.after(timeoutMs, () => this.end(deadlineError()));
+    }
+    try {
+      const handler = this.#method.open(api, this, this.#options);
+      if (this.#hasEnded) handler.handleClose();
+      else this.#handler = handler;
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  send(response: object): boolean {
+    try {
+      return !this.#hasEnded && this.#writer.send(response);
+    } catch (error) {
+      this.#fail(error);
+      return false;
+    }
+  }
+
+  end(error?: Error): void {
+    if (error !== undefined) this.#fail(error);
+    else if (this.#markEnded()) this.#writer.end(null);
+  }
+
+  setPaused(isPaused: boolean): void {
+    if (this.#hasEnded || isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.#channel.input.pause();
+    else {
+      this.#channel.input.resume();
+      // The handler does not expect to be called from within this method.
+      queueMicrotask(() => this.#readRequests());
+    }
+  }
+
+  /** Ends the call if its client has stalled. `isFull` is true if the buffers are full. */
+  maybeExpire(nowMs: number, isFull: boolean): void {
+    const isReceiving =
+      this.#inputState === "open" &&
+      !this.#isPaused &&
+      (this.#requestBytes > 0 || !this.isStreaming);
+    this.#requestSinceMs = isReceiving ? (this.#requestSinceMs ?? nowMs) : null;
+    const requestAgeMs = nowMs - (this.#requestSinceMs ?? nowMs);
+    const responseAgeMs = this.#writer.stalledMs(nowMs);
+    const { hasReservation } = this.#writer;
+    const { admission } = this.#registry;
+    const blocksOthers = isFull || (hasReservation && admission.isFull);
+    const isStalled = blocksOthers && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
+    const mayStayUnread = this.isStreaming && !admission.hasWaitingCalls(this.#channel.connection);
+    const isUnread = hasReservation && !mayStayUnread && responseAgeMs >= UNREAD_TIMEOUT_MS;
+    if (isStalled || isUnread || requestAgeMs >= REQUEST_TIMEOUT_MS) {
+      this.#registry.reportOverload("stalled", this.#channel.client);
+      this.#handleClose();
+      this.#channel.abort();
+    }
+  }
+
+  #handleData(chunk: Buffer): void {
+    if (this.#inputState === "done") return;
+    if (this.#request !== null && this.#channel.isLenient) return;
+    if (!this.#registry.admit(this.#requestBytes + chunk.length, this.#requestBytes))
+      return this.#fail(etcdError("tooManyRequests"));
+    this.#setRequestBytes(this.#requestBytes + chunk.length);
+    this.#channel.reader.push(chunk);
+    this.#readRequests();
+  }
+
+  #readRequests(): void {
+    if (this.#isReading || this.#inputState === "done") return;
+    this.#isReading = true;
+    try {
+      if (this.#method.kind === "unary") this.#readUnaryRequest(this.#method);
+      else this.#readStreamRequests();
+    } catch (error) {
+      if (error instanceof EtcdError && this.#channel.isLenient && this.#hasReadRequest) {
+        this.#stopReading();
+        this.#handler?.handleRequestsEnd();
+      } else this.#fail(error);
+    }
+    this.#isReading = false;
+  }
+
+  #readUnaryRequest(method: UnaryMethod): void {
+    const { reader, isLenient } = this.#channel;
+    if (this.#request === null) {
+      this.#request = reader.read(method.request);
+      if (this.#request !== null) {
+        // A compressed request, or one with many operations, is far larger once it is decoded.
+        const bytes = reader.messageBytes + countItems(this.#request) * ITEM_BYTES;
+        if (!this.#registry.admit(bytes, this.#requestBytes)) throw etcdError("tooManyRequests");
+        this.#setRequestBytes(bytes);
+      }
+    }
+    if (this.#request !== null && reader.pendingBytes > 0 && !isLenient)
+      throw new EtcdError(GRPC_STATUS.internal, "grpc: the method takes only one request");
+    if (this.#inputState === "open") return;
+    const isEmptyRequest = isLenient && reader.pendingBytes === 0;
+    const request = this.#request ?? (isEmptyRequest ? decodeJson(method.request, "{}") : null);
+    if (request === null) throw this.#channel.truncationError();
+    const registry = this.#registry;
+    const heldBytes = this.#requestBytes;
+    this.#stopReading();
+    const outcome = method.invoke(registry.api, request, this.#options);
+    // The server holds the request until it has a response, even if the client cancels the call.
+    registry.bufferedBytes += heldBytes;
+    outcome.then(
+      (response) => {
+        registry.bufferedBytes -= heldBytes;
+        this.#respond(response);
+      },
+      (error) => {
+        registry.bufferedBytes -= heldBytes;
+        this.#fail(error);
+      },
+    );
+  }
+
+  #readStreamRequests(): void {
+    const { reader } = this.#channel;
+    while (!this.#isPaused && !this.#hasEnded) {
+      const request = reader.read(this.#method.request);
+      this.#setRequestBytes(reader.pendingBytes);
+      if (request === null) {
+        if (this.#inputState === "open") return;
+        if (reader.pendingBytes > 0) throw this.#channel.truncationError();
+        this.#stopReading();
+        if (this.#channel.isLenient && !this.#hasReadRequest && this.#method.hasOneRequest)
+          this.#handler?.handleRequest(decodeJson(this.#method.request, "{}"));
+        return this.#handler?.handleRequestsEnd();
+      }
+      this.#hasReadRequest = true;
+      this.#requestSinceMs = null;
+      this.#handler?.handleRequest(request);
+    }
+  }
+
+  #respond(response: object): void {
+    try {
+      if (!this.#hasEnded) this.#writer.respond(response);
+      this.#markEnded();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    const failure = this.#registry.toEtcdError(error);
+    if (this.#markEnded(failure.status)) this.#writer.end(failure);
+  }
+
+  #handleClose(): void {
+    this.#markEnded(GRPC_STATUS.canceled);
+    this.#writer.close();
+    this.#registry.calls.delete(this);
+  }
+
+  /** Stops all work for the call. Returns false if the call had already ended. */
+  #markEnded(failure: GrpcStatus | null = null): boolean {
+    if (this.#hasEnded) return false;
+    this.#hasEnded = true;
+    this.#record?.(failure);
+    this.#stopReading();
+    this.#cancelDeadline?.();
+    const handler = this.#handler;
+    this.#handler = null;
+    // The handler may be in the middle of `send`, and does not expect to be closed from within it.
+    if (handler !== null) queueMicrotask(() => handler.handleClose());
+    if (this.#abort !== null) queueMicrotask(() => this.#abort!.abort(CANCELED));
+    return true;
+  }
+
+  /** Frees the unfinished request, and discards any further input. */
+  #stopReading(): void {
+    this.#inputState = "done";
+    this.#request = null;
+    this.#channel.reader.clear();
+    this.#setRequestBytes(0);
+    if (this.#isPaused) this.#channel.input.resume();
+  }
+
+  #setRequestBytes(bytes: number): void {
+    this.#registry.bufferedBytes += bytes - this.#requestBytes;
+    this.#requestBytes = bytes;
+  }
+}
+
+/** Counts the items in all lists of a decoded request, at any depth. */
+function countItems(value: unknown): number {
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return 0;
+  let count = Array.isArray(value) ? value.length : 0;
+  for (const field of Object.values(value)) count += countItems(field);
+  return count;
+}

@@ -1,0 +1,188 @@
+/** Selects the protocol of each connection, and keeps floods from locking out other clients. */
+
+import type { Server as HttpServer } from "node:http";
+import type { Http2Server, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
+import type { Socket } from "node:net";
+import type { Clock } from "../../../os/clock.ts";
+import type { AccessCheck } from "../../../service/access.ts";
+import { ConnectionCounts } from "../../../service/connection-counts.ts";
+import { type CallRegistry, REQUEST_TIMEOUT_MS } from "./call.ts";
+import { createGrpcServer } from "./grpc.ts";
+import { createJsonServer } from "./json.ts";
+import type { ReportOverload } from "./overload.ts";
+import type { ResetGuard } from "./reset-guard.ts";
+import { repairUrlAuthority } from "./url-authority.ts";
+
+/** The start of every HTTP/2 connection (RFC 9113 §3.4). No method of HTTP/1.1 has this name. */
+const HTTP2_PREFIX = "PRI ";
+/**
+ * The share of the connection limit that is closed at once to make room for new connections. They
+ * are closed in batches, because choosing them requires a scan of all connections.
+ */
+const EVICTED_SHARE = 1 / 128;
+
+interface Connection {
+  readonly socket: Socket;
+  /** The IP address of the client. */
+  readonly client: string;
+  /** Cancels the timer that closes the connection if it stays silent. */
+  readonly cancelTimer: () => void;
+  session: ServerHttp2Session | null;
+  openCalls: number;
+  /** The position of the connection's latest call among all calls, or 0 before its first. */
+  lastCall: number;
+}
+
+/** The open connections of a listener. */
+export class Connections {
+  readonly #clock: Clock;
+  readonly #maxConnections: number;
+  readonly #resets: ResetGuard;
+  readonly #report: ReportOverload;
+  readonly #grpc: Http2Server;
+  readonly #json: HttpServer;
+  /** The connections, oldest first. */
+  readonly #open = new Map<Socket, Connection>();
+  readonly #counts = new ConnectionCounts();
+  #callCount = 0;
+
+  constructor(
+    registry: CallRegistry,
+    maxConnections: number,
+    resets: ResetGuard,
+    checkAccess: AccessCheck,
+  ) {
+    this.#clock = registry.clock;
+    this.#maxConnections = maxConnections;
+    this.#resets = resets;
+    this.#report = registry.reportOverload;
+    this.#grpc = createGrpcServer(registry, checkAccess);
+    this.#json = createJsonServer(registry, checkAccess);
+    this.#json.on("request", (request, response) => {
+      const connection = this.#open.get(request.socket);
+      if (connection === undefined) return;
+      connection.cancelTimer();
+      this.#countCall(connection);
+      response.on("close", () => connection.openCalls--);
+    });
+  }
+
+  /** Serves a new connection. If there are too many, it closes some others, or else the new one. */
+  accept(socket: Socket): void {
+    socket.on("error", () => {});
+    const client = socket.remoteAddress ?? "an unknown address";
+    if (this.#open.size >= this.#maxConnections) {
+      const victims = this.#rankVictims(client);
+      if (victims.length === 0) {
+        this.#report("connections", client);
+        return void socket.destroy();
+      }
+      for (const victim of victims.slice(0, Math.ceil(this.#maxConnections * EVICTED_SHARE))) {
+        this.#report("connections", victim.client);
+        this.#destroy(victim);
+      }
+    }
+    const cancelTimer = this.#clock.after(REQUEST_TIMEOUT_MS, () => {
+      this.#report("silent", client);
+      this.#destroy(connection);
+    });
+    const connection: Connection = {
+      socket,
+      client,
+      cancelTimer,
+      session: null,
+      openCalls: 0,
+      lastCall: 0,
+    };
+    this.#open.set(socket, connection);
+    this.#counts.add(client);
+    socket.on("close", () => this.#destroy(connection));
+    this.#selectProtocol(connection, Buffer.alloc(0));
+  }
+
+  /** Tells the gRPC clients to start no further calls on their connections. */
+  announceShutdown(): void {
+    for (const { session } of this.#open.values()) session?.close();
+  }
+
+  /** Closes all connections immediately. */
+  destroyAll(): void {
+    for (const connection of this.#open.values()) this.#destroy(connection);
+  }
+
+  /**
+   * Returns the connections that can make room for one from `newClient`, in order. If one
+   * address has most of the connections, only its own are closed, if necessary even with open
+   * calls.
+   */
+  #rankVictims(newClient: string): Connection[] {
+    const dominant = this.#counts.byHost
+      .entries()
+      .find(([, count]) => count > this.#open.size / 2)?.[0];
+    const candidates = [...this.#open.values()].filter(
+      ({ client }) => client === (dominant ?? client),
+    );
+    const unused = candidates.filter(({ lastCall }) => lastCall === 0);
+    const idle = candidates.filter(({ lastCall, openCalls }) => lastCall > 0 && openCalls === 0);
+    // Close either idle connections or those that have never made a call, whichever are more
+    // numerous, because a flood of connections most likely forms the larger group.
+    if (idle.length > unused.length) return idle.sort((a, b) => a.lastCall - b.lastCall);
+    const sparesBusy = unused.length > 0 || dominant === undefined || dominant === newClient;
+    return sparesBusy ? unused : candidates.slice(-1);
+  }
+
+  #selectProtocol(connection: Connection, received: Buffer): void {
+    const { socket } = connection;
+    socket.once("data", (chunk: Buffer) => {
+      const bytes = Buffer.concat([received, chunk]);
+      const start = bytes.toString("latin1", 0, HTTP2_PREFIX.length);
+      if (start !== HTTP2_PREFIX && HTTP2_PREFIX.startsWith(start))
+        return this.#selectProtocol(connection, bytes);
+      if (start === HTTP2_PREFIX) {
+        // A gRPC client may connect long before its first call.
+        connection.cancelTimer();
+        repairUrlAuthority(socket, bytes, this.#clock, () => this.#startHttp2(connection));
+      } else {
+        socket.unshift(bytes);
+        this.#json.emit("connection", socket);
+      }
+    });
+  }
+
+  #startHttp2(connection: Connection): void {
+    const countReset = this.#resets.createCounter(connection.client);
+    const handleReset = (): void => {
+      if (connection.socket.destroyed || !countReset()) return;
+      this.#destroy(connection);
+      // The session would otherwise handle the thousands of frames that it has already received.
+      connection.session!.destroy();
+    };
+    const handleStream = (stream: ServerHttp2Stream): void => {
+      this.#countCall(connection);
+      // Count a reset stream on `aborted`, which fires before the next HTTP/2 frame is handled.
+      // That event does not fire once the response has ended, so check on `close` too.
+      stream.on("aborted", handleReset).on("close", () => {
+        connection.openCalls--;
+        if (!stream.aborted && (!stream.headersSent || stream.rstCode)) handleReset();
+      });
+    };
+    const handleSession = (session: ServerHttp2Session): void => {
+      connection.session = session.on("stream", handleStream);
+    };
+    // The server creates the session within `emit`, and offers no other way to find its socket.
+    this.#grpc.on("session", handleSession).emit("connection", connection.socket);
+    this.#grpc.off("session", handleSession);
+  }
+
+  #countCall(connection: Connection): void {
+    connection.openCalls++;
+    connection.lastCall = ++this.#callCount;
+  }
+
+  #destroy({ socket, client, cancelTimer }: Connection): void {
+    if (!this.#open.delete(socket)) return;
+    this.#counts.remove(client);
+    cancelTimer();
+    socket.destroy();
+  }
+}

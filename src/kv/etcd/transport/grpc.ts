@@ -1,0 +1,172 @@
+/**
+ * Serves gRPC on HTTP/2 (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md).
+ *
+ * The `:authority` of a call is not checked. gRPC clients send names that need not be those of this
+ * machine, and a web page is recognized by its other headers.
+ */
+
+import {
+  constants,
+  createServer,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
+import { type AccessCheck, toRequestHeaders } from "../../../service/access.ts";
+import { EtcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
+import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
+import { encodeGrpcMessage, encodeGrpcParts, GrpcReader } from "./framing.ts";
+import { findMethod } from "./methods.ts";
+
+/** The maximum number of open streams on one connection. Clients queue further calls. */
+const MAX_STREAMS_PER_CONNECTION = 10_000;
+/**
+ * The size of a connection's unsent data, in megabytes, at which the runtime rejects its calls and
+ * then closes it. It is above the registry's limit, so it stops only a client that never reads.
+ */
+const MAX_CONNECTION_MEMORY_MB = 512;
+/** The value that turns off one of the runtime's limits. */
+const UNLIMITED = 2 ** 31 - 1;
+
+const CONTENT_TYPE = /^application\/grpc(\+proto)?(;|$)/;
+const RESPONSE_HEADERS = { ":status": 200, "content-type": "application/grpc" };
+const RESPONSE_OPTIONS = { waitForTrailers: true, sendDate: false };
+const SUCCESS_TRAILERS = { "grpc-status": "0" };
+
+/** Creates a server that does not listen. Pass it sockets with its `connection` event. */
+export function createGrpcServer(registry: CallRegistry, checkAccess: AccessCheck): Http2Server {
+  const options = {
+    settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
+    maxSessionMemory: MAX_CONNECTION_MEMORY_MB,
+    // `ResetGuard` replaces this limit, whose default closes the connections of real clients too.
+    streamResetBurst: UNLIMITED,
+    streamResetRate: UNLIMITED,
+  };
+  const server = createServer(options);
+  server.on("stream", (stream: ServerHttp2Stream, headers) => {
+    // A failed stream also emits `close`, which ends its call.
+    stream.on("error", ignore);
+    if (!isClosed(stream)) handleStream(registry, checkAccess, stream, headers);
+  });
+  return server;
+}
+
+function handleStream(
+  registry: CallRegistry,
+  checkAccess: AccessCheck,
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+): void {
+  const path = headers[":path"] ?? "";
+  const encoding = headers["grpc-encoding"] ?? "identity";
+  const method = path.startsWith("/") ? findMethod(path) : null;
+  const denial = checkAccess(toRequestHeaders(headers));
+  if (headers[":method"] !== "POST" || !CONTENT_TYPE.test(headers["content-type"] ?? "")) {
+    const message = "HTTP/2 on this port carries only gRPC. Use HTTP/1.1 for JSON.";
+    reject(stream, new EtcdError(GRPC_STATUS.invalidArgument, message), { ":status": 415 });
+  } else if (denial !== null) {
+    reject(stream, new EtcdError(GRPC_STATUS.permissionDenied, denial));
+  } else if (encoding !== "identity" && encoding !== "gzip") {
+    const message = `grpc: Decompressor is not installed for grpc-encoding "${encoding}"`;
+    const error = new EtcdError(GRPC_STATUS.unimplemented, message);
+    reject(stream, error, { "grpc-accept-encoding": "identity,gzip" });
+  } else if (method === null) {
+    reject(stream, new EtcdError(GRPC_STATUS.unimplemented, `unknown method ${path}`));
+  } else if (method instanceof EtcdError) {
+    reject(stream, method);
+  } else {
+    const options = parseCallHeaders(headers["hasleader"], headers["grpc-timeout"]);
+    registry.start(method, new GrpcChannel(stream, encoding === "gzip"), options);
+  }
+}
+
+class GrpcChannel implements Channel {
+  readonly input: ServerHttp2Stream;
+  readonly output: ServerHttp2Stream;
+  readonly reader: GrpcReader;
+  readonly connection: object;
+  readonly isLenient = false;
+  readonly writesLines = false;
+  readonly encode = encodeGrpcMessage;
+  readonly encodeParts = encodeGrpcParts;
+  #trailers: OutgoingHttpHeaders = SUCCESS_TRAILERS;
+
+  constructor(stream: ServerHttp2Stream, isGzipAllowed: boolean) {
+    this.input = stream;
+    this.output = stream;
+    this.connection = stream.session!;
+    this.reader = new GrpcReader(isGzipAllowed);
+  }
+
+  get client(): string {
+    const { session } = this.input;
+    return (session?.destroyed === false && session.socket.remoteAddress) || "an unknown address";
+  }
+
+  truncationError(): EtcdError {
+    return new EtcdError(GRPC_STATUS.internal, "grpc: the request is missing or truncated");
+  }
+
+  write(bytes: Uint8Array, onWritten: () => void): void {
+    if (isClosed(this.output)) return;
+    this.#sendHeaders();
+    this.output.write(bytes, onWritten);
+  }
+
+  succeed(bytes: Uint8Array | null): void {
+    if (bytes !== null) this.write(bytes, ignore);
+    if (isClosed(this.output)) return;
+    this.#sendHeaders();
+    this.output.end();
+  }
+
+  fail(error: EtcdError): void {
+    if (!this.output.headersSent) return reject(this.output, error);
+    this.#trailers = formatStatus(error);
+    this.succeed(null);
+  }
+
+  abort(): void {
+    this.output.close(constants.NGHTTP2_CANCEL);
+  }
+
+  #sendHeaders(): void {
+    const stream = this.output;
+    if (stream.headersSent) return;
+    stream.respond(RESPONSE_HEADERS, RESPONSE_OPTIONS);
+    stream.on("wantTrailers", () => {
+      if (isClosed(stream)) return;
+      stream.sendTrailers(this.#trailers);
+      stopRequests(stream);
+    });
+  }
+}
+
+/** Sends a "trailers-only" response, which has the status in its only block of headers. */
+function reject(stream: ServerHttp2Stream, error: EtcdError, extra?: OutgoingHttpHeaders): void {
+  if (isClosed(stream)) return;
+  stream.respond({ ...RESPONSE_HEADERS, ...formatStatus(error), ...extra }, { endStream: true });
+  stopRequests(stream);
+}
+
+/** Tells a client that is still sending to stop, after a complete response (RFC 9113 §8.1). */
+function stopRequests(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded) return;
+  stream.resume();
+  stream.close(constants.NGHTTP2_NO_ERROR);
+}
+
+function formatStatus({ status, message }: EtcdError): OutgoingHttpHeaders {
+  const encoded = message
+    .toWellFormed()
+    .replace(/[^ -$&-~]+/g, (characters) => encodeURIComponent(characters));
+  return { "grpc-status": String(status), "grpc-message": encoded };
+}
+
+function isClosed(stream: ServerHttp2Stream): boolean {
+  // Bun marks a stream as destroyed later than its session, but already refuses a response.
+  return stream.destroyed || stream.closed || stream.session?.destroyed !== false;
+}
+
+function ignore(): void {}

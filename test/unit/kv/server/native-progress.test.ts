@@ -1,0 +1,30 @@
+/** Tests that a store service which is busy with the reads of `client.kv` does not look hung. */
+
+import { describe, expect, it, vi } from "vitest";
+import {
+  NativeQueries,
+  type NativeQueriesDependencies,
+} from "../../../../src/kv/server/native-queries.ts";
+import type { StoreReplica } from "../../../../src/kv/server/replica.ts";
+import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
+import type { Store } from "../../../../src/kv/store/store.ts";
+import { encodeQueries } from "../../../../src/protocol/kv/query-codec.ts";
+import { stub } from "../../../support/stub.ts";
+
+describe("NativeQueries", () => {
+  it("reports progress for each query of a batch", async () => {
+    const onProgress = vi.fn<() => void>();
+    const deps = stub<NativeQueriesDependencies>({
+      replica: stub<StoreReplica>({ id: 2, read: async (select) => select(stub<Store>({})) }),
+      store: stub<Store>({ lease: () => null }),
+      meter: { start: () => () => {} },
+      leaseTimers: { remainingMs: () => 0 },
+      results: stub({}),
+      budget: new TurnBudget({ defer: () => {} }),
+      onProgress,
+    });
+    const query = { type: "lease", storeId: 2, id: 1n } as const;
+    await new NativeQueries(deps).handleBatch(encodeQueries([query, query]));
+    expect(onProgress).toHaveBeenCalledTimes(2);
+  });
+});

@@ -1,0 +1,299 @@
+/**
+ * Tests the encoding of commands and snapshots. The bytes in this file are in users' logs and
+ * backups, so never change them.
+ */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
+import { InvalidSnapshotError } from "../../../../src/kv/store/snapshot.ts";
+import { BinaryReader, BinaryWriter } from "../../../../src/protocol/kv/binary.ts";
+import {
+  decodeCommand,
+  encodeCommand,
+  type StoreCommand,
+} from "../../../../src/protocol/kv/commands.ts";
+import { validateTxn } from "../../../../src/protocol/kv/validation.ts";
+import {
+  bytes,
+  condition,
+  deleteRequest,
+  op,
+  putRequest,
+  rangeRequest,
+  StoreFixture,
+  succeeded,
+  txnRequest,
+} from "../../../support/etcd/store-fixture.ts";
+
+const fromHex = (hex: string) => new Uint8Array(Buffer.from(hex.replaceAll(" ", ""), "hex"));
+const inTxn = (...args: Parameters<typeof txnRequest>): StoreCommand => ({
+  type: "txn",
+  request: txnRequest(...args),
+});
+
+const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
+  [
+    "01 0f 016b 0176 0007",
+    { type: "put", request: putRequest("k", "v", { lease: 7n, prevKv: true }) },
+  ],
+  ["01 11 016b", { type: "put", request: putRequest("k", "", { ignoreValue: true }) }],
+  ["01 21 016b", { type: "put", request: putRequest("k", "", { ignoreLease: true }) }],
+  ["02 07 0161 0162", { type: "deleteRange", request: deleteRequest("a", "b", true) }],
+  ["03 00 02 01010161 02010162 01 03000000", inTxn([op.put("a"), op.delete("b")], [op.txn([])])],
+  [
+    "03 01 bf07 0161 0162 01 02 03 04 05 0176 0006 00 00",
+    inTxn(
+      [],
+      [],
+      [
+        condition("a", {
+          ...{ rangeEnd: bytes("b"), result: 1, target: 2, version: 3 },
+          ...{ createRevision: 4, modRevision: 5, value: bytes("v"), lease: 6n },
+        }),
+      ],
+    ),
+  ],
+  [
+    "03 00 01 04 bf79 0161 0162 09 08 01 02 03 04 05 06 00",
+    inTxn([
+      op.range("a", "b", {
+        ...{ limit: 9, revision: 8, sortOrder: 1, sortTarget: 2, serializable: true },
+        ...{ minModRevision: 3, maxModRevision: 4, minCreateRevision: 5, maxCreateRevision: 6 },
+      }),
+    ]),
+  ],
+  ["03 00 01 04 8102 0161 00", inTxn([op.range("a", "", { keysOnly: true })])],
+  ["03 00 01 04 8104 0161 00", inTxn([op.range("a", "", { countOnly: true })])],
+  [
+    "0e 3f 02 07 03 09 41 0176",
+    {
+      type: "import",
+      request: {
+        step: 2,
+        id: 7,
+        sequence: 3,
+        revision: 9,
+        compactRevision: -1,
+        data: bytes("v"),
+      },
+    },
+  ],
+  ["04 a80f", { type: "compact", revision: 1_000 }],
+  ["05 0102 41", { type: "grant", id: 2n ** 32n + 2n, ttl: -1 }],
+  ["06 41 bfffffff1f", { type: "renew", id: -1n }],
+  ["07 0007", { type: "revoke", id: 7n }],
+  ["08 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
+  ["09 8001 a80f", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
+  [
+    "0a 0007 01 0175 016e 0176 016c 00",
+    {
+      type: "register",
+      member: {
+        id: 7n,
+        clientUrls: ["u"],
+        name: "n",
+        version: "v",
+        loopbackId: "l",
+        incarnation: null,
+      },
+    },
+  ],
+  ["0b 09", { type: "unregister", registrationIndex: 9 }],
+  ["0c 026964", { type: "setClusterId", clusterId: "id" }],
+  ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
+];
+
+const GOLDEN_SNAPSHOT = [
+  {
+    format: 2,
+    revision: 5,
+    compactRevision: 4,
+    clusterId: "id",
+    checkpointIndex: 13,
+    deletedRanges: { since: -1, ranges: [{ start: "b", end: "b\0", revision: 4 }] },
+    members: [],
+    quotaBytes: 512_000_000,
+    history: { marks: [], markedMs: 0, importedBytes: 0 },
+    imports: { staged: null, committedId: null, revisionOffset: 0 },
+  },
+  ["leases", fromHex("0007 05 0c 03 05 09")],
+  [
+    "versions",
+    fromHex(
+      ["0161 02 02 01 0131 0007", "0162 00 04 00 00 0000", "0161 02 05 02 0133 0007"].join(""),
+    ),
+  ],
+  ["end", 107_392_407],
+];
+
+describe("the binary encoding", () => {
+  it("preserves every safe integer, lease ID and byte array", () => {
+    const leaseId = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
+    const array = fc.uint8Array({ maxLength: 600, size: "max" });
+    fc.assert(
+      fc.property(fc.maxSafeInteger(), array, leaseId, (integer, content, id) => {
+        const writer = new BinaryWriter();
+        writer.integer(integer);
+        writer.bytes(content);
+        writer.leaseId(id);
+        const reader = new BinaryReader(writer.take());
+        expect([reader.integer(), reader.bytes(), reader.leaseId()]).toEqual([
+          integer,
+          content,
+          id,
+        ]);
+        expect(reader.isAtEnd).toBe(true);
+      }),
+    );
+  });
+});
+
+describe("a command", () => {
+  it.each(GOLDEN_COMMANDS)("has the bytes %s", (hex, command) => {
+    expect(encodeCommand(command)).toEqual(fromHex(hex));
+    expect(decodeCommand(fromHex(hex))).toEqual(command);
+  });
+
+  it.each([
+    ["an unknown code", fromHex("3f")],
+    ["an unknown operation", fromHex("03 00 01 05 00 00")],
+    ["an unknown field", fromHex("02 09 0161")],
+    ["a negative index", fromHex("08 0007 41")],
+    ["extra bytes", fromHex("04 01 00")],
+    ["a truncated integer", fromHex("04 81")],
+    ["another type than a byte array", [5, 1] as unknown as Uint8Array],
+    ["a truncated key", fromHex("01 01 02 61")],
+  ])("stops the replica if it has %s", (_, command) => {
+    const { definition, store } = new StoreFixture();
+    const apply = () => definition.apply(store, command, { index: 1, timeMs: 0 });
+    expect(apply).toThrow(/unknown|negative|extra bytes|truncated|not a byte array/);
+  });
+
+  it("is no larger than a request that consists of tiny operations", () => {
+    const inner = Array.from({ length: 64 }, () => op.range("a", "b", { limit: 1 }));
+    const command = inTxn(Array.from({ length: 64 }, () => op.txn(inner)));
+    // In Protocol Buffers, each range takes 4 bytes of framing and 8 for its fields.
+    expect(encodeValue("command", encodeCommand(command)).length).toBeLessThan(64 * 64 * 12);
+  });
+
+  it("can have the deepest nesting that is valid", () => {
+    let request = txnRequest([op.put("a")]);
+    for (let depth = 1; depth < 128; depth++) request = txnRequest([{ requestTxn: request }]);
+    expect(validateTxn(request)).toBeNull();
+    const fixture = new StoreFixture();
+    fixture.apply({ type: "txn", request });
+    expect(fixture.list()).toEqual(["a="]);
+  });
+});
+
+describe("a snapshot", () => {
+  it("has the bytes of format 2", () => {
+    const fixture = new StoreFixture();
+    fixture.apply({ type: "setClusterId", clusterId: "id" });
+    fixture.timeMs = 1;
+    fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+    fixture.timeMs = 9;
+    fixture.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3 });
+    fixture.put("a", "1", { lease: 7n });
+    fixture.put("b", "2");
+    fixture.delete("b");
+    fixture.put("a", "3", { lease: 7n });
+    fixture.apply({ type: "compact", revision: 4 });
+    const values = fixture.definition.snapshot(fixture.store);
+    fixture.apply({ type: "revoke", id: 7n });
+    expect([...values]).toEqual(GOLDEN_SNAPSHOT);
+
+    fixture.restore(GOLDEN_SNAPSHOT);
+    expect([fixture.list({ revision: 4 }), fixture.list()]).toEqual([["a=1"], ["a=3"]]);
+    expect(fixture.store.leaseKeys(7n)).toEqual([bytes("a")]);
+    expect(fixture.snapshot()).toEqual(GOLDEN_SNAPSHOT);
+  });
+
+  it.each([[{ format: 1 }], [{ format: 3 }], [[1, null, 1, -1, 0]], [null]])(
+    "is rejected if its header %# has an unknown format",
+    (header) => {
+      expect(() => new StoreFixture().restore([header])).toThrow(/its format is unknown/);
+    },
+  );
+
+  it("is rejected if a block has an unknown kind", () => {
+    const values = [...GOLDEN_SNAPSHOT.slice(0, -1), ["alarms", fromHex("00")]];
+    expect(() => new StoreFixture().restore(values)).toThrow(/unknown kind/);
+  });
+
+  it.each([
+    ["a quota that is a bigint", { quotaBytes: 2n ** 70n }],
+    ["a revision that is text", { revision: "5" }],
+    ["a compaction in the future", { compactRevision: 99 }],
+    ["a key from the future", { revision: 4 }],
+    ["members that are not a list", { members: null }],
+    ["a member without URLs", { members: [{ id: 1n }] }],
+    ["no history marks", { history: {} }],
+    ["deleted ranges that are numbers", { deletedRanges: { since: 0, ranges: [1] } }],
+    ["no state of the imports", { imports: undefined }],
+  ])("is rejected if it has %s", (_, fields) => {
+    const [header, ...blocks] = GOLDEN_SNAPSHOT;
+    const values = [{ ...(header as object), ...fields }, ...blocks];
+    expect(() => new StoreFixture().restore(values)).toThrow(/invalid|beyond its revision/);
+  });
+
+  it.each([[7], [["versions", "text"]], [["leases", fromHex("00 00 05 01 00 00 00")]]])(
+    "is rejected if it has the block %j",
+    (block) => {
+      const values = [...GOLDEN_SNAPSHOT.slice(0, -1), block];
+      expect(() => new StoreFixture().restore(values)).toThrow(/not a byte array|is invalid/);
+    },
+  );
+
+  it.each([
+    ["a key twice before the compaction revision", "0161 02 02 01 00 0000 0161 02 03 02 00 0000"],
+    ["keys out of order before that revision", "0162 02 02 01 00 0000 0161 03 03 01 00 0000"],
+    ["a tombstone before that revision", "0161 00 03 00 00 0000"],
+    ["revisions out of order", "0161 05 05 01 00 0000 0162 04 04 01 00 0000"],
+    ["a gap in the version numbers", "0161 02 02 01 00 0000 0161 02 05 03 00 0000"],
+    ["the deletion of a missing key", "0161 00 05 00 00 0000"],
+    ["an empty key", "00 05 05 01 00 0000"],
+    ["a value that is longer than its block", "0161 05 05 01 09 0000"],
+  ])("is rejected before its checksum if it has %s", (_, hex) => {
+    const loader = new StoreFixture().definition.createLoader();
+    loader.add(GOLDEN_SNAPSHOT[0]);
+    expect(() => loader.add(["versions", fromHex(hex)])).toThrow(InvalidSnapshotError);
+  });
+
+  it("splits many leases and versions into small values", () => {
+    const fixture = new StoreFixture();
+    for (let i = 0; i < 15_000; i++)
+      fixture.store.apply(
+        { type: "grant", id: 0n, ttl: 9e9 },
+        { index: 2 ** 40 + i, timeMs: 2e12 },
+      );
+    for (const key of "abcdef") fixture.put(key, key.repeat(100_000));
+    const contents = fixture.store.contents();
+    const blocks = fixture.snapshot().slice(1, -1) as [string, Uint8Array][];
+    expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(400_000);
+    fixture.reload();
+    expect(fixture.store.contents().leases).toEqual(contents.leases);
+    expect(fixture.list()).toEqual(
+      "abcdef".split("").map((key) => `${key}=${key.repeat(100_000)}`),
+    );
+  });
+});
+
+describe("the keys and values in the store", () => {
+  it("do not keep the buffer of a command or a snapshot alive", () => {
+    const fixture = new StoreFixture();
+    const bufferSizes = () =>
+      succeeded(fixture.store.range(rangeRequest("key"))).kvs.flatMap(({ key, value }) => [
+        key.buffer.byteLength,
+        value.buffer.byteLength,
+      ]);
+    const command = Buffer.from(
+      encodeCommand({ type: "put", request: putRequest("key", "value") }),
+    );
+    fixture.definition.apply(fixture.store, command, { index: 1, timeMs: 0 });
+    expect(bufferSizes()).toEqual([3, 5]);
+    fixture.reload();
+    expect(bufferSizes()).toEqual([3, 5]);
+  });
+});

@@ -1,0 +1,84 @@
+/** Tests the store with an index of many leaves, which the other tests rarely build. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { KeySpace } from "../../../../src/kv/store/key-space.ts";
+import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
+import { NO_BYTES, toInterval, toKeyString } from "../../../../src/protocol/kv/keys.ts";
+import type { KeyValue } from "../../../../src/protocol/kv/messages.ts";
+import { bytes, deleteRequest } from "../../../support/etcd/store-fixture.ts";
+
+const KEY_COUNT = 3_000;
+const nameOf = (number: number) => String(number).padStart(5, "0");
+const rangeOf = (from: number, to: number) => deleteRequest(nameOf(from), nameOf(to));
+const namesOf = (kvs: Iterable<KeyValue>) => Array.from(kvs, ({ key }) => toKeyString(key));
+
+describe("a key space with many keys", () => {
+  it("counts and lists like an array while runs of keys are added, deleted and compacted", () => {
+    const position = fc.noBias(fc.nat(KEY_COUNT));
+    const step = fc.tuple(
+      fc.boolean(),
+      fc.boolean(),
+      position,
+      fc.noBias(fc.nat(1_200)),
+      position,
+      position,
+    );
+    const names = Array.from({ length: KEY_COUNT }, (_, number) => nameOf(number));
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 20, maxLength: 20 }), (steps) => {
+        const keys = new KeySpace();
+        const present = new Set<string>();
+        for (const [adds, compacts, first, length, from, to] of steps) {
+          const range = rangeOf(from, to);
+          const listExpected = () => names.slice(from, to).filter((name) => present.has(name));
+          const before = { revision: keys.revision, expected: listExpected() };
+          const frozen = keys.contents();
+          for (const name of names.slice(first, first + length)) {
+            if (adds) keys.put(before.revision + 1, bytes(name), NO_BYTES, 0n);
+            present[adds ? "add" : "delete"](name);
+          }
+          if (!adds) keys.delete(before.revision + 1, rangeOf(first, first + length));
+          for (const { revision, expected } of [
+            before,
+            { revision: keys.revision, expected: listExpected() },
+          ]) {
+            expect(keys.count(range, revision)).toBe(expected.length);
+            expect(namesOf(keys.scan(range, revision)).join()).toBe(expected.join());
+            expect(
+              namesOf(keys.scan(range, revision, true))
+                .toReversed()
+                .join(),
+            ).toBe(expected.join());
+          }
+          if (!compacts) continue;
+          keys.compact(keys.revision);
+          expect(keys.countRetained(rangeOf(0, KEY_COUNT))).toBe(present.size);
+          const restored = new KeySpace(DEFAULT_LAYOUT, frozen);
+          expect(restored.load(frozen.versions)).toBe(true);
+          expect(namesOf(restored.scan(range)).join()).toBe(before.expected.join());
+        }
+      }),
+      { numRuns: 10 },
+    );
+  });
+
+  it("deletes exactly the keys of a large lease, and reports them in key order", () => {
+    const keys = new KeySpace();
+    const count = 30_000;
+    for (let i = count - 1; i >= 0; i--) keys.put(2, bytes(nameOf(i)), NO_BYTES, 7n);
+    for (let i = 0; i < count; i += 10) keys.put(3, bytes(nameOf(i)), NO_BYTES, 8n);
+    expect(keys.delete(4, 7n)).toBe(27_000);
+    expect([keys.size, keys.attachedTo(7n).length, keys.attachedTo(8n).length]).toEqual([
+      3_000, 0, 3_000,
+    ]);
+    const events = keys.latestEventsAfter(3);
+    const some = events.within(toInterval(rangeOf(19, 23)));
+    expect(namesOf(some.map(({ prevKv }) => prevKv!))).toEqual([19, 21, 22].map(nameOf));
+    expect([20, 21].map((i) => events.touches(toInterval(rangeOf(i, i + 1))))).toEqual([
+      false,
+      true,
+    ]);
+    expect(namesOf([...keys.eventsFrom(4, 26_999)].map(({ kv }) => kv))).toEqual(["29999"]);
+  });
+});
