@@ -218,7 +218,7 @@ export class RaftClient extends AdminClient {
    * state machine, which stops all older replicas. A cluster has up to 16 state machines.
    *
    * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit. The
-   *   name "etcd" is reserved for the key-value store.
+   *   name "kv" is reserved for the key-value store.
    * @throws {RaftError} `STATE_MACHINE_UPGRADED` if the definition's version is too low.
    *   `TOO_MANY_STATE_MACHINES`, `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` or
    *   `migrate` throws, or `APPLY_FAILED` if `apply` throws.

@@ -41,7 +41,7 @@ export const MAX_VERSION = 65_535;
 export const MAX_STATE_MACHINES = 16;
 
 /** The name of the key-value store's state machine, which other programs must not use. */
-export const RESERVED_NAME = "etcd";
+export const RESERVED_NAME = "kv";
 
 /** The start of every message that rejects a use of {@link RESERVED_NAME}. */
 export const RESERVED_NAME_REASON = `the name "${RESERVED_NAME}" is reserved for the key-value store`;

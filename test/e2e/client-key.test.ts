@@ -25,7 +25,7 @@ describe("a client key", () => {
     if (!parsed.ok) throw new Error(parsed.reason);
     const { key } = parsed;
     const client = await fixture.client({ key, timeoutMs: 60_000 });
-    const replica = await client.replicate("etcd", createStoreDefinition(), {
+    const replica = await client.replicate("kv", createStoreDefinition(), {
       allowReserved: true,
     });
     const member = { ...identityOn("intruder"), id: 7n, clientUrls: ["http://127.0.0.1:1"] };

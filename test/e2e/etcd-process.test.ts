@@ -18,10 +18,10 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     const { fixture, server } = await startEtcdCluster(createFixture());
     await server(1).post("kv/put", BLUE);
     await server(2).kill();
-    await fixture.node(2).waitForLine(/etcd\.restarting.*the etcd server was killed by SIGKILL/);
+    await fixture.node(2).waitForLine(/kv\.restarting.*the store service was killed by SIGKILL/);
     await server(2).ready();
     expect(await server(2).post("kv/range", COLOR)).toMatchObject({ kvs: [BLUE] });
-    expect(fixture.formatNodeOutput()).not.toMatch(/etcd\.(insecure|cluster_un)/);
+    expect(fixture.formatNodeOutput()).not.toMatch(/kv\.(insecure|cluster_un)/);
 
     const pids = [1, 2, 3].map((id) => server(id).pid!);
     await fixture.mustRun(["stop", "1"]);
@@ -30,26 +30,26 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     await fixture.node(3).kill();
     await until("all servers have exited", () => !pids.some(isAlive));
     for (const id of [1, 3])
-      expect(fixture.node(id).lines.join("\n")).not.toMatch(/etcd\.(fail|resta)/);
+      expect(fixture.node(id).lines.join("\n")).not.toMatch(/kv\.(fail|resta)/);
   });
 
   it("refuses requests after the store is deleted, until it is created again", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
     const standalone = await startEtcdServer(fixture);
     await standalone.ready();
-    const { stderr } = await fixture.run(["state-machine", "delete", "etcd"]);
+    const { stderr } = await fixture.run(["state-machine", "delete", "kv"]);
     expect(stderr).toContain("restart all etcd clients");
     expect(stderr).toContain(
       `the key-value store of cluster "${fixture.cluster}", including all keys and leases`,
     );
-    await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
     expect(await standalone.owner.exited).toMatchObject({ code: 8 });
-    await fixture.node(1).waitForLine(/etcd\.deleted/);
+    await fixture.node(1).waitForLine(/kv\.deleted/);
     await expect(server(1).post("kv/put", BLUE)).rejects.toThrow("the key-value store was deleted");
     expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
     await startEtcdServer(fixture);
     await server(1).ready();
-    expect(fixture.formatNodeOutput()).not.toContain("etcd.restarting");
+    expect(fixture.formatNodeOutput()).not.toContain("kv.restarting");
   });
 });
 
@@ -63,16 +63,16 @@ describe("raft etcd", () => {
     const { code, stderr } = await fixture.run(["etcd", port]);
     expect([code, stderr]).toEqual([8, expect.stringContaining("the port is already in use")]);
     const node = fixture.up(1, "--size", "1");
-    await node.waitForLine(/etcd\.failed.*the port is already in use/);
+    await node.waitForLine(/kv\.failed.*the port is already in use/);
     occupant.close();
-    await node.waitForLine(/etcd\.listening/);
+    await node.waitForLine(/kv\.listening/);
   });
 
   it("refuses requests until the cluster starts, and then serves them", async () => {
     const fixture = createFixture();
     const server = await startEtcdServer(fixture);
     await expect(server.post("kv/put", BLUE)).rejects.toThrow("no leader");
-    await server.owner.waitForLine(/etcd\.cluster_unavailable/);
+    await server.owner.waitForLine(/kv\.cluster_unavailable/);
     fixture.up(1, "--size", "1");
     await server.ready();
     await server.post("kv/put", BLUE);
@@ -85,7 +85,7 @@ describe("raft etcd", () => {
     await fixture.mustRun(["key", "new"]);
     await fixture.bootstrap(1);
     const server = await startEtcdServer(fixture);
-    await server.owner.waitForLine(/etcd\.insecure.*every user of this machine/);
+    await server.owner.waitForLine(/kv\.insecure.*every user of this machine/);
     await server.ready();
     await server.post("kv/put", BLUE);
     const watch = fixture.start(["kv", "watch", "color", "--from", "1"]);
@@ -100,10 +100,10 @@ describe("raft etcd", () => {
     await watch.waitForLine(/\tred$/);
 
     await fixture.node(1).stop();
-    expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "etcd"');
+    expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "kv"');
     await fixture.mustRun(["recover", "--yes"]);
     await fixture.restart(1).ready();
-    await server.owner.waitForLine(/etcd\.replica_stopped/);
+    await server.owner.waitForLine(/kv\.replica_stopped/);
     await server.ready();
     expect(await server.post("kv/range", COLOR)).toMatchObject({ kvs: [{ value: btoa("red") }] });
     expect(await watch.exited).toMatchObject({ code: 8 });
@@ -124,7 +124,7 @@ describe("raft etcd", () => {
     await fixture.node(1).stop();
     await fixture.mustRun(["restore", directory, "--id", "2"]);
     await fixture.up(2).ready();
-    await server.owner.waitForLine(/etcd\.replica_stopped/);
+    await server.owner.waitForLine(/kv\.replica_stopped/);
     await server.ready();
     const restored = await server.post<Response>("kv/range", COLOR);
     expect(restored).toMatchObject({ kvs: [BLUE] });

@@ -177,7 +177,7 @@ describe("raft kv", () => {
   it("writes a snapshot with defrag", async () => {
     await mustKv("defrag");
     const [row] = await (await fixture.client()).stateMachines();
-    expect(row).toMatchObject({ name: "etcd", snapshot: { bytes: expect.any(Number) } });
+    expect(row).toMatchObject({ name: "kv", snapshot: { bytes: expect.any(Number) } });
   });
 
   it("reaches the cluster with --peers if multicast does not work", async () => {
@@ -301,7 +301,7 @@ describe.skipIf(noProcReason())("raft kv in a cluster without a store", () => {
     await watch.waitForLine(/^2\tput\tcolor\tblue$/);
     expect(children()).toHaveLength(1);
 
-    await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
     await watch.waitForLine(/start a new watch/);
     expect(await watch.exited).toMatchObject({ code: 8 });
     await until("the store service has exited", () => children().length === 0);
@@ -317,7 +317,7 @@ describe("the first put of a cluster", () => {
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     const lines = (await fixture.mustRun(["log", "--all"])).trimEnd().split("\n");
     expect(lines.slice(1)).toEqual([
-      expect.stringMatching(/created with the name "etcd"/),
+      expect.stringMatching(/created with the name "kv"/),
       expect.stringMatching(/set the store's cluster ID/),
       expect.stringMatching(/put color = blue/),
     ]);
@@ -336,6 +336,6 @@ describe("raft kv with raft up --local", () => {
     expect(await demo.stop("SIGINT")).toBe(130);
 
     // The existing store is loaded without a request, so that its leases expire.
-    await fixture.start(["up", "--local", "3"]).waitForLine(/etcd\.serving/);
+    await fixture.start(["up", "--local", "3"]).waitForLine(/kv\.serving/);
   });
 });

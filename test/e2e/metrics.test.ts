@@ -101,7 +101,7 @@ describe("the metrics of a healthy cluster", () => {
     await replica.close();
     await client.kv.put("color", "blue");
     onTestFinished(async () => {
-      await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+      await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
     });
     const consumer = fixture.start(["consume", "audit", "--", "true"]);
     const text = await until("the leader reports a consumer and a request", async () => {

@@ -65,7 +65,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await mine.node(1).kill();
     await neighbor.bootstrap(1);
     const env = { XDG_STATE_HOME: join(mine.directory, "other-user") };
-    await mine.start(["etcd"], { env }).waitForLine(/etcd\.serving/);
+    await mine.start(["etcd"], { env }).waitForLine(/kv\.serving/);
     await expectFailure(
       mine,
       ["kv", "put", "a", "b", "--timeout", "5s"],
@@ -106,6 +106,6 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await mine.mustRun([.../raft (wipe .*)/.exec(message)![1]!.split(" "), "--yes"]);
     await mine.mustRun(["send", "after the wipe"]);
     expect(await other.mustRun(["log", "--raw"])).toBe("by ID\nafter the wipe\n");
-    await server.waitForLine(/etcd\.serving/);
+    await server.waitForLine(/kv\.serving/);
   });
 });

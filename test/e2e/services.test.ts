@@ -31,7 +31,7 @@ describe.skipIf(noProcReason())("the services of raft up", () => {
     await untilReported(fixture, "waiting");
     await server(1).pause();
     await untilReported(fixture, "down");
-    await fixture.node(1).waitForLine(/etcd\.restarting.*because it was suspended/);
+    await fixture.node(1).waitForLine(/kv\.restarting.*because it was suspended/);
     fixture.node(2).resume();
     await Promise.all([server(1).ready(), server(2).ready()]);
     expect(server(2).pid).toBe(pidUnderFrozenNode);
@@ -67,16 +67,16 @@ describe.skipIf(noProcReason())("the store service", () => {
     await until("each node runs the service", () => services().length === 2);
     expect(await untilReported(fixture, "serving")).toMatchObject({ kind: "store", address: null });
 
-    await fixture.mustRun(["state-machine", "delete", "etcd", "--yes"]);
+    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
     await until("the services have exited", () => services().length === 0);
     const client = await fixture.client();
     // A service that starts during the deletion makes this call, which must not create the store.
     const options = { ...TIMEOUT, allowReserved: true, mustExist: true };
-    const late = client.replicate("etcd", { initial: () => ({}), apply: () => null }, options);
+    const late = client.replicate("kv", { initial: () => ({}), apply: () => null }, options);
     await expect(late).rejects.toMatchObject({ code: "STATE_MACHINE_NOT_FOUND" });
     await client.kv.put("new", "value", TIMEOUT);
     expect(await client.kv.get("old", TIMEOUT)).toBeNull();
-    expect(parent.lines.join("\n")).not.toMatch(/etcd\.(restarting|listening|failed)/);
+    expect(parent.lines.join("\n")).not.toMatch(/kv\.(restarting|listening|failed)/);
   });
 
   it("starts with the node's cluster key after the key file has been moved", async () => {

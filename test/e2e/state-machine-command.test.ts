@@ -282,7 +282,7 @@ describe("the records of state machines", () => {
     await fixture.mustRun(["kv", "put", "color", "blue", "--timeout", "30s"]);
     expect(await fixture.mustRun(["log", "--all"])).toMatch(/^\d+ {2}\(put color = blue\)$/m);
     const json = await fixture.mustRun(["log", "--all", "--json"]);
-    expect(json).toMatch(/"name":"etcd","bytes":\d+,"command":"put color = blue"/);
+    expect(json).toMatch(/"name":"kv","bytes":\d+,"command":"put color = blue"/);
   });
 
   it("cannot be forged by sending the same bytes as an entry", async () => {

@@ -35,7 +35,7 @@ describe("raft status", () => {
   it("names a command that has stopped the store, and a restore that brings the keys back", async () => {
     const { fixture, client, waitForStatus } = await start(1);
     const ignoring = { initial: () => ({}), apply: (_state: object, _command: Uint8Array) => null };
-    const replica = await client.replicate("etcd", ignoring, AS_STORE);
+    const replica = await client.replicate("kv", ignoring, AS_STORE);
     const before = await client.send("before");
     // Both commands enter one record, which a restore cannot split.
     const valid = encodeCommand({ type: "renew", id: 1n });
@@ -62,7 +62,7 @@ describe("raft status", () => {
     const snapshot = (store: Store) =>
       encodeSnapshot({ ...store.contents(), quotaBytes: (2n ** 70n) as unknown as number });
     const forger = { ...createStoreDefinition(), snapshot };
-    await (await client.replicate("etcd", forger, AS_STORE)).snapshot();
+    await (await client.replicate("kv", forger, AS_STORE)).snapshot();
     const [row] = await client.stateMachines();
     const { recordIndex } = row!.snapshot!;
 

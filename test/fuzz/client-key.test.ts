@@ -53,7 +53,7 @@ async function describeSettings({ sim, services, kv }: SimulatedKvFixture) {
     nodes: reports
       .toSorted((a, b) => a.id - b.id)
       .map(({ id, bootId, term, configuration, retention, firstIndex, stateMachines }) => {
-        const store = stateMachines?.find(({ name }) => name === "etcd");
+        const store = stateMachines?.find(({ name }) => name === "kv");
         const row = { id: store?.id, version: store?.version };
         return { id, bootId, term, configuration, retention, firstIndex, store: row };
       }),

@@ -64,7 +64,7 @@ describe("a client key", () => {
     if (node === "a follower") cluster.partition([program.simClient], [sim.scenario.leader()!]);
     const { kv } = program.client;
     const replica = await sim.wait(
-      program.client.replicate("etcd", createStoreDefinition(), AS_STORE),
+      program.client.replicate("kv", createStoreDefinition(), AS_STORE),
     );
     await sim.wait(kv.put("a", "1"));
     await sim.runFor(5_000);

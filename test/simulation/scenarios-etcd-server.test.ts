@@ -301,7 +301,7 @@ describe("the identity of a server", () => {
   it("changes if the state machine is deleted, which stops the server and its streams", async () => {
     const before = await statusOf(server);
     const { stream } = etcd.watch(server, createWatch("a"));
-    await wait(etcd.sim.admin.deleteStateMachine("etcd", { allowReserved: true }));
+    await wait(etcd.sim.admin.deleteStateMachine("kv", { allowReserved: true }));
     const reason = await etcd.sim.failure(server.api.stopped);
     expect(reason.code).toBe("STATE_MACHINE_DELETED");
     expect(stream.outcome).toBe("etcdserver: server stopped");
@@ -314,17 +314,17 @@ describe("the identity of a server", () => {
 describe("another program that uses the name of the store", () => {
   const FOREIGN = { initial: () => ({}), apply: (_state: object, _command: unknown) => null };
   /** Starts a replica that bypasses the check of the reserved name. */
-  const intrude = () => wait(etcd.sim.admin.replicate("etcd", FOREIGN, { allowReserved: true }));
+  const intrude = () => wait(etcd.sim.admin.replicate("kv", FOREIGN, { allowReserved: true }));
 
   it("cannot replicate, upgrade or delete the state machine", async () => {
     const { admin } = etcd.sim;
     const { lastIndex } = etcd;
     for (const call of [
-      () => admin.replicate("etcd", FOREIGN),
-      () => admin.replicate("etcd", { ...FOREIGN, version: 2 }),
-      () => admin.deleteStateMachine("etcd"),
+      () => admin.replicate("kv", FOREIGN),
+      () => admin.replicate("kv", { ...FOREIGN, version: 2 }),
+      () => admin.deleteStateMachine("kv"),
     ])
-      expect((await etcd.sim.failure(call())).summary).toContain('"etcd" is reserved');
+      expect((await etcd.sim.failure(call())).summary).toContain('"kv" is reserved');
     expect(etcd.lastIndex).toBe(lastIndex);
   });
 

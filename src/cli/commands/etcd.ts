@@ -128,10 +128,10 @@ class EventReporter {
       case "listening":
         return this.#handleListening(event.port, event.urls);
       case "serving":
-        return this.#log({ event: "etcd.serving", message: `${this.#title} has loaded the store` });
+        return this.#log({ event: "kv.serving", message: `${this.#title} has loaded the store` });
       case "listen failed": {
         const message = `${event.error.message}\nThe server keeps trying. 'raft kv' does not need the port.`;
-        return this.#log({ event: "etcd.failed", message, fields: { code: event.error.code } });
+        return this.#log({ event: "kv.failed", message, fields: { code: event.error.code } });
       }
       case "deleted":
         return this.#handleDeletion();
@@ -140,22 +140,22 @@ class EventReporter {
       case "replica stopped": {
         const reason = formatErrorSummary(event.error, this.#target.suggestions);
         const message = `${this.#title} has closed its connections and will load the store again: ${reason}`;
-        return this.#logFailure("etcd.replica_stopped", message, event.error);
+        return this.#logFailure("kv.replica_stopped", message, event.error);
       }
       case "snapshot failed": {
         const reason = formatErrorSummary(event.error, this.#target.suggestions);
         const message = `${this.#title} could not write a snapshot, and will try again: ${reason}`;
-        return this.#logFailure("etcd.snapshot_failed", message, event.error);
+        return this.#logFailure("kv.snapshot_failed", message, event.error);
       }
       case "overload": {
         const { message, ...fields } = event.overload;
-        return this.#log({ event: "etcd.limit_exceeded", message, fields });
+        return this.#log({ event: "kv.limit_exceeded", message, fields });
       }
       case "internal error": {
         const { error } = event;
         const message = `a request to ${this.#title} failed: ${String(error)}\nThis is a bug in raft ${this.#context.version}. Please report it.`;
         const stack = error instanceof Error ? error.stack : undefined;
-        return this.#log({ event: "etcd.request_failed", message, fields: { stack } });
+        return this.#log({ event: "kv.request_failed", message, fields: { stack } });
       }
     }
   }
@@ -165,15 +165,15 @@ class EventReporter {
     const { cluster, key } = this.#target;
     const owner = this.#parent === null ? ` of cluster "${cluster}"` : "";
     const message = `serving the key-value store${owner} to etcd clients at ${urls.join(" and ")}`;
-    this.#log({ event: "etcd.listening", message, fields: { address: `${host}:${port}` } });
+    this.#log({ event: "kv.listening", message, fields: { address: `${host}:${port}` } });
     if (security === "insecure")
       this.#log({
-        event: "etcd.insecure",
+        event: "kv.insecure",
         message: `anyone who can reach port ${port} can read and write the key-value store, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd'.`,
       });
     else if (security === "plain" && key.auth === "key")
       this.#log({
-        event: "etcd.insecure",
+        event: "kv.insecure",
         message:
           "every user of this machine can read and write the key-value store without the cluster key\nA loopback port has no authentication. The cluster key protects only the traffic between machines.",
       });
@@ -184,11 +184,7 @@ class EventReporter {
     if (isTemporary && this.#parent !== null) return;
     const failure = explainClientError(error, this.#context, this.#target, null, !isTemporary);
     const message = `${this.#title} cannot load the store yet, and keeps trying: ${(failure as Error).message}`;
-    this.#logFailure(
-      isTemporary ? "etcd.cluster_unavailable" : "etcd.start_blocked",
-      message,
-      error,
-    );
+    this.#logFailure(isTemporary ? "kv.cluster_unavailable" : "kv.start_blocked", message, error);
   }
 
   #handleDeletion(): void {
@@ -203,7 +199,7 @@ class EventReporter {
             "the etcd server refuses all requests, because the store was deleted\nTo create a new, empty store, write a key:",
             suggestions.command("kv put KEY VALUE"),
           );
-    this.#log({ event: "etcd.deleted", message });
+    this.#log({ event: "kv.deleted", message });
   }
 
   #logFailure(event: EventName, message: string, { code }: RaftError): void {

@@ -24,11 +24,11 @@ import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
 
-/** The command of each service, which is also the prefix of its log events, and its name. */
+/** The command of each service, the prefix of its log events, its option and its name. */
 const SERVICES = {
-  http: { command: "http", title: "the HTTP gateway" },
-  store: { command: "etcd", title: "the etcd server" },
-  ui: { command: "ui", title: "the server of the page" },
+  http: { command: ["http"], prefix: "http", option: "--http", title: "the HTTP gateway" },
+  store: { command: ["etcd"], prefix: "kv", option: "--etcd", title: "the store service" },
+  ui: { command: ["ui"], prefix: "ui", option: "--ui", title: "the server of the page" },
 } as const;
 
 /** One service that `raft up` runs beside its nodes. */
@@ -167,7 +167,7 @@ function spawnService(
     incarnation: report?.incarnation ?? null,
     clusterId: report?.clusterId ?? null,
   };
-  return spawnSameBuild(context, [SERVICES[kind].command, ...args, ...peerArgs], {
+  return spawnSameBuild(context, [...SERVICES[kind].command, ...args, ...peerArgs], {
     env: {
       ...context.machine.environment,
       [PARENT_VARIABLE]: JSON.stringify(parent),
@@ -190,12 +190,11 @@ function relayLog(
   service: ServiceSettings,
   log: Logger,
 ): Pick<HostOptions, "onLogLine" | "onStarted" | "explainExit"> {
-  const { command } = SERVICES[service.kind];
-  const title = isOnDemand(service) ? "the store service" : SERVICES[service.kind].title;
+  const { prefix, option, title } = SERVICES[service.kind];
   const portAdvice =
     service.address === null
       ? ""
-      : `\nTo change the port, restart with another --${command} PORT. To close it, use --${command} off.`;
+      : `\nTo change the port, restart with another ${option} PORT. To close it, use ${option} off.`;
   /** The messages that were logged since a process last started successfully. */
   const logged = new Set<string>();
   let hasStarted = false;
@@ -213,7 +212,7 @@ function relayLog(
     onLogLine(line) {
       const record = parseChildLine(line);
       // Only the service has failed, and the parent process keeps running.
-      const event = `${command}.failed` as const;
+      const event = `${prefix}.failed` as const;
       if (record.event !== "process.failed" && record.event !== event) return logOnce(record);
       const message = `${record.message}${portAdvice}`;
       if (record.event === "process.failed") failure = message;
@@ -224,7 +223,7 @@ function relayLog(
       const problem = failure ?? message;
       hasStarted = false;
       failure = null;
-      logOnce({ event: `${command}.restarting`, message });
+      logOnce({ event: `${prefix}.restarting`, message });
       return problem;
     },
   };

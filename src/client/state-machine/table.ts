@@ -29,8 +29,7 @@ export interface TableAccess {
 export function checkNotReserved(name: string, isAllowed = false): void {
   if (name !== RESERVED_NAME || isAllowed) return;
   throw new RaftError("INVALID_ARGUMENT", `invalid argument: ${RESERVED_NAME_REASON}`, {
-    advice:
-      "Nothing was changed. Choose another name. To use or delete the store, see 'raft help etcd'.",
+    advice: "Nothing was changed. Choose another name. To use the store, see 'raft help kv'.",
   });
 }
 

@@ -19,7 +19,7 @@ const LEASE_WRITE_TIMEOUT_MS = 30_000;
  */
 const UNKNOWN_CLUSTER_ID = "unknown";
 
-/** A replica of the state machine `etcd`. */
+/** A replica of the state machine `kv`. */
 export type StoreReplica = StateMachineReplica<Store, Uint8Array, AppliedResult>;
 
 /**

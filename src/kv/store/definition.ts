@@ -1,4 +1,4 @@
-/** Defines the state machine `etcd`, whose state is a `Store`. */
+/** Defines the state machine `kv`, whose state is a `Store`. */
 
 import type { LogIndex, SnapshotLoader, StateMachine } from "../../index.ts";
 import { decodeCommand } from "../../protocol/kv/commands.ts";

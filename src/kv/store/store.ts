@@ -109,7 +109,7 @@ export interface StoreChange {
 }
 
 /**
- * The state of the state machine `etcd`. Only `apply` changes it. Later commands do not change
+ * The state of the state machine `kv`. Only `apply` changes it. Later commands do not change
  * anything that a method has returned, and the caller must not change it either. A compaction can
  * however prevent the evaluation of a `DeferredResult`.
  *

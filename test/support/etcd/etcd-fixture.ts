@@ -73,7 +73,7 @@ export class EtcdEndpoint {
 
   /** Kills the server, and waits until it has exited. A supervising node starts a new one. */
   async kill(): Promise<void> {
-    this.owner.expectCrash(/^ended with SIGKILL|the etcd server was killed by SIGKILL/);
+    this.owner.expectCrash(/^ended with SIGKILL|the store service was killed by SIGKILL/);
     const pid = await this.#signal("SIGKILL");
     await until("the server has exited", () => !isAlive(pid));
   }

@@ -90,7 +90,7 @@ export class HostileRequests {
     leader: () => ({}),
     trace: () => ({ bootId: this.#pick(this.#seen.bootIds), fromSequence: this.#unsigned() }),
     listStateMachines: () => ({}),
-    createStateMachine: () => ({ name: this.#pick(["etcd", "other", "third"]) }),
+    createStateMachine: () => ({ name: this.#pick(["kv", "other", "third"]) }),
     upgradeStateMachine: () => ({ id: this.#stateMachineId(), version: this.#pick([2, 65_535]) }),
     deleteStateMachine: () => ({ id: this.#stateMachineId(), name: "other" }),
     store: () => ({

@@ -16,7 +16,7 @@ const USAGE = {
   watches: 0,
   memoryLimitBytes: 8e9,
 };
-const STORE = { name: "etcd", id: 2, version: 1, snapshot: null, retainedBytes: 0 };
+const STORE = { name: "kv", id: 2, version: 1, snapshot: null, retainedBytes: 0 };
 const address = "http://127.0.0.1:2379";
 
 type Fields = Partial<NodeReport>;

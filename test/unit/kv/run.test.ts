@@ -28,7 +28,7 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
       handleNative: async (body) => body,
     });
   });
-  const rows = [{ name: "etcd", id: 2, snapshot: null, retainedBytes: 0, version: 1 }];
+  const rows = [{ name: "kv", id: 2, snapshot: null, retainedBytes: 0, version: 1 }];
   const client = { stateMachines: async () => rows, close: async () => {} };
   const events: EtcdEvent[] = [];
   const service = await StoreService.start({

@@ -105,7 +105,7 @@ describe("formatCommand", () => {
   it.each(STORE_COMMANDS)("shows the store's command: %s", (text, command) => {
     const bytes = payloadOf(encodeCommand(command));
     const entry = { index: 7, term: 1, timeMs: 0, kind: "command", bytes } as const;
-    expect(formatEntryLine(entry, "etcd")).toBe(`7  (${text})`);
+    expect(formatEntryLine(entry, "kv")).toBe(`7  (${text})`);
   });
 
   it.each(VALUES)("shows a program's command: %s", (text, value) => {
@@ -137,16 +137,16 @@ describe("formatCommand", () => {
     for (const hex of ["", "a561", "0101", "c1", "d47800"])
       expect(formatCommand(prefixed(Buffer.from(hex, "hex")), "bank")).toBeNull();
     for (const bytes of [[1, 1, 9], [5, 1, 1], [63]])
-      expect(formatCommand(payloadOf(Uint8Array.from(bytes)), "etcd")).toBeNull();
+      expect(formatCommand(payloadOf(Uint8Array.from(bytes)), "kv")).toBeNull();
   });
 });
 
 describe("formatCommandLabel", () => {
   it("names the state machine, unless it is the store", () => {
     const payload = payloadOf(encodeCommand(put("color", "blue")));
-    expect(formatCommandLabel(payload, [{ id: 2, name: "etcd" }])).toBe("put color = blue");
+    expect(formatCommandLabel(payload, [{ id: 2, name: "kv" }])).toBe("put color = blue");
     expect(formatCommandLabel(payload, [{ id: 2, name: "bank" }])).toMatch(/^bank: bytes "/);
-    expect(formatCommandLabel(payloadOf(5), [{ id: 9, name: "etcd" }])).toBe("state machine 2: 5");
+    expect(formatCommandLabel(payloadOf(5), [{ id: 9, name: "kv" }])).toBe("state machine 2: 5");
     expect(formatCommandLabel(Uint8Array.of(1), [])).toBe("malformed command");
   });
 
@@ -159,7 +159,7 @@ describe("formatCommandLabel", () => {
     const property = fc.property(fc.constantFrom(...commands), edits, (command, changes) => {
       const payload = payloadOf(command);
       for (const [at, byte] of changes) payload[at] = byte;
-      const text = formatCommandLabel(payload, [{ id: 2, name: "etcd" }]);
+      const text = formatCommandLabel(payload, [{ id: 2, name: "kv" }]);
       return text.length <= MAX_LABEL_BYTES && text === printable(text) && text.isWellFormed();
     });
     fc.assert(property, { numRuns: 2_000 });
