@@ -90,6 +90,11 @@ export class BenchCluster extends ProcessFixture {
     return super.end();
   }
 
+  /** Kills the nodes before the run ends, so that the next measurement has the machine to itself. */
+  async killNodes(): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.kill()));
+  }
+
   override client(options: Partial<ClientOptions> = {}): Promise<RaftClient> {
     return super.client({ loopbackOnly: this.isLoopback, ...options });
   }

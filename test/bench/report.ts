@@ -5,6 +5,7 @@
 import { median } from "../support/quantile.ts";
 import { formatConditions, type BenchConditions } from "./machine.ts";
 import type { BenchResults, ScenarioRun } from "./runner.ts";
+import type { Measurement } from "./scenario.ts";
 
 /** The complete results of `npm run bench`, as printed by `--json`. */
 export interface BenchReport extends BenchResults {
@@ -45,14 +46,19 @@ export function formatAims(runs: readonly ScenarioRun[]): readonly string[] {
     const { aim, unit } = items[0]!;
     if (aim === undefined) return [];
     const value = median(items.map((item) => item.value));
-    const [isMet, limit] =
+    const limit =
       "atLeast" in aim
-        ? [value >= aim.atLeast, `at least ${formatNumber(aim.atLeast)}`]
-        : [value <= aim.atMost, `at most ${formatNumber(aim.atMost)}`];
-    const verdict = isMet ? "aim met:   " : "aim MISSED:";
+        ? `at least ${formatNumber(aim.atLeast)}`
+        : `at most ${formatNumber(aim.atMost)}`;
+    const verdict = meetsAim(value, aim) ? "aim met:   " : "aim MISSED:";
     return `${verdict} ${label} is ${formatNumber(value)} ${unit} (${limit} ${unit})`;
   });
   return lines.length === 0 ? [] : [...lines, ""];
+}
+
+/** Reports whether a value meets an aim. */
+export function meetsAim(value: number, aim: NonNullable<Measurement["aim"]>): boolean {
+  return "atLeast" in aim ? value >= aim.atLeast : value <= aim.atMost;
 }
 
 function formatVerification(runs: readonly ScenarioRun[]): readonly string[] {

@@ -30,7 +30,7 @@ const TIMEOUT_MS = 400_000;
 /** Runs one short round of the benchmark, checks that it succeeds, and returns its report. */
 async function runBenchmark<Report>(...args: string[]): Promise<Report> {
   const flags = ["--runs", "1", "--seconds", "0.1", "--json", "--dir", temporaryDirectory("bench")];
-  const env = { ...process.env, RAFT_BENCH_QUOTA_MB: "1" };
+  const env = { ...process.env, RAFT_BENCH_KEYS: "1600" };
   const running = new RunningProcess(
     spawn(process.execPath, [script, ...flags, ...args], { env, stdio: "pipe" }),
   );
@@ -42,6 +42,7 @@ async function runBenchmark<Report>(...args: string[]): Promise<Report> {
 describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, () => {
   it.for(SCENARIOS.map(({ name }) => name))("measures the scenario %s", async (name, { skip }) => {
     skip(name === "playground" && lacksBrowser("the benchmark of the playground"));
+    skip(name.startsWith("kv-fresh") && noComparisonReason !== null);
     // The soak lasts 300 times as long as the other measurements.
     const flags = name === "kv-soak" ? ["--seconds", "0.01"] : [];
     const { runs } = await runBenchmark<BenchReport>(name, ...flags);

@@ -1,7 +1,12 @@
 /** Checks that the published tables, chart and counts agree with the recorded results. */
 import { describe, expect, it } from "vitest";
 import { rateOf } from "../bench/against/comparison.ts";
-import { formatRounded, readReport, selectWrites } from "../bench/figures/recorded.ts";
+import {
+  formatRounded,
+  readReport,
+  readStoreReports,
+  selectWrites,
+} from "../bench/figures/recorded.ts";
 import { renderDocuments } from "../bench/figures/tables.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { readDocument } from "../support/guides.ts";
@@ -22,7 +27,8 @@ describe("the published figures", () => {
   });
 
   it("name the commit that was measured", () => {
-    expect(readDocument("test/bench/RESULTS.md")).toContain(report.conditions.commit);
+    for (const { conditions } of [report, ...readStoreReports()])
+      expect(readDocument("test/bench/RESULTS.md")).toContain(conditions.commit);
   });
 
   it("quote the scoreboard's counts in the README", () => {

@@ -14,12 +14,13 @@ import type { Load, Setup } from "./plan.ts";
 
 /**
  * The client to use. raft's own clients are imported from the file `library`, and find their
- * cluster through the environment.
+ * cluster through the environment. The Go client spreads its connections over `endpoints`.
  */
 export type DriverOptions = Setup &
   (
     | { readonly client: "log" | "kv"; readonly library: string }
-    | (Address & { readonly client: "go" | "nats" | "etcd over HTTP" | "raft over HTTP" })
+    | { readonly client: "go"; readonly endpoints: readonly string[] }
+    | (Address & { readonly client: "nats" | "etcd over HTTP" | "raft over HTTP" })
   );
 
 /** One step of a client process. */
@@ -42,6 +43,9 @@ export interface DriverResult {
   readonly p99Ms: number;
 }
 
+/** The client library of this checkout. */
+export const LIBRARY = join(import.meta.dirname, "../../../src/index.ts");
+
 const GO_DRIVER = join(import.meta.dirname, "../../../build/out/bench-driver");
 /** The time that a step may take in addition to its `seconds`. */
 const TIMEOUT_MARGIN_MS = 60_000;
@@ -56,6 +60,11 @@ const FILL_REQUEST: DriverRequest = {
 /** Compiles driver.go. It must be called before a Go client is started. */
 export function buildGoDriver(): Promise<void> {
   return buildGoProgram(join(import.meta.dirname, "driver.go"), GO_DRIVER);
+}
+
+/** Formats an address as an endpoint of the Go client. */
+export function toEndpoint({ host, port }: Address): string {
+  return `${host}:${port}`;
 }
 
 /** A client process. It handles one request at a time, and is killed when the run ends. */
@@ -84,7 +93,7 @@ export class DriverProcess extends RunningProcess {
       : [process.execPath, join(import.meta.dirname, "driver.ts")];
     const driver = new DriverProcess(spawn(program, [...args, JSON.stringify(options)], { env }));
     defer(() => driver.kill());
-    if (isGo) await driver.request(FILL_REQUEST);
+    if (isGo && options.keys > 0) await driver.request(FILL_REQUEST);
     return driver;
   }
 

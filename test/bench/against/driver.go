@@ -39,12 +39,14 @@ type result struct {
 var (
 	ctx     = context.Background()
 	options struct {
-		Host                       string
-		Port, Keys, Size, Watchers int
+		Endpoints            []string
+		Keys, Size, Watchers int
 	}
 	clients []*clientv3.Client
 	// The revision that results if each put since `prepare` took effect once.
 	expectedRevision int64
+	// The number of keys that puts have created, if the store started without keys.
+	newKeys uint32
 	// The number of watchers of each key.
 	watcherCounts = map[string]int{}
 	// For each worker, the events of its current put that have not arrived yet.
@@ -70,9 +72,10 @@ func check(err error) {
 	}
 }
 
+// Opens connections to the endpoints in turn.
 func connect(connections int) {
-	endpoint := fmt.Sprintf("%s:%d", options.Host, options.Port)
 	for len(clients) < connections {
+		endpoint := options.Endpoints[len(clients)%len(options.Endpoints)]
 		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
 		check(err)
 		clients = append(clients, client)
@@ -81,6 +84,15 @@ func connect(connections int) {
 
 func keyOf(number int) string {
 	return fmt.Sprintf("/key/%07d", number)
+}
+
+// Returns a random key of the store. If the store started without keys, returns a new one. New keys
+// are scattered, because multiplying by an odd number permutes the 32-bit integers.
+func nextKey() string {
+	if options.Keys > 0 {
+		return keyOf(rand.Intn(options.Keys))
+	}
+	return fmt.Sprintf("/key/%010d", atomic.AddUint32(&newKeys, 1)*0x9e3779b1)
 }
 
 // Returns a value that starts with the number of the worker, so that a watcher can notify it.
@@ -132,25 +144,28 @@ func watch(key string) {
 	}()
 }
 
-func readRevision() int64 {
-	response, err := clients[0].Get(ctx, keyOf(0))
+func readRevision(client *clientv3.Client) int64 {
+	response, err := client.Get(ctx, keyOf(0))
 	check(err)
 	return response.Header.Revision
 }
 
 func prepare(request) result {
-	expectedRevision = readRevision()
+	// A client connects on its first call.
+	for _, client := range clients {
+		expectedRevision = readRevision(client)
+	}
 	return result{}
 }
 
 func verify(request) result {
-	if revision := readRevision(); revision != expectedRevision {
+	if revision := readRevision(clients[0]); revision != expectedRevision {
 		panic(fmt.Sprintf("the store has revision %d instead of %d", revision, expectedRevision))
 	}
 	return result{}
 }
 
-// Puts or gets random keys. A put lasts until every watcher of its key has received the event.
+// Puts or gets keys. A put lasts until every watcher of its key has received the event.
 func runLoad(load request) result {
 	pendingEvents = make([]sync.WaitGroup, load.Outstanding)
 	values := make([]string, load.Outstanding)
@@ -162,7 +177,8 @@ func runLoad(load request) result {
 		if step > 0 && time.Now().After(end) {
 			return false
 		}
-		client, key := clients[worker%load.Connections], keyOf(rand.Intn(options.Keys))
+		// A worker changes its connection, so that even a single one uses every endpoint.
+		client, key := clients[(worker+step)%load.Connections], nextKey()
 		if load.Call == "put" {
 			pendingEvents[worker].Add(watcherCounts[key])
 			_, err := client.Put(ctx, key, values[worker])

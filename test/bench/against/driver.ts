@@ -27,12 +27,15 @@ const MAX_NATS_READ_ATTEMPTS = 5;
 const options = JSON.parse(process.argv[2] ?? "") as DriverOptions;
 /** The connected clients of earlier loads, by their number. */
 const connected = new Map<number, Targets>();
+/** The number of keys that puts have created, if the store started without keys. */
+let newKeys = 0;
 
 async function connect(): Promise<ReadableTarget> {
   if ("library" in options) {
     const library = (await import(options.library)) as { RaftClient: typeof RaftClient };
     return library.RaftClient.connect();
   }
+  if (options.client === "go") throw new Error("the Go client is driver.go");
   if (options.client === "nats") return new NatsClient(options);
   return options.client === "raft over HTTP"
     ? new HttpClient("raft", options, HTTP_TOKEN)
@@ -67,15 +70,23 @@ function verifyAppends(load: LibraryLoad, attempts: number): Promise<number> {
   return attempts === 1 ? verifying : verifying.catch(() => verifyAppends(load, attempts - 1));
 }
 
-/** Prepares puts or gets of random keys among those that driver.go has created. */
-async function prepareStoreCalls(client: RaftClient): Promise<PreparedLoad> {
+/** Returns a key in the same way as `nextKey` in driver.go. */
+function nextKey(): string {
+  return options.keys > 0
+    ? `/key/${String(Math.floor(Math.random() * options.keys)).padStart(7, "0")}`
+    : `/key/${String(Math.imul(++newKeys, 0x9e37_79b1) >>> 0).padStart(10, "0")}`;
+}
+
+/** Prepares puts or gets, which use the clients in turn. */
+async function prepareStoreCalls(clients: readonly RaftClient[]): Promise<PreparedLoad> {
   const value = randomBytes(options.size);
-  const randomKey = () =>
-    `/key/${String(Math.floor(Math.random() * options.keys)).padStart(7, "0")}`;
-  const put = async () => ({ index: (await client.kv.put(randomKey(), value)).revision });
+  const client = clients[0]!;
+  let calls = 0;
+  const nextStore = () => clients[calls++ % clients.length]!.kv;
+  const put = async () => ({ index: (await nextStore().put(nextKey(), value)).revision });
   const get = async () => {
-    const key = randomKey();
-    if ((await client.kv.get(key))?.valueBytes.length !== options.size)
+    const key = nextKey();
+    if ((await nextStore().get(key))?.valueBytes.length !== options.size)
       throw new Error(`${key} is missing or has the wrong size`);
     return { index: 1 };
   };
@@ -110,7 +121,7 @@ async function handleRequest(request: DriverRequest): Promise<DriverResult | voi
   const targets = await connectAll(request);
   prepared =
     options.client === "kv"
-      ? await prepareStoreCalls(targets[0] as RaftClient)
+      ? await prepareStoreCalls(targets as unknown as RaftClient[])
       : prepareAppends(targets);
 }
 

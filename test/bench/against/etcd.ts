@@ -7,7 +7,7 @@ import type { LogIndex } from "../../../src/index.ts";
 import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";
 import { noGoClientReason } from "../../support/etcd/go-build.ts";
 import { startEtcdMembers } from "../kv/start-store.ts";
-import { DriverProcess } from "./driver-process.ts";
+import { DriverProcess, toEndpoint } from "./driver-process.ts";
 import { type ComparedSystem, leaderFirst } from "./system.ts";
 
 /**
@@ -27,8 +27,11 @@ export const etcd: ComparedSystem = {
   version: realEtcdVersion,
   async start(context, setup, apis) {
     const { hosts, addresses, pids, leader } = await startEtcdMembers(context, setup.nodes);
-    const client = apis.includes("http") ? "etcd over HTTP" : "go";
-    const driver = await DriverProcess.start(context, { ...setup, client, ...addresses[leader]! });
+    const address = addresses[leader]!;
+    const options = apis.includes("http")
+      ? ({ client: "etcd over HTTP", ...address } as const)
+      : ({ client: "go", endpoints: [toEndpoint(address)] } as const);
+    const driver = await DriverProcess.start(context, { ...setup, ...options });
     return [{ apis, driver, hosts, pids: leaderFirst(pids, leader) }];
   },
 };

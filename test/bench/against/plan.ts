@@ -10,6 +10,7 @@ export type Api = keyof typeof API_LABELS;
 /** The cluster and the data with which a system is measured. */
 export interface Setup {
   readonly nodes: number;
+  /** The number of keys that exist before the load. If it is 0, each put creates a new key. */
   readonly keys: number;
   /** The number of watchers. Each watches one key, and they are spread evenly over the keys. */
   readonly watchers: number;

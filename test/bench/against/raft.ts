@@ -5,7 +5,7 @@ import type { BenchCluster } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
 import { startStore } from "../kv/start-store.ts";
 import type { ScenarioContext } from "../scenario.ts";
-import { type DriverOptions, DriverProcess } from "./driver-process.ts";
+import { type DriverOptions, DriverProcess, toEndpoint } from "./driver-process.ts";
 import { type ComparedSystem, type Deployment, leaderFirst } from "./system.ts";
 
 const API_OF_CLIENT = { log: "log", kv: "kv", go: "etcd", "raft over HTTP": "http" } as const;
@@ -45,11 +45,9 @@ export function raftSystem(name: string, executable: string, library: string): C
       if (apis.includes("etcd") || apis.includes("kv")) {
         const { cluster, servers } = await startStore(context, options);
         const { id } = await cluster.leader();
-        const { host, port } = servers[id - 1]!;
+        const endpoints = [toEndpoint(servers[id - 1]!)];
         // The Go client also creates the keys for `client.kv`.
-        deployments.push(
-          await deploy(context, cluster, id, { ...setup, client: "go", host, port }),
-        );
+        deployments.push(await deploy(context, cluster, id, { ...setup, client: "go", endpoints }));
         if (apis.includes("kv"))
           deployments.push(await deploy(context, cluster, id, { ...setup, client: "kv", library }));
       }

@@ -62,7 +62,7 @@ import { formatCount, formatBusyWarning } from "../report.ts";
 import { runAll } from "../runner.ts";
 import type { Scenario } from "../scenario.ts";
 import { formatComparison } from "./comparison.ts";
-import { buildGoDriver } from "./driver-process.ts";
+import { buildGoDriver, LIBRARY } from "./driver-process.ts";
 import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
 import {
@@ -78,7 +78,6 @@ import { raftSystem } from "./raft.ts";
 import { runRounds, type Series } from "./rounds.ts";
 import type { ComparedSystem } from "./system.ts";
 
-const LIBRARY = resolve(import.meta.dirname, "../../../src/index.ts");
 /** The report warns that its ratios are unreliable if there were fewer rounds than this. */
 const MIN_RELIABLE_ROUNDS = 5;
 

@@ -3,6 +3,7 @@ import { readDocument } from "../../support/guides.ts";
 import type { Api } from "../against/plan.ts";
 import type { Sample } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
+import type { BenchReport } from "../report.ts";
 
 /** The numbers of writes in flight that the README shows. */
 export const SHOWN_IN_FLIGHT = [1, 64, 1_000] as const;
@@ -15,9 +16,15 @@ export interface ShownWrites {
   readonly samples: readonly (readonly Sample[])[];
 }
 
-/** Reads one of the two reports in this folder. */
+/** Reads one of the two comparisons in this folder. */
 export function readReport(name: "comparison" | "growth"): ComparisonReport {
   return JSON.parse(readDocument(`test/bench/figures/${name}.json`));
+}
+
+/** Reads the reports of the store's scenarios. The file has one report per line. */
+export function readStoreReports(): readonly BenchReport[] {
+  const lines = readDocument("test/bench/figures/store.jsonl").split("\n");
+  return lines.filter((line) => line !== "").map((line) => JSON.parse(line));
 }
 
 /**

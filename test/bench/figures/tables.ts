@@ -11,7 +11,14 @@ import {
 import { API_LABELS, formatSetup, formatWork, type Row } from "../against/plan.ts";
 import type { Sample, Series } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
-import { formatRounded, readReport, selectWrites, SHOWN_IN_FLIGHT } from "./recorded.ts";
+import {
+  formatRounded,
+  readReport,
+  readStoreReports,
+  selectWrites,
+  SHOWN_IN_FLIGHT,
+} from "./recorded.ts";
+import { storeTable } from "./store-table.ts";
 
 /** The cells of a table, row by row. The first row is the header. */
 type Table = readonly (readonly string[])[];
@@ -30,6 +37,7 @@ export function renderDocuments(): Readonly<Record<string, string>> {
     "README.md": [writesTable(comparison)],
     "test/bench/RESULTS.md": [
       ratiosTable(comparison, "Work", formatWork),
+      storeTable(readStoreReports()),
       ratiosTable(
         readReport("growth"),
         "Setup",

@@ -19,9 +19,12 @@ import {
 } from "../scenario.ts";
 import { startEtcdMembers, startStore } from "./start-store.ts";
 
-/** The quota to fill, in bytes. */
-export const QUOTA_BYTES =
-  1e6 * Number(process.env["RAFT_BENCH_QUOTA_MB"] ?? SIZE_LIMITS.defaultQuotaBytes / 1e6);
+/** The number of keys. With 500 bytes each, the default nearly fills the default quota. */
+export const KEYS = Number(process.env["RAFT_BENCH_KEYS"] ?? 800_000);
+
+/** The aims, as the highest ratios to etcd. */
+const MAX_RATIOS = { "peak memory": 0.8, start: 0.4 };
+const MAX_PAUSE_MS = 300;
 
 const PREFIX = "/registry/";
 const KEY_BYTES = PREFIX.length + 10;
@@ -44,27 +47,31 @@ interface SizedStore {
   readonly stop: () => Promise<unknown>;
 }
 
-/** Measures one cluster after the other, with keys of `pairBytes`, including their values. */
+/**
+ * Measures one cluster after the other, with keys of `pairBytes`, including their values. etcd goes
+ * first in every other round.
+ */
 export async function measureKvSize(
   context: ScenarioContext,
   pairBytes: number,
+  round: number,
 ): Promise<RunResult> {
-  // Leave room for the leases of the probes.
-  const keys = Math.floor((QUOTA_BYTES - 10_000) / (pairBytes + OVERHEAD_BYTES));
-  const raft = await measure(context, await startRaft(context), keys, pairBytes);
   const reason = noEtcdReason();
   context.reportProgress(
     reason === null ? `comparing with etcd ${realEtcdVersion()}` : `no comparison: ${reason}`,
   );
-  if (reason !== null) return { measurements: raft, verified: keys };
-  const etcd = await measure(context, await startEtcd(context), keys, pairBytes);
-  const both = [...raft, ...etcd];
+  const measureRaft = async () =>
+    measure(context, await startRaft(context, pairBytes), KEYS, pairBytes);
+  const measureEtcd = async () => measure(context, await startEtcd(context), KEYS, pairBytes);
+  if (reason !== null) return { measurements: await measureRaft(), verified: KEYS };
+  const etcdFirst = round % 2 === 1 ? await measureEtcd() : null;
+  const both = [...(await measureRaft()), ...(etcdFirst ?? (await measureEtcd()))];
   const valueOf = (wanted: string) => both.find(({ name }) => name === wanted)!.value;
-  const ratios = ["peak memory", "start"].map((name) => {
+  const ratios = Object.entries(MAX_RATIOS).map(([name, atMost]) => {
     const ratio = valueOf(`raft ${name}`) / valueOf(`etcd ${name}`);
-    return measurement(`raft / etcd ${name}`, ratio, "times", { atMost: 1.5 });
+    return measurement(`raft / etcd ${name}`, ratio, "times", { atMost });
   });
-  return { measurements: [...both, ...ratios], verified: 2 * keys };
+  return { measurements: [...both, ...ratios], verified: 2 * KEYS };
 }
 
 async function measure(
@@ -85,13 +92,15 @@ async function measure(
   const peakMbOf = (member: number) =>
     store.pidsOf(member).reduce((sum, pid) => sum + processUse(pid).rssPeakBytes, 0) / 1e6;
   let peakMb = 0;
+  const pausesMs = new Map<string, number>();
   const phase = async (name: string, expectedKeys: number, work: () => Promise<unknown>) => {
     const { seconds, pauseMs, lost } = await probeDuring(store.addresses, async () => {
       await work();
       for (const each of clients) await untilCount(each, expectedKeys);
     });
     add(name, seconds, "s");
-    add(`longest pause in ${name}`, pauseMs, "ms", { atMost: 300 });
+    add(`longest pause in ${name}`, pauseMs, "ms", { atMost: MAX_PAUSE_MS });
+    pausesMs.set(name, pauseMs);
     add(`leases lost in ${name}`, lost, "leases", { atMost: 0 });
     peakMb = Math.max(peakMb, ...clients.map((_, member) => peakMbOf(member)));
   };
@@ -122,6 +131,9 @@ async function measure(
   );
   const { revision } = (await client.call("KV/Range", ALL_KEYS, TIMEOUT_MS)).header;
   await phase("compaction", 0, () => client.call("KV/Compact", { revision }, TIMEOUT_MS));
+  // Only raft has a phase for a snapshot, so the comparison leaves that out.
+  pausesMs.delete("snapshot");
+  add("longest pause", Math.max(...pausesMs.values()), "ms", { atMost: MAX_PAUSE_MS });
   await store.stop();
   return results;
 }
@@ -196,10 +208,12 @@ async function probeDuring(addresses: readonly Address[], work: () => Promise<vo
   }
 }
 
-async function startRaft(context: ScenarioContext): Promise<SizedStore> {
+async function startRaft(context: ScenarioContext, pairBytes: number): Promise<SizedStore> {
   const { cluster, servers } = await startStore(context);
-  if (QUOTA_BYTES > SIZE_LIMITS.defaultQuotaBytes)
-    await cluster.administer(["kv", "quota", `${QUOTA_BYTES / 1e6}MB`]);
+  // Leave room for the leases of the probes.
+  const quotaMb = Math.ceil((KEYS * (pairBytes + OVERHEAD_BYTES) + 10_000) / 1e6);
+  if (1e6 * quotaMb > SIZE_LIMITS.defaultQuotaBytes)
+    await cluster.administer(["kv", "quota", `${quotaMb}MB`]);
   return {
     name: "raft",
     addresses: servers,
@@ -212,7 +226,7 @@ async function startRaft(context: ScenarioContext): Promise<SizedStore> {
       cluster.restart(member + 1);
       return member;
     },
-    stop: () => Promise.all(cluster.nodes.map((node) => node.kill())),
+    stop: () => cluster.killNodes(),
   };
 }
 

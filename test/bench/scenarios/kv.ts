@@ -1,13 +1,29 @@
 /** The scenarios for the key-value store. Their parts are in `../kv/`. */
-import { measureKvSize, QUOTA_BYTES } from "../kv/size.ts";
+import { FRESH_SETTINGS, measureFreshPuts } from "../kv/fresh.ts";
+import { IDLE_STORE_SETTINGS, measureIdleStore } from "../kv/idle-store.ts";
+import { KEYS, measureKvSize } from "../kv/size.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
 import type { Scenario } from "../scenario.ts";
 
 /** The size of a key with its value in `kv-size`. */
 const PAIR_BYTES = 500;
 
-/** The scenarios that measure the resource use of the key-value store. */
+/** The scenarios that measure the speed and the resource use of the key-value store. */
 export const kvScenarios: readonly Scenario[] = [
+  ...([1_000, 64, 1] as const).map((outstanding): Scenario => ({
+    name: `kv-fresh-${outstanding}`,
+    description: `puts of new keys into a fresh cluster, ${outstanding.toLocaleString("en")} in flight, beside a real etcd`,
+    isDefault: false,
+    settings: { ...FRESH_SETTINGS, outstanding },
+    run: (context, round) => measureFreshPuts(context, outstanding, round),
+  })),
+  {
+    name: "kv-idle",
+    description: "the CPU time that an idle store adds to log appends",
+    isDefault: false,
+    settings: IDLE_STORE_SETTINGS,
+    run: measureIdleStore,
+  },
   {
     name: "kv-soak",
     description: "memory and disk use during ten minutes of overwrites and lease renewals",
@@ -19,7 +35,7 @@ export const kvScenarios: readonly Scenario[] = [
     name: "kv-size",
     description: `a full store with keys of ${PAIR_BYTES} bytes, beside a real etcd`,
     isDefault: false,
-    settings: { quotaBytes: QUOTA_BYTES, pairBytes: PAIR_BYTES },
-    run: (context) => measureKvSize(context, PAIR_BYTES),
+    settings: { keys: KEYS, pairBytes: PAIR_BYTES },
+    run: (context, round) => measureKvSize(context, PAIR_BYTES, round),
   },
 ];
