@@ -94,6 +94,8 @@ function changeJson(change: LeaseChange): Record<string, unknown> {
       return { ...common, token: change.token, exit: change.exit, tookMs: change.tookMs };
     case "offset":
       return { ...common, token: change.token, offset: change.offset };
+    case "checkpoint":
+      return { ...common, token: change.token, ageMs: change.ageMs };
   }
 }
 

@@ -262,8 +262,8 @@ export class LeaseClientBase {
    * The call has no effect on a run-once job. End a job with `completeJob`, or use `deleteLease` to
    * let it run again.
    *
-   * @throws {RaftError} If the call times out. The lease then expires once a leader has received no
-   *   renewal for one TTL. Each new leader restarts that timer.
+   * @throws {RaftError} If the call times out. The lease then expires once the cluster has received
+   *   no renewal for one TTL. Leader changes can delay that, but not prevent it.
    *
    * @example
    * await client.release("vip", lease.token);
@@ -375,7 +375,7 @@ export class LeaseClientBase {
    * token of the change no longer holds the lease.
    */
   async #recordProgress(
-    change: Exclude<LeaseChange, { type: "acquire" }>,
+    change: Exclude<LeaseChange, { type: "acquire" | "checkpoint" }>,
     isApplied: (lease: Lease) => boolean,
   ): Promise<void> {
     const { name, token } = change;

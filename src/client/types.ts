@@ -52,8 +52,8 @@ export interface LogEntry {
   /** The new retention policy. Set only if `kind` is "retention". */
   readonly retention?: RetentionPolicy;
   /**
-   * The change to a lock, consumer or job. Set only if `kind` is "acquire", "release", "done" or
-   * "offset".
+   * The change to a lock, consumer or job. Set only if `kind` is "acquire", "release", "done",
+   * "offset" or "checkpoint".
    */
   readonly change?: LeaseChange;
   /**

@@ -115,6 +115,12 @@ const outcomeFields = {
   tookMs: nullable(integer(0, MAX_JOB_DURATION_MS)),
 };
 
+/**
+ * The time for which leaders have received no renewal of a lock or consumer, as far as the log has
+ * recorded it. It is 0 unless the holder has been out of contact since a leader change.
+ */
+const ageMs = integer(0, MAX_TTL_MS);
+
 const storedLease = struct({
   name,
   /**
@@ -138,13 +144,14 @@ const storedLease = struct({
   sinceMs: uint,
   /** The exit code and duration of a finished job. Null for any other lease. */
   done: nullable(struct(outcomeFields)),
+  ageMs,
 });
 
 const liveDetails = nullable(
   struct({
     /**
-     * The time since the holder last renewed the lease, or since the leader was elected if that is
-     * later.
+     * The time since the holder last renewed the lease, if this leader has received that renewal.
+     * Otherwise the time since its election, plus the age that earlier leaders have recorded.
      */
     lastContactMs: uint,
     /** The number of clients that are waiting for the lease. Set only in a list of all leases. */
@@ -198,8 +205,8 @@ export function formatHolder(name: string, lease: Lease | undefined): string {
 }
 
 /**
- * The possible changes to a lease. Each number is also the `RECORD_KIND` of the entry that stores
- * the change.
+ * The changes to a lease that a client can request. Each number is also the `RECORD_KIND` of the
+ * entry that stores the change.
  */
 const CHANGES = {
   acquire: [
@@ -230,8 +237,12 @@ const CHANGES = {
 } as const;
 
 /** The schema of `LeaseChange`. */
-export const leaseChange = variants(CHANGES);
-/** A change to a lease, as requested by a client and stored in the log. */
+export const leaseChange = variants({
+  ...CHANGES,
+  /** Records the age of a lock or consumer. Only the leader decides this change. */
+  checkpoint: [17, { name, token, ageMs }],
+});
+/** A change to a lease, as stored in the log. */
 export type LeaseChange = ValueOf<typeof leaseChange>;
 
 /** The schema of `LeaseRequest`. */

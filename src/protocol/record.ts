@@ -71,6 +71,8 @@ export const RECORD_KIND = {
    * the indexes that the cluster skips (see protocol/successor.ts).
    */
   successor: 16,
+  /** The time for which the holder of a lock or consumer has not renewed it. */
+  checkpoint: 17,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
@@ -95,6 +97,7 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.delete]: "delete",
   [RECORD_KIND.upgrade]: "upgrade",
   [RECORD_KIND.successor]: "configuration",
+  [RECORD_KIND.checkpoint]: "checkpoint",
 } as const satisfies Record<RecordKind, string>;
 
 /**
@@ -431,7 +434,7 @@ export function recordHeadersOf(
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.successor;
+  return kind <= RECORD_KIND.checkpoint;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

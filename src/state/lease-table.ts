@@ -117,7 +117,7 @@ export class LeaseTable {
         const mustDelete = kind === "once" || holder === null;
         if (change.deletes !== mustDelete) return undefined;
         return kind === "consumer" && !change.deletes
-          ? { ...lease, holder: null, sinceMs: timeMs }
+          ? { ...lease, holder: null, sinceMs: timeMs, ageMs: 0 }
           : null;
       }
       case "done": {
@@ -130,6 +130,8 @@ export class LeaseTable {
         // itself advances the offsets of idle consumers before it trims the log.
         return advances ? { ...lease, offset: change.offset } : undefined;
       }
+      case "checkpoint":
+        return kind === "once" || holder === null ? undefined : { ...lease, ageMs: change.ageMs };
     }
   }
 
@@ -153,6 +155,7 @@ export class LeaseTable {
       offset: kind === "consumer" ? offset : null,
       sinceMs: timeMs,
       done: null,
+      ageMs: 0,
       live: null,
     };
   }
@@ -172,7 +175,7 @@ export class LeaseTable {
     for (const lease of laterLeases) {
       if (lease.token < index) this.put({ ...lease, live: null });
       else if (lease.kind === "consumer")
-        this.put({ ...lease, token: index - 1, holder: null, live: null });
+        this.put({ ...lease, token: index - 1, holder: null, ageMs: 0, live: null });
     }
   }
 
@@ -190,6 +193,12 @@ export class LeaseTable {
     const released = next === null || next.holder === null ? lease : oldest;
     this.maxReleasedToken = Math.max(maxReleasedToken, released?.token ?? 0);
     this.undos.push({ index, name, previous: lease, evicted: oldest, maxReleasedToken });
+  }
+
+  /** Gives every lease its full TTL again, as an effect of the entry at `index`. */
+  resetAges(index: LogIndex, timeMs: WallMs): void {
+    for (const { name, token, ageMs } of [...this.active])
+      if (ageMs > 0) this.apply({ type: "checkpoint", name, token, ageMs: 0 }, index, timeMs);
   }
 
   /** Undoes the changes from `index` on, because the log was truncated. */

@@ -11,7 +11,12 @@ import { buggify } from "../base/buggify.ts";
 import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
 import { type ControlCommand, readControlCommand } from "../protocol/control-command.ts";
-import { isSessionKind, type RecordHeader, recordHeadersOf } from "../protocol/record.ts";
+import {
+  isSessionKind,
+  RECORD_KIND,
+  type RecordHeader,
+  recordHeadersOf,
+} from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
 import { type LeaseSnapshot, LeaseTable } from "./lease-table.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
@@ -90,6 +95,9 @@ export class ReplicatedState {
     const { members, change } = command;
     if (members !== undefined) this.configurations.push({ index: header.firstIndex, members });
     if (change !== undefined) this.leases.apply(change, header.firstIndex, header.timeMs);
+    // The previous cluster may have confirmed renewals whose entries this log lacks.
+    if (header.kind === RECORD_KIND.successor)
+      this.leases.resetAges(header.firstIndex, header.timeMs);
     const lastSequence = header.firstSequence + header.count - 1;
     const sessionUndo = isSessionKind(header.kind)
       ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)

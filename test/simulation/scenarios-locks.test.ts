@@ -34,19 +34,25 @@ function rejectionOf(description: string, promise: Promise<unknown>): Promise<un
 }
 
 describe("a lock", () => {
-  it("is taken from a dead holder only once one leader has lasted for a whole TTL", async () => {
-    fixture = await ScenarioFixture.bootstrapped();
-    const client = await fixture.connectClient();
-    const ttlElections = ANA.ttlMs / fixture.cluster.electionTimeoutMs;
-    await acquireLock(client, ANA);
-    for (let election = 0; election < 3; election++) {
-      await fixture.replaceLeader();
-      await fixture.runFor(0.6 * ttlElections);
-    }
-    expect((await acquireLock(client, BEN)).acquired).toBe(false);
-    await fixture.runFor(0.5 * ttlElections);
-    expect((await acquireLock(client, BEN)).acquired).toBe(true);
-  });
+  it.each([400, 1_000, 3_000])(
+    "is taken from a dead holder but not from a live one if the leader changes every %i ms",
+    async (termMs) => {
+      fixture = await ScenarioFixture.bootstrapped();
+      const { cluster } = fixture;
+      const client = await fixture.connectClient();
+      const live = acquiredLease(await settle("a lock", client.acquire("live", "lock", BEN)));
+      const startedMs = cluster.nowMs;
+      await acquireLock(client, ANA);
+      while (!(await acquireLock(client, BEN)).acquired) {
+        expect(cluster.nowMs - startedMs).toBeLessThan(8 * ANA.ttlMs);
+        await fixture.replaceLeader();
+        await fixture.runFor(termMs / cluster.electionTimeoutMs);
+        const renewal = client.renew("live", live.token, { ttlMs: BEN.ttlMs });
+        expect(await settle("a renewal", renewal)).toBe(true);
+      }
+      expect(cluster.nowMs - startedMs).toBeGreaterThanOrEqual(ANA.ttlMs);
+    },
+  );
 
   it("is not granted by an isolated leader that cannot commit the acquisition", async () => {
     fixture = await ScenarioFixture.bootstrapped();

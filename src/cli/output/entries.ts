@@ -84,6 +84,7 @@ function formatEntryBody(entry: LogEntry, name: string | null): string {
     case "release":
     case "done":
     case "offset":
+    case "checkpoint":
       return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
@@ -155,5 +156,9 @@ function formatLeaseChange(change: LeaseChange): string {
         : `run-once job ${name} finished with exit code ${change.exit}`;
     case "offset":
       return `consumer ${name} saved offset ${change.offset}`;
+    case "checkpoint":
+      return change.ageMs === 0
+        ? `lease ${name} renewed`
+        : `lease ${name} not renewed for ${formatLatency(change.ageMs)}`;
   }
 }

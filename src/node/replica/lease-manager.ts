@@ -13,7 +13,8 @@
  * The leader appends an acquire entry only if the lease is free at the end of the log, and other
  * changes only for the current token (see state/lease-table.ts). A renewal appends nothing. It
  * restarts a timer in the leader's memory. A new leader restarts all timers, so a lease can outlast
- * its TTL but never expires early.
+ * its TTL but never expires early. Until it receives a renewal, it appends checkpoints of the
+ * lease's age, from which the next leader continues. README.md explains why that is safe.
  *
  * The holder measures the TTL from when it sent its last confirmed renewal, and stops its work
  * within 0.9 TTL. The leader measures the TTL from when that renewal or a later one arrived. The
@@ -25,6 +26,7 @@ import { groupBy } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
+import { nextCheckpointMs } from "../../protocol/lease-checkpoints.ts";
 import {
   isHeldBy,
   type LeaseRequest,
@@ -39,6 +41,7 @@ import type { RaftTimings } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Respond } from "../responses.ts";
+import type { DiskQuorum } from "./disk-quorum.ts";
 import {
   type PendingResponse,
   immediateRejection,
@@ -81,6 +84,7 @@ export interface LeaseManagerDependencies {
   readonly core: Pick<Core, "commitIndex">;
   readonly log: Pick<LogStore, "lastIndex" | "acceptsEntries" | "state">;
   readonly reads: Pick<ReadQueue, "handleRequest">;
+  readonly diskQuorum: Pick<DiskQuorum, "isFull">;
   readonly directory: Pick<DataDirectory, "identity">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly append: AppendInternal;
@@ -95,6 +99,11 @@ export class LeaseManager {
   #leaderSinceMs: MonotonicMs = 0;
   /** The time at which this leader granted or last renewed each lease, by fencing token. */
   #renewedMs = new Map<LogIndex, MonotonicMs>();
+  /** The ages that the log had at this leader's election, by fencing token. */
+  readonly #inheritedAgesMs = new Map<LogIndex, number>();
+  /** The index of the entry with which this leader has reset the age of a lease, by fencing token. */
+  readonly #resetIndexes = new Map<LogIndex, LogIndex>();
+  #nextCheckpointMs: MonotonicMs = Infinity;
   #nextCheckMs: MonotonicMs = Infinity;
   readonly #waiters = new Set<Waiter>();
   /** The indexes of the uncommitted release entries. Their commit wakes the waiting clients. */
@@ -112,7 +121,12 @@ export class LeaseManager {
   handleRoleChange(leaderSinceMs: MonotonicMs | null): void {
     this.#leaderSinceMs = leaderSinceMs ?? 0;
     this.#nextCheckMs = leaderSinceMs ?? Infinity;
+    this.#nextCheckpointMs = this.#leaderSinceMs + nextCheckpointMs(0);
     this.#renewedMs.clear();
+    if (leaderSinceMs === null) this.#resetIndexes.clear();
+    this.#inheritedAgesMs.clear();
+    for (const { token, ageMs } of this.#deps.log.state.leases.active)
+      this.#inheritedAgesMs.set(token, ageMs);
     // Drop the waiting clients without a response, because they retry with the next leader.
     this.#waiters.clear();
     this.#uncommittedReleases = [];
@@ -124,7 +138,7 @@ export class LeaseManager {
    *
    * @param respond - Used only if this method returns null. It is called when a quorum has
    *   confirmed the state of the lease, or when a wait ends. It is not called if the client's own
-   *   acquisition, release or deletion is still uncommitted.
+   *   acquisition, release, deletion or reset of the lease's age is still uncommitted.
    * @returns A rejection, or the response to send once the change is committed. Null if there is
    *   nothing to append.
    */
@@ -146,9 +160,15 @@ export class LeaseManager {
     if (pending !== null) return pending;
     if (request.type !== "get" && this.#handleUncommittedRetry(request, nowMs)) return null;
     const token = "token" in request ? request.token : 0;
-    const isRenewal =
-      request.name !== null && this.#deps.log.state.leases.isHeld({ name: request.name, token });
+    const lease = request.name === null ? undefined : this.#deps.log.state.leases.get(request.name);
+    const isRenewal = isHeldBy(lease, token);
     if (isRenewal) this.#renewedMs.set(token, nowMs);
+    // The next leader would continue from the recorded age, so this renewal must reset it.
+    if (isRenewal && lease.ageMs > 0)
+      return this.#maybeAppendChange(
+        { type: "checkpoint", name: lease.name, token, ageMs: 0 },
+        nowMs,
+      );
     this.#deps.reads.handleRequest(
       null,
       (response) => {
@@ -193,21 +213,33 @@ export class LeaseManager {
 
   /**
    * Appends a release entry for each lease that has not been renewed within its TTL, and responds
-   * to the clients whose wait is over. Run-once jobs do not expire. Call at `nextDeadlineMs`.
+   * to the clients whose wait is over. Also appends the checkpoints that are due. Run-once jobs do
+   * not expire. Call at `nextDeadlineMs`.
    */
   expireLeases(nowMs: MonotonicMs): void {
     const renewedMs = new Map<LogIndex, MonotonicMs>();
+    const isCheckpointDue = nowMs >= this.#nextCheckpointMs;
+    if (isCheckpointDue)
+      this.#nextCheckpointMs = this.#leaderSinceMs + nextCheckpointMs(nowMs - this.#leaderSinceMs);
+    // A checkpoint makes the next renewal depend on a write, which a full disk could reject.
+    const writesCheckpoints = isCheckpointDue && !this.#deps.diskQuorum.isFull();
     this.#nextCheckMs = Infinity;
     for (const { name, kind, holder, ttlMs, token } of [...this.#deps.log.state.leases.active]) {
       if (holder === null) continue;
       const lastRenewalMs = this.#lastRenewalMs(token);
-      renewedMs.set(token, lastRenewalMs);
+      const isInherited = !this.#renewedMs.has(token);
+      if (!isInherited) renewedMs.set(token, lastRenewalMs);
       if (kind === "once") continue;
       const expiryMs = lastRenewalMs + ttlMs;
       if (expiryMs <= nowMs)
         this.#maybeAppendChange({ type: "release", name, token, deletes: false }, nowMs);
+      else if (isInherited && writesCheckpoints) {
+        const ageMs = Math.floor(nowMs - lastRenewalMs);
+        this.#maybeAppendChange({ type: "checkpoint", name, token, ageMs }, nowMs);
+      }
       this.#nextCheckMs = Math.min(
         this.#nextCheckMs,
+        isInherited ? this.#nextCheckpointMs : Infinity,
         expiryMs > nowMs ? expiryMs : nowMs + RECHECK_INTERVAL_MS,
       );
     }
@@ -218,11 +250,12 @@ export class LeaseManager {
   }
 
   /**
-   * Returns the time from which the TTL of a lease is measured. This is never before this leader's
-   * election, because the holder may have renewed the lease with the previous leader until then.
+   * Returns the time from which the TTL of a lease is measured. The holder may have renewed the
+   * lease with the previous leader until the election, unless a checkpoint shows otherwise.
    */
   #lastRenewalMs(token: LogIndex): MonotonicMs {
-    return Math.max(this.#renewedMs.get(token) ?? 0, this.#leaderSinceMs);
+    const inheritedAgeMs = this.#inheritedAgesMs.get(token) ?? 0;
+    return this.#renewedMs.get(token) ?? this.#leaderSinceMs - inheritedAgeMs;
   }
 
   /** Responds to each waiting client whose lease is no longer held or whose deadline has passed. */
@@ -280,6 +313,8 @@ export class LeaseManager {
     const index = append(RECORD_KIND[change.type], encode(leaseChange, change));
     if (index === null) return immediateRejection("busy");
     if (change.type === "release") this.#uncommittedReleases.push(index);
+    if (change.type === "checkpoint" && change.ageMs === 0)
+      this.#resetIndexes.set(change.token, index);
     if (change.type === "acquire") {
       this.#renewedMs.set(index, nowMs);
       this.#nextCheckMs = Math.min(this.#nextCheckMs, nowMs + change.ttlMs);
@@ -321,7 +356,8 @@ export class LeaseManager {
    * Builds a response with the committed state of one lease, or of all leases if `name` is null.
    *
    * @returns Null if the log has an uncommitted release for `token`. The leader can then confirm
-   *   neither outcome, because the next leader may keep or discard that release.
+   *   neither outcome, because the next leader may keep or discard that release. Also null if a
+   *   reset of the lease's age is uncommitted, because the next leader may have only the checkpoint.
    */
   #readCommitted(name: string | null, token: LogIndex): Response | null {
     const { core, log } = this.#deps;
@@ -332,6 +368,7 @@ export class LeaseManager {
         waitersByToken,
       );
     }
+    if ((this.#resetIndexes.get(token) ?? 0) > core.commitIndex) return null;
     const lease = this.#committedLease(name);
     const isReleasePending = isHeldBy(lease, token) && !log.state.leases.isHeld({ name, token });
     return isReleasePending ? null : this.#buildResponse([lease]);

@@ -197,7 +197,16 @@ export class Replica {
     });
     const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append });
     this.#trimmer = trimmer;
-    this.#leases = new LeaseManager({ timings, core, log, reads, directory, clock, append });
+    this.#leases = new LeaseManager({
+      timings,
+      core,
+      log,
+      reads,
+      diskQuorum,
+      directory,
+      clock,
+      append,
+    });
     this.#formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
     this.#stateMachines = new StateMachineManager({
       core,

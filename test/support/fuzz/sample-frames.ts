@@ -168,7 +168,14 @@ const append = {
 } as const;
 /** The lease holder in the sample requests and responses. */
 export const holder = { id: hex16(0xa1), userHost: "zoë@lab-07" };
-const row = { name: "vip", holder, ttlMs: 5_000, token: index, sinceMs: 1_700_000_000_000 };
+const row = {
+  name: "vip",
+  holder,
+  ttlMs: 5_000,
+  token: index,
+  sinceMs: 1_700_000_000_000,
+  ageMs: 0,
+};
 /** A state machine with a snapshot, and one without. */
 export const stateMachineRows: readonly StateMachineRow[] = [
   {

@@ -133,6 +133,7 @@ export function sampleLease(changes: Partial<Lease> = {}): Lease {
     offset: null,
     sinceMs: localTime(14, 2),
     done: null,
+    ageMs: 0,
     live: null,
     ...changes,
   };

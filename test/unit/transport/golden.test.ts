@@ -117,6 +117,7 @@ const changes: readonly LeaseChange[] = [
   { type: "release", name: "vip", token: 9, deletes: true },
   { type: "done", name: "backup", token: 9, exit: 3, tookMs: 41_000 },
   { type: "offset", name: "mail", token: 9, offset: 7 },
+  { type: "checkpoint", name: "vip", token: 9, ageMs: 250 },
 ];
 
 /**
@@ -189,7 +190,7 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
     configurations: [configuration],
     sessions: new Uint8Array(32).fill(0xc1),
     leases: {
-      rows: [{ ...lock, token: 9, offset: null, sinceMs: 5, done: null, live: null }],
+      rows: [{ ...lock, token: 9, offset: null, sinceMs: 5, done: null, ageMs: 250, live: null }],
       maxReleasedToken: 8,
     },
   },

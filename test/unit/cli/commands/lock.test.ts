@@ -22,6 +22,7 @@ describe("formatLeaseTable", () => {
         name: "backup 1",
         sinceMs: localTime(3, 0),
         done: { exit: 3, tookMs: 41_000 },
+        ageMs: 0,
       }),
       sampleLease({ name: "backup 2", live }),
       sampleLease({ name: "backup 3", live: { ...live, lastContactMs: 7_200_000 } }),

@@ -127,6 +127,11 @@ describe("raft log output", () => {
       'consumer "x" saved offset 9',
       { type: "offset", ...lease, offset: 9 },
     ],
+    [
+      { type: "checkpoint", ...lease, ageMs: 250 },
+      'lease "x" not renewed for 250 ms',
+      { type: "checkpoint", ...lease, ageMs: 250 },
+    ],
   ])(
     "prints the log entries of locks, consumers and run-once jobs as text and as JSON (case %#)",
     (change, text, json) => {

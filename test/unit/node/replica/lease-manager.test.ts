@@ -38,6 +38,7 @@ const getRequest = (token: number): LeaseRequest => ({ type: "get", name: "vip",
  */
 class LeaderFixture {
   nowMs = 0;
+  isQuorumFull = false;
   readonly log = {
     acceptsEntries: true,
     lastIndex: 10,
@@ -56,6 +57,7 @@ class LeaderFixture {
   readonly manager = new LeaseManager(
     stub<LeaseManagerDependencies>({
       directory: { identity: this.identity },
+      diskQuorum: { isFull: () => this.isQuorumFull },
       timings: this.timings,
       core: this.core,
       log: this.log,
@@ -110,6 +112,14 @@ class LeaderFixture {
     const { commitIndex: index } = this.core;
     for (const respond of this.pendingReadIndexes.splice(0))
       respond(isConfirmed ? { type: "readIndex", index, term: 1 } : rejection("no leader"));
+  }
+
+  /** Starts a new term after `outageMs` without a leader. */
+  reelect(outageMs = 0): void {
+    this.commit();
+    this.manager.handleRoleChange(null);
+    this.nowMs += outageMs;
+    this.manager.handleRoleChange(this.nowMs);
   }
 
   commit(): void {
@@ -227,6 +237,63 @@ describe("LeaseManager.expireLeases", () => {
     leader.log.acceptsEntries = true;
     leader.advanceTo(2 * TTL_MS + 100);
     expect(leader.holder).toBeUndefined();
+  });
+});
+
+describe("LeaseManager after an election", () => {
+  /** Returns a leader that has inherited Ana's lock at time 0, and recorded an age of 2 s. */
+  function leaderWithAgedLock(): { leader: LeaderFixture; token: number } {
+    const { leader, token } = leaderWithLock();
+    leader.reelect();
+    leader.advanceTo(2_000);
+    leader.commit();
+    return { leader, token };
+  }
+
+  it("continues from the recorded age of a lock, without the time that had no leader", () => {
+    const { leader } = leaderWithAgedLock();
+    leader.reelect(HOUR_MS);
+    leader.advanceTo(HOUR_MS + 3_000);
+    leader.reelect();
+    expectExpiryAt(leader, HOUR_MS + TTL_MS);
+  });
+
+  it("appends nothing for a holder that renews before the first checkpoint, or for a job", () => {
+    const { leader, token } = leaderWithLock();
+    leader.manager.handleRequest({ ...acquireRequest(BEN, "once"), name: "job" }, () => {}, 0);
+    leader.reelect();
+    const { lastIndex } = leader.log;
+    for (let atMs = 200; atMs < 10 * TTL_MS; atMs += 0.9 * TTL_MS) {
+      leader.advanceTo(atMs);
+      expect(leader.query(getRequest(token))).toMatchObject({ rows: [{ token }] });
+    }
+    expect(leader.log.lastIndex).toBe(lastIndex);
+  });
+
+  it("gives a lock with a recorded age its full TTL under the next leader if it is renewed", () => {
+    const { leader, token } = leaderWithAgedLock();
+    const pending = leader.manager.handleRequest(getRequest(token), () => {}, leader.nowMs);
+    expect(pending?.index).toBe(leader.core.commitIndex + 1);
+    leader.reelect();
+    expectExpiryAt(leader, 2_000 + TTL_MS);
+  });
+
+  it("confirms no renewal while the next leader could have a checkpoint without its reset", () => {
+    const { leader, token } = leaderWithLock();
+    leader.reelect();
+    leader.advanceTo(2_000);
+    leader.manager.handleRequest(getRequest(token), () => {}, leader.nowMs);
+    expect(leader.query(getRequest(token))).toBeUndefined();
+    leader.commit();
+    expect(leader.query(getRequest(token))).toMatchObject({ rows: [{ token }] });
+  });
+
+  it("appends no checkpoint while the disks are full, so that a renewal needs no write", () => {
+    const { leader, token } = leaderWithLock();
+    leader.isQuorumFull = true;
+    leader.reelect();
+    leader.advanceTo(2_000);
+    expect(leader.query(getRequest(token))).toMatchObject({ rows: [{ token }] });
   });
 });
 

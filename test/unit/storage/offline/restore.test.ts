@@ -237,11 +237,38 @@ describe("restore (creates a new cluster from a backup or a stopped node's log)"
     expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
   });
 
+  it("gives a lock its full TTL, because the entry of its renewal may be lost", async () => {
+    const { disk } = await createPredecessor();
+    const { log } = openTestStore(disk);
+    const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
+    const fields = { name: "vip", holder, ttlMs: 5_000, offset: null, afterIndex: 31 };
+    for (const change of [
+      { type: "acquire", kind: "lock", ...fields },
+      { type: "checkpoint", name: "vip", token: log.lastIndex + 1, ageMs: 4_000 },
+    ] as const)
+      log.append(
+        nextRecord(log, 3, [encode(leaseChange, change)], { kind: RECORD_KIND[change.type] }),
+      );
+    await appendAndFlush(log, 3, ["last"]);
+    expect(log.state.leases.get("vip")).toMatchObject({ holder, ageMs: 4_000 });
+    const target = new FakeDisk();
+    const successor = openLog(
+      optionsOf(target, runToCompletion(restore(openOffline(disk), target, NEW_MEMBER))),
+    );
+    expect(successor.state.leases.get("vip")).toMatchObject({ holder, ageMs: 0 });
+  });
+
   it("rewinds a consumer's offset if it points past the end of the backup", async () => {
     const source = openOffline((await createPredecessor()).disk);
     const [copied, target] = [new FakeDisk(), new FakeDisk()];
     const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
-    const consumer = { name: "list", kind: "consumer", ttlMs: 5_000, sinceMs: 0 } as const;
+    const consumer = {
+      name: "list",
+      kind: "consumer",
+      ttlMs: 5_000,
+      sinceMs: 0,
+      ageMs: 0,
+    } as const;
     const far = { token: GAP_END + 5, offset: GAP_END + 500 };
     writer.add(source.read(20, 0), [{ ...consumer, ...far, holder: null, done: null, live: null }]);
     writer.close();
