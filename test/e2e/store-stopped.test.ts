@@ -59,8 +59,7 @@ describe("raft status", () => {
 
   it("names a snapshot that cannot be loaded, and the command that replaces it", async () => {
     const { fixture, server, client, waitForStatus } = await start(3);
-    const snapshot = (store: Store) =>
-      encodeSnapshot({ ...store.contents(), quotaBytes: (2n ** 70n) as unknown as number });
+    const snapshot = (store: Store) => encodeSnapshot({ ...store.contents(), quotaBytes: 2 ** 70 });
     const forger = { ...createStoreDefinition(), snapshot };
     await (await client.replicate("kv", forger, AS_STORE)).snapshot();
     const [row] = await client.stateMachines();

@@ -2,17 +2,12 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { captureSnapshot } from "../../src/client/state-machine/snapshot-format.ts";
-import { InvalidSnapshotError } from "../../src/kv/store/snapshot.ts";
-import { crc32 } from "../../src/protocol/bytes.ts";
+import { encodeSnapshot, InvalidSnapshotError } from "../../src/kv/store/snapshot.ts";
 import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../src/protocol/kv/import.ts";
 import { observe, versionOf } from "../support/etcd/snapshot-files.ts";
 import { StoreFixture, TINY_LAYOUT } from "../support/etcd/store-fixture.ts";
-import { restoreSnapshot } from "../support/restore-snapshot.ts";
 
 const RUNS = Number(process.env["RAFT_TEST_FUZZ_RUNS"] ?? 2_000);
-
-type Block = [kind: string, records: Uint8Array];
 
 /** Returns a store with leases, old versions, a history and an import in progress. */
 function createStore(): StoreFixture {
@@ -37,58 +32,67 @@ function changesOf(length: number): fc.Arbitrary<[position: number, byte: number
 
 describe("a snapshot of the store", () => {
   const source = createStore();
-  const values = source.snapshot();
-  const [chunk] = captureSnapshot(source.definition, source.store, 1 << 20);
-  const load = (changed: readonly unknown[]) => () => new StoreFixture().restore(changed);
+  const blocks = source.snapshot();
+  const parts = [...encodeSnapshot(source.store.contents())];
+  const whole = new Uint8Array(Buffer.concat(parts));
+  const load = (changed: readonly Uint8Array[]) => () => new StoreFixture().load(changed);
 
-  it("is rejected if any value is missing, repeated or out of place", () => {
-    expect(values).toHaveLength(5);
-    for (const [position, value] of values.entries()) {
-      expect(load(values.slice(0, position))).toThrow(InvalidSnapshotError);
-      expect(load(values.toSpliced(position, 1))).toThrow(InvalidSnapshotError);
-      expect(load(values.toSpliced(position, 0, value))).toThrow(InvalidSnapshotError);
+  it("gives the same store wherever its bytes are cut, even if their memory is reused", () => {
+    function* cutInto(size: number): Generator<Uint8Array> {
+      for (let offset = 0; offset < whole.length; offset += size) {
+        const part = whole.slice(offset, offset + size);
+        yield part;
+        part.fill(0xff);
+      }
+    }
+    for (let size = 1; size <= whole.length; size++) {
+      const fixture = new StoreFixture();
+      fixture.load(cutInto(size));
+      expect(fixture.snapshot()).toEqual(blocks);
+    }
+  });
+
+  it("is rejected if any block is missing, repeated or out of place", () => {
+    // Each block but the last consists of two parts.
+    const framed = blocks.map((_, i) => Buffer.concat(parts.slice(2 * i, 2 * i + 2)));
+    expect(framed).toHaveLength(5);
+    expect(load(framed)).not.toThrow();
+    for (const [position, block] of framed.entries()) {
+      expect(load(framed.toSpliced(position, 1))).toThrow(InvalidSnapshotError);
+      expect(load(framed.toSpliced(position, 0, block))).toThrow(InvalidSnapshotError);
       if (position > 0)
-        expect(load(values.toSpliced(position - 1, 2, value, values[position - 1]))).toThrow(
+        expect(load(framed.toSpliced(position - 1, 2, block, framed[position - 1]!))).toThrow(
           InvalidSnapshotError,
         );
     }
   });
 
-  it("is rejected if it is cut off after any byte", () => {
-    for (let length = 0; length < chunk!.length; length++)
-      expect(() => restoreSnapshot(source.definition, [chunk!.subarray(0, length)])).toThrow(
-        /it is empty|truncated/,
-      );
+  it("is rejected if it is cut off after any byte, or has an extra byte", () => {
+    for (let length = 0; length < whole.length; length++)
+      expect(load([whole.subarray(0, length)])).toThrow(/it is truncated/);
+    expect(load([whole, Uint8Array.of(0)])).toThrow(/it continues after its end/);
   });
 
-  it("is rejected, or gives the original store, if any bytes change", () => {
-    const property = fc.property(changesOf(chunk!.length), (changes) => {
-      const changed = chunk!.slice();
+  it("is rejected if any bytes change", () => {
+    const property = fc.property(changesOf(whole.length), (changes) => {
+      const changed = whole.slice();
       for (const [position, byte] of changes) changed[position] = byte;
-      const fixture = new StoreFixture();
-      try {
-        fixture.store = restoreSnapshot(fixture.definition, [changed]);
-      } catch {
-        // The library rejects some changes before the store's loader sees them.
-        return;
-      }
-      expect(fixture.snapshot()).toEqual(values);
+      fc.pre(Buffer.compare(changed, whole) !== 0);
+      expect(load([changed])).toThrow(InvalidSnapshotError);
     });
     fc.assert(property, { numRuns: RUNS });
   });
 
   it("is rejected by name, or gives a store that works, if its checksum fits the changes", () => {
-    const [header, ...blocks] = values.slice(0, -1) as [object, ...Block[]];
     const outcomes = new Set<string>();
-    const property = fc.property(fc.nat(blocks.length - 1), changesOf(1_000), (target, changes) => {
+    const targets = fc.integer({ min: 1, max: blocks.length - 2 });
+    const property = fc.property(targets, changesOf(1_000), (target, changes) => {
       const changed = structuredClone(blocks);
-      const [, records] = changed[target]!;
-      for (const [position, byte] of changes) records[position % records.length] = byte;
-      let checksum = crc32(JSON.stringify(header));
-      for (const [kind, bytes] of changed) checksum = crc32(bytes, crc32(kind, checksum));
+      const [, content] = changed[target]!;
+      for (const [position, byte] of changes) content[position % content.length] = byte;
       const fixture = new StoreFixture({}, TINY_LAYOUT);
       try {
-        fixture.restore([header, ...changed, ["end", checksum]]);
+        fixture.restore(changed);
       } catch (error) {
         if (!(error instanceof InvalidSnapshotError)) throw error;
         return void outcomes.add("rejected");

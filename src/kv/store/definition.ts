@@ -10,7 +10,7 @@ import { type AppliedResult, Store, type StoreChange } from "./store.ts";
 
 /** The definition of the state machine. Its commands are the results of `encodeCommand`. */
 export interface StoreDefinition extends StateMachine<Store, Uint8Array, AppliedResult> {
-  snapshot(store: Store): Generator;
+  snapshot(store: Store): Generator<Uint8Array>;
   createLoader(): SnapshotLoader<Store>;
 }
 

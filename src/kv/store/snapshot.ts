@@ -1,11 +1,12 @@
 /**
- * Converts between the contents of a store and the values of its snapshot. Snapshots stay in users'
+ * Converts between the contents of a store and the bytes of its snapshot. Snapshots stay in users'
  * logs and backups, so a change to the format needs a new number. README.md describes the format.
  */
 
 import {
   DecodeError,
   finiteNumber,
+  fromJson,
   integer,
   list,
   nullable,
@@ -14,7 +15,6 @@ import {
   struct,
   uint,
 } from "../../base/schema.ts";
-import { crc32 } from "../../protocol/bytes.ts";
 import { isValidLease } from "../../protocol/kv/import.ts";
 import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
 import { MAX_MEMBERS } from "../../protocol/kv/members.ts";
@@ -23,27 +23,22 @@ import { EMPTY_REVISION } from "../../protocol/kv/queries.ts";
 import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
 import type { AgedLease } from "./lease-registry.ts";
-import type { SnapshotLoader } from "../../index.ts";
 import type { SizeLimits } from "../../protocol/kv/limits.ts";
 import { ImportTracker } from "./import-tracker.ts";
 import { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
+import {
+  BlockReader,
+  InvalidSnapshotError,
+  type SnapshotBlock,
+  writeBlocks,
+} from "./snapshot-blocks.ts";
 import { type LoadedContents, Store, type StoreContents, type StoreMetadata } from "./store.ts";
 
-/** The number of the only format that this release writes and reads. */
-const FORMAT = 2;
-/** The size at which a block ends, in bytes. The replica encodes one block at a time. */
+export { InvalidSnapshotError };
+
+/** The size at which a block ends, in bytes. */
 const BLOCK_BYTES = 256 * 1_024;
-
-/** A snapshot is truncated, corrupt or in another format. The message is the reason. */
-export class InvalidSnapshotError extends Error {
-  override readonly name = "InvalidSnapshotError";
-}
-
-/** The first value of a snapshot. */
-interface SnapshotHeader extends StoreMetadata {
-  readonly format: number;
-}
 
 const anyText = rawText(Infinity);
 const anyInteger = integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
@@ -51,10 +46,13 @@ const anyInteger = integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
 const compactRevision = integer(-1, Number.MAX_SAFE_INTEGER);
 const memberId: Schema<bigint> = {
   write: () => null,
-  read: (input) => (typeof input === "bigint" ? input : new DecodeError("not a bigint")),
+  read: (input) =>
+    typeof input === "string" && /^-?\d+$/.test(input)
+      ? BigInt(input)
+      : new DecodeError("not an ID"),
 };
 
-/** Checks the types in a header. The library encodes the header, so nothing writes this schema. */
+/** Checks the types in a header. The header is written as JSON, so nothing writes this schema. */
 const storeMetadata: Schema<StoreMetadata> = struct({
   revision: integer(EMPTY_REVISION, Number.MAX_SAFE_INTEGER),
   compactRevision,
@@ -85,40 +83,29 @@ const storeMetadata: Schema<StoreMetadata> = struct({
   }),
 });
 
-/** A value after the header. It has whole records of one kind. */
-type SnapshotBlock = readonly [kind: "leases" | "versions" | "import", records: Uint8Array];
-
-/** The last value of a snapshot. The checksum covers all earlier values, in their order. */
-type SnapshotTrailer = readonly [kind: "end", checksum: number];
-
-/** Yields the values of a snapshot: a header, the blocks and a trailer. */
-export function* encodeSnapshot(
-  contents: StoreContents,
-): Generator<SnapshotHeader | SnapshotBlock | SnapshotTrailer> {
+/**
+ * Yields the bytes of a snapshot, in parts of up to a few megabytes. Each part takes a short step,
+ * and belongs to the caller. Commands may run between the steps.
+ */
+export function encodeSnapshot(contents: StoreContents): Generator<Uint8Array> {
   const { leases, versions, sortByRevision: _sortByRevision, importBlocks, ...metadata } = contents;
   function* blocks(): Generator<SnapshotBlock> {
+    yield ["header", encodeHeader(metadata)];
     yield* encodeBlocks("leases", leases, writeLease);
-    yield* encodeBlocks("versions", versions, (writer, kv) => writer.keyValue(kv));
+    yield* encodeBlocks("records", versions, (writer, kv) => writer.keyValue(kv));
     for (const block of importBlocks) yield ["import", block];
+    yield ["end", NO_BYTES];
   }
-  const header = { format: FORMAT, ...metadata };
-  let checksum = headerChecksum(header);
-  yield header;
-  for (const block of blocks()) {
-    checksum = blockChecksum(block, checksum);
-    yield block;
-  }
-  yield ["end", checksum];
+  return writeBlocks(blocks());
 }
 
-/** Builds a store from the values of `encodeSnapshot`. It shares no memory with the blocks. */
-export class StoreLoader implements SnapshotLoader<Store> {
+/** Builds a store from the bytes of `encodeSnapshot`. After an error, it must be discarded. */
+export class StoreLoader {
   readonly #limits: SizeLimits;
   readonly #layout: Layout;
+  readonly #reader = new BlockReader();
   /** The contents so far, or null before the header. */
   #loaded: LoadedContents | null = null;
-  /** The checksum of the values so far. */
-  #checksum = 0;
   /** The last key so far whose version is from before the compaction revision. */
   #lastOldKey = NO_BYTES;
   #hasEnded = false;
@@ -128,27 +115,14 @@ export class StoreLoader implements SnapshotLoader<Store> {
     this.#layout = layout;
   }
 
-  /** @throws {InvalidSnapshotError} If the value is not a valid part of the snapshot. */
-  add(value: unknown): void {
-    if (this.#hasEnded) throw new InvalidSnapshotError("it continues after its end");
-    if (this.#loaded === null) {
-      this.#loaded = loadHeader(value, this.#layout);
-      this.#checksum = headerChecksum(value);
-      return;
-    }
-    const [kind, content]: unknown[] = Array.isArray(value) ? value : [];
-    if (kind === "end") {
-      if (content !== this.#checksum) throw new InvalidSnapshotError("its checksum is wrong");
-      this.#hasEnded = true;
-      return;
-    }
-    if (!(content instanceof Uint8Array))
-      throw new InvalidSnapshotError("a block is not a byte array");
-    if (kind !== "leases" && kind !== "versions" && kind !== "import")
-      throw new InvalidSnapshotError("a block has an unknown kind");
-    this.#checksum = blockChecksum([kind, content], this.#checksum);
+  /**
+   * Adds the next bytes, which may be cut anywhere. They are borrowed only during the call.
+   *
+   * @throws {InvalidSnapshotError} If the snapshot is corrupt or in another format.
+   */
+  add(bytes: Uint8Array): void {
     try {
-      this.#loadBlock(this.#loaded, [kind, content]);
+      for (const block of this.#reader.read(bytes)) this.#loadBlock(block);
     } catch (error) {
       // A `BinaryReader` reports invalid bytes with a RangeError.
       throw error instanceof RangeError ? new InvalidSnapshotError(error.message) : error;
@@ -157,24 +131,33 @@ export class StoreLoader implements SnapshotLoader<Store> {
 
   /** @throws {InvalidSnapshotError} If the snapshot is incomplete. */
   finish(): Store {
-    if (this.#loaded === null) throw new InvalidSnapshotError("it is empty");
     if (!this.#hasEnded) throw new InvalidSnapshotError("it is truncated");
-    return new Store(this.#limits, this.#layout, this.#loaded);
+    if (this.#reader.isInsideBlock) throw new InvalidSnapshotError("it continues after its end");
+    return new Store(this.#limits, this.#layout, this.#loaded!);
   }
 
-  #loadBlock({ leases, keys, imports }: LoadedContents, [kind, records]: SnapshotBlock): void {
-    const reader = new BinaryReader(records);
+  #loadBlock([kind, content]: SnapshotBlock): void {
+    if (this.#hasEnded) throw new InvalidSnapshotError("it continues after its end");
+    if ((kind === "header") !== (this.#loaded === null))
+      throw new InvalidSnapshotError("its header is missing or repeated");
+    const { leases, keys, imports } = (this.#loaded ??= loadHeader(content, this.#layout));
+    const reader = new BinaryReader(content);
     switch (kind) {
+      case "header":
+        break;
       case "leases":
         while (!reader.isAtEnd) leases.push(readLease(reader));
         break;
-      case "versions":
+      case "records":
         if (!keys.load(this.#readVersions(reader, keys.compactRevision)))
           throw new InvalidSnapshotError("a version of a key is invalid");
         break;
       case "import":
-        if (!imports.restoreBlock(records))
+        if (!imports.restoreBlock(content))
           throw new InvalidSnapshotError("a block of an import is invalid");
+        break;
+      case "end":
+        this.#hasEnded = true;
     }
   }
 
@@ -194,21 +177,14 @@ export class StoreLoader implements SnapshotLoader<Store> {
   }
 }
 
-function headerChecksum(header: unknown): number {
-  const toJson = (_: string, value: unknown) => (typeof value === "bigint" ? `${value}n` : value);
-  return crc32(JSON.stringify(header, toJson));
+function encodeHeader(metadata: StoreMetadata): Uint8Array {
+  const toJson = (_: string, value: unknown) => (typeof value === "bigint" ? String(value) : value);
+  return new TextEncoder().encode(JSON.stringify(metadata, toJson));
 }
 
-function blockChecksum([kind, records]: SnapshotBlock, previous: number): number {
-  return crc32(records, crc32(kind, previous));
-}
-
-function loadHeader(value: unknown, layout: Layout): LoadedContents {
-  if ((value as Partial<SnapshotHeader> | null | undefined)?.format !== FORMAT)
-    throw new InvalidSnapshotError("its format is unknown");
-  const metadata = storeMetadata.read(value);
-  if (metadata instanceof DecodeError)
-    throw new InvalidSnapshotError(`its header is invalid (${metadata.reason})`);
+function loadHeader(content: Uint8Array, layout: Layout): LoadedContents {
+  const metadata = fromJson(storeMetadata, content);
+  if (metadata === undefined) throw new InvalidSnapshotError("its header is invalid");
   if (metadata.compactRevision > metadata.revision)
     throw new InvalidSnapshotError("it is compacted beyond its revision");
   const keys = new KeySpace(layout, metadata);

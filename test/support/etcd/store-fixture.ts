@@ -10,8 +10,6 @@ import type {
   TxnRequest,
 } from "../../../src/protocol/kv/messages.ts";
 import { decodeValue, encodeValue } from "../../../src/client/state-machine/plain-data.ts";
-import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
-import { restoreSnapshot } from "../restore-snapshot.ts";
 import {
   encodeCommand,
   type StoreCommand,
@@ -22,6 +20,12 @@ import { DeferredResult } from "../../../src/kv/store/deferred-result.ts";
 import { createStoreDefinition, type StoreDefinition } from "../../../src/kv/store/definition.ts";
 import { DEFAULT_LAYOUT, type Layout } from "../../../src/kv/store/layout.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
+import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
+import {
+  BlockReader,
+  type SnapshotBlock,
+  writeBlocks,
+} from "../../../src/kv/store/snapshot-blocks.ts";
 import type { AppliedResult, Store, StoreChange } from "../../../src/kv/store/store.ts";
 
 /** A layout in which a few keys fill several buffers and leaves. */
@@ -153,19 +157,29 @@ export class StoreFixture {
 
   /** Replaces the store with one that is restored from its snapshot. */
   reload(): void {
-    const chunks = captureSnapshot(this.definition, this.store, 4_096);
-    this.store = restoreSnapshot(this.definition, chunks);
+    this.load(encodeSnapshot(this.store.contents()));
   }
 
-  /** Returns the values of the store's snapshot. */
-  snapshot(): unknown[] {
-    return [...this.definition.snapshot(this.store)];
+  /** Returns the blocks of the store's snapshot. */
+  snapshot(): SnapshotBlock[] {
+    return blocksOf(encodeSnapshot(this.store.contents()));
   }
 
-  /** Replaces the store with the one in the values of a snapshot. */
-  restore(values: Iterable<unknown>): void {
+  /** Replaces the store with the one in some blocks, to which it adds correct checksums. */
+  restore(blocks: Iterable<SnapshotBlock>): void {
+    this.load(writeBlocks(blocks));
+  }
+
+  /** Replaces the store with the one in the bytes of a snapshot. */
+  load(parts: Iterable<Uint8Array>): void {
     const loader = this.definition.createLoader();
-    for (const value of values) loader.add(value);
+    for (const part of parts) loader.add(part);
     this.store = loader.finish();
   }
+}
+
+/** Returns the blocks in the bytes of a snapshot. */
+export function blocksOf(parts: Iterable<Uint8Array>): SnapshotBlock[] {
+  const reader = new BlockReader();
+  return [...parts].flatMap((part) => [...reader.read(part)]);
 }

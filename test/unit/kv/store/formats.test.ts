@@ -6,7 +6,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
-import { InvalidSnapshotError } from "../../../../src/kv/store/snapshot.ts";
+import { encodeSnapshot, InvalidSnapshotError } from "../../../../src/kv/store/snapshot.ts";
+import { type SnapshotBlock, writeBlocks } from "../../../../src/kv/store/snapshot-blocks.ts";
 import { BinaryReader, BinaryWriter } from "../../../../src/protocol/kv/binary.ts";
 import {
   decodeCommand,
@@ -15,6 +16,7 @@ import {
 } from "../../../../src/protocol/kv/commands.ts";
 import { validateTxn } from "../../../../src/protocol/kv/validation.ts";
 import {
+  blocksOf,
   bytes,
   condition,
   deleteRequest,
@@ -104,27 +106,32 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
 ];
 
-const GOLDEN_SNAPSHOT = [
-  {
-    format: 2,
-    revision: 5,
-    compactRevision: 4,
-    clusterId: "id",
-    checkpointIndex: 13,
-    deletedRanges: { since: -1, ranges: [{ start: "b", end: "b\0", revision: 4 }] },
-    members: [],
-    quotaBytes: 512_000_000,
-    history: { marks: [], markedMs: 0, importedBytes: 0 },
-    imports: { staged: null, committedId: null, revisionOffset: 0 },
-  },
+const GOLDEN_HEADER = {
+  revision: 5,
+  compactRevision: 4,
+  clusterId: "id",
+  checkpointIndex: 13,
+  deletedRanges: { since: -1, ranges: [{ start: "b", end: "b\0", revision: 4 }] },
+  members: [],
+  quotaBytes: 512_000_000,
+  history: { marks: [], markedMs: 0, importedBytes: 0 },
+  imports: { staged: null, committedId: null, revisionOffset: 0 },
+};
+const headerBlock = (fields = {}): SnapshotBlock => [
+  "header",
+  bytes(JSON.stringify({ ...GOLDEN_HEADER, ...fields })),
+];
+
+const GOLDEN_SNAPSHOT: SnapshotBlock[] = [
+  headerBlock(),
   ["leases", fromHex("0007 05 0c 03 05 09")],
   [
-    "versions",
+    "records",
     fromHex(
       ["0161 02 02 01 0131 0007", "0162 00 04 00 00 0000", "0161 02 05 02 0133 0007"].join(""),
     ),
   ],
-  ["end", 107_392_407],
+  ["end", bytes("")],
 ];
 
 describe("the binary encoding", () => {
@@ -188,7 +195,7 @@ describe("a command", () => {
 });
 
 describe("a snapshot", () => {
-  it("has the bytes of format 2", () => {
+  it("has the bytes of format 3", () => {
     const fixture = new StoreFixture();
     fixture.apply({ type: "setClusterId", clusterId: "id" });
     fixture.timeMs = 1;
@@ -200,9 +207,9 @@ describe("a snapshot", () => {
     fixture.delete("b");
     fixture.put("a", "3", { lease: 7n });
     fixture.apply({ type: "compact", revision: 4 });
-    const values = fixture.definition.snapshot(fixture.store);
+    const parts = encodeSnapshot(fixture.store.contents());
     fixture.apply({ type: "revoke", id: 7n });
-    expect([...values]).toEqual(GOLDEN_SNAPSHOT);
+    expect(blocksOf(parts)).toEqual(GOLDEN_SNAPSHOT);
 
     fixture.restore(GOLDEN_SNAPSHOT);
     expect([fixture.list({ revision: 4 }), fixture.list()]).toEqual([["a=1"], ["a=3"]]);
@@ -210,41 +217,45 @@ describe("a snapshot", () => {
     expect(fixture.snapshot()).toEqual(GOLDEN_SNAPSHOT);
   });
 
-  it.each([[{ format: 1 }], [{ format: 3 }], [[1, null, 1, -1, 0]], [null]])(
-    "is rejected if its header %# has an unknown format",
-    (header) => {
-      expect(() => new StoreFixture().restore([header])).toThrow(/its format is unknown/);
-    },
-  );
+  it("has a format, a kind, a length and a checksum before each block", () => {
+    const parts = writeBlocks([
+      ["leases", fromHex("aabb")],
+      ["end", bytes("")],
+    ]);
+    expect([...parts]).toEqual(
+      ["03 01 02000000 524c4908", "aabb", "03 04 00000000 762f9cf6"].map(fromHex),
+    );
+  });
+
+  it.each(["02", "04"])("is rejected if it has the format %s", (format) => {
+    const load = () => new StoreFixture().load([fromHex(`${format} 00 00000000 00000000`)]);
+    expect(load).toThrow(/its format is unknown/);
+  });
 
   it("is rejected if a block has an unknown kind", () => {
-    const values = [...GOLDEN_SNAPSHOT.slice(0, -1), ["alarms", fromHex("00")]];
-    expect(() => new StoreFixture().restore(values)).toThrow(/unknown kind/);
+    const blocks = GOLDEN_SNAPSHOT.toSpliced(-1, 0, ["alarms" as "end", fromHex("00")]);
+    expect(() => new StoreFixture().restore(blocks)).toThrow(/unknown kind/);
   });
 
   it.each([
-    ["a quota that is a bigint", { quotaBytes: 2n ** 70n }],
+    ["a quota that is too high", { quotaBytes: 2 ** 70 }],
     ["a revision that is text", { revision: "5" }],
     ["a compaction in the future", { compactRevision: 99 }],
     ["a key from the future", { revision: 4 }],
     ["members that are not a list", { members: null }],
-    ["a member without URLs", { members: [{ id: 1n }] }],
+    ["a member without URLs", { members: [{ id: "1" }] }],
     ["no history marks", { history: {} }],
     ["deleted ranges that are numbers", { deletedRanges: { since: 0, ranges: [1] } }],
     ["no state of the imports", { imports: undefined }],
   ])("is rejected if it has %s", (_, fields) => {
-    const [header, ...blocks] = GOLDEN_SNAPSHOT;
-    const values = [{ ...(header as object), ...fields }, ...blocks];
-    expect(() => new StoreFixture().restore(values)).toThrow(/invalid|beyond its revision/);
+    const blocks = GOLDEN_SNAPSHOT.with(0, headerBlock(fields));
+    expect(() => new StoreFixture().restore(blocks)).toThrow(/invalid|beyond its revision/);
   });
 
-  it.each([[7], [["versions", "text"]], [["leases", fromHex("00 00 05 01 00 00 00")]]])(
-    "is rejected if it has the block %j",
-    (block) => {
-      const values = [...GOLDEN_SNAPSHOT.slice(0, -1), block];
-      expect(() => new StoreFixture().restore(values)).toThrow(/not a byte array|is invalid/);
-    },
-  );
+  it("is rejected if a lease has the ID 0", () => {
+    const blocks = GOLDEN_SNAPSHOT.with(1, ["leases", fromHex("00 00 05 01 00 00 00")]);
+    expect(() => new StoreFixture().restore(blocks)).toThrow(/a lease is invalid/);
+  });
 
   it.each([
     ["a key twice before the compaction revision", "0161 02 02 01 00 0000 0161 02 03 02 00 0000"],
@@ -255,13 +266,12 @@ describe("a snapshot", () => {
     ["the deletion of a missing key", "0161 00 05 00 00 0000"],
     ["an empty key", "00 05 05 01 00 0000"],
     ["a value that is longer than its block", "0161 05 05 01 09 0000"],
-  ])("is rejected before its checksum if it has %s", (_, hex) => {
-    const loader = new StoreFixture().definition.createLoader();
-    loader.add(GOLDEN_SNAPSHOT[0]);
-    expect(() => loader.add(["versions", fromHex(hex)])).toThrow(InvalidSnapshotError);
+  ])("is rejected despite a correct checksum if it has %s", (_, hex) => {
+    const blocks = GOLDEN_SNAPSHOT.with(2, ["records", fromHex(hex)]);
+    expect(() => new StoreFixture().restore(blocks)).toThrow(InvalidSnapshotError);
   });
 
-  it("splits many leases and versions into small values", () => {
+  it("splits many leases and versions into small blocks", () => {
     const fixture = new StoreFixture();
     for (let i = 0; i < 15_000; i++)
       fixture.store.apply(
@@ -270,7 +280,7 @@ describe("a snapshot", () => {
       );
     for (const key of "abcdef") fixture.put(key, key.repeat(100_000));
     const contents = fixture.store.contents();
-    const blocks = fixture.snapshot().slice(1, -1) as [string, Uint8Array][];
+    const blocks = fixture.snapshot();
     expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(400_000);
     fixture.reload();
     expect(fixture.store.contents().leases).toEqual(contents.leases);
