@@ -86,6 +86,26 @@ export type ResponseTo<R extends Request> = ResponsesByRequestType[R["type"]];
 /** The node that must handle a call: the current leader, any node, or the node with a given ID. */
 export type CallTarget = "leader" | "any" | NodeId;
 
+/** What the routing and the retries must know about a request, apart from its target. */
+export interface CallTraits {
+  /**
+   * True if only a node of the client's current cluster may respond, and not one that a restored or
+   * recovered cluster has superseded.
+   */
+  readonly needsCurrentCluster?: boolean;
+  /** True if a call for any node should try the leader first. */
+  readonly prefersLeader?: boolean;
+  /** True if the response may be so large that a retransmission should wait while it arrives. */
+  readonly hasLargeResponse?: boolean;
+  /**
+   * True if a long poll for any node stays with the node that has received it, although the route
+   * of its next attempt has moved on to another node.
+   */
+  readonly waitsAtReceiver?: boolean;
+}
+
+const NO_TRAITS: CallTraits = {};
+
 /**
  * The state of one request that `RpcClient` is delivering. A subclass decides what to do with the
  * result.
@@ -99,6 +119,7 @@ export abstract class Call<R extends Request = Request> {
   body: Uint8Array | null = null;
   /** A fixed time between retransmissions. Null if the retry policy chooses the time. */
   retryIntervalMs: number | null = null;
+  traits = NO_TRAITS;
   /** The number of attempts since the last response or rejection, or since the route changed. */
   unansweredAttempts = 0;
   /**

@@ -101,5 +101,5 @@ export class RetryPolicy {
 export function longPollMs(request: Request): number {
   if (request.type === "leases")
     return request.operation.type === "wait" ? request.operation.waitMs : 0;
-  return request.type === "read" || request.type === "store" ? request.waitMs : 0;
+  return "waitMs" in request ? request.waitMs : 0;
 }

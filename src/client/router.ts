@@ -10,7 +10,7 @@ import type { LeaderTracker, NodeFilter } from "./leader-tracker.ts";
 /** After this many attempts without a response, a call alternates between sending to the leader
  *  directly and asking another node to forward the request. */
 const MAX_DIRECT_ATTEMPTS = 3;
-/** The time for which store requests start at another node after the leader has failed one. */
+/** The time for which calls that prefer the leader start elsewhere after it has failed one. */
 const AVOID_LEADER_MS = 5_000;
 
 /** The next hop of a request. */
@@ -27,7 +27,7 @@ export class Router {
   preferredNode: NodeConnection | null = null;
   readonly #tracker: LeaderTracker;
   readonly #detector: FailureDetector;
-  /** The time at which a store request last had to move on from the leader. */
+  /** The time at which a call that prefers the leader last had to move on from it. */
   #leaderFailedMs: MonotonicMs = -Infinity;
 
   constructor(tracker: LeaderTracker, detector: FailureDetector) {
@@ -48,9 +48,8 @@ export class Router {
   }
 
   /**
-   * Starts with the preferred node, and moves to the next node after each failed attempt. A store
-   * request that is no long poll starts with the leader instead, because the leader is awake for
-   * each read and write anyway, and needs no round trip to obtain a read index.
+   * Starts with the preferred node, and moves to the next node after each failed attempt. A call
+   * with the trait `prefersLeader` starts with the leader instead.
    */
   #chooseAnyNode(
     call: Call,
@@ -73,9 +72,9 @@ export class Router {
     return nodes[position % Math.max(1, nodes.length)];
   }
 
-  #prefersLeader({ request, startedMs }: Call): boolean {
-    if (request.type !== "store" || request.waitMs > 0) return false;
-    // After the leader has failed a store request, new calls avoid it for a while. Calls that had
+  #prefersLeader({ traits, startedMs }: Call): boolean {
+    if (traits.prefersLeader !== true) return false;
+    // After the leader has failed such a call, new calls avoid it for a while. Calls that had
     // already started keep their order of nodes, so that they still try each node in turn.
     return startedMs <= this.#leaderFailedMs || startedMs > this.#leaderFailedMs + AVOID_LEADER_MS;
   }
@@ -118,9 +117,10 @@ export class Router {
    * The first successful read binds the client to a cluster permanently. An unbound client
    * therefore gives discovery time to find a current cluster before it reads from a superseded one.
    */
-  #eligibleNodes({ request, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
+  #eligibleNodes({ request, traits, startedMs }: Call, nowMs: MonotonicMs): NodeFilter | undefined {
     const { binding } = this.#tracker;
-    if (request.type === "store") return (node) => !binding.isForeign(node) && !isSuperseded(node);
+    if (traits.needsCurrentCluster === true)
+      return (node) => !binding.isForeign(node) && !isSuperseded(node);
     if (request.type !== "read") return undefined;
     const isDiscovering = binding.clusterId === null && nowMs - startedMs < SUSPICION_MS.missing;
     return (node) => !binding.isForeign(node) && !(isDiscovering && isSuperseded(node));

@@ -39,6 +39,7 @@ import {
   type Rejection,
   REJECTION_ACTIONS,
   type CallTarget,
+  type CallTraits,
 } from "./call.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
@@ -68,6 +69,7 @@ export interface RpcOptions {
   /** A fixed time between retransmissions, for urgent requests such as lease renewals. By default,
    *  the time grows with each retry. */
   readonly retryIntervalMs?: number;
+  readonly traits?: CallTraits;
   /** Cancels the request. The promise then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
@@ -130,7 +132,7 @@ export class RpcClient {
     request: R,
     target: CallTarget,
     deadlineMs: MonotonicMs,
-    { retryIntervalMs, signal }: RpcOptions = {},
+    { retryIntervalMs, traits, signal }: RpcOptions = {},
   ): Promise<ResponseTo<R>> {
     return new Promise((resolve, reject) => {
       this.throwIfUnusable();
@@ -141,6 +143,7 @@ export class RpcClient {
         else reject(requestError(call, this.failureContext(call.startedMs)));
       });
       call.retryIntervalMs = retryIntervalMs ?? null;
+      if (traits !== undefined) call.traits = traits;
       const abort = (): void => {
         this.cancel(call);
         reject(isError(signal?.reason) ? signal.reason : new Error("aborted"));
@@ -446,33 +449,35 @@ export class RpcClient {
   }
 
   /**
-   * Reports whether the response to a store request may be arriving in chunks. On a slow link, each
+   * Reports whether a large response may be arriving in chunks. On a slow link, each
    * retransmission would fetch another copy and delay the first. Chunks do not name their request,
    * so only a frame that began in time counts, and other traffic cannot postpone the call forever.
    */
-  #mayBeDownloading({ request, lastAttemptId, openAttemptIds }: Call, nowMs: MonotonicMs): boolean {
-    if (request.type !== "store") return false;
+  #mayBeDownloading(call: Call, nowMs: MonotonicMs): boolean {
+    const { request, traits, lastAttemptId, openAttemptIds } = call;
+    if (traits.hasLargeResponse !== true) return false;
     return openAttemptIds.some((id) => {
       const attempt = this.#attempts.get(id);
       if (attempt === undefined || nowMs - attempt.to.lastContactMs >= SUSPICION_MS.missing)
         return false;
       const { sentMs } = this.#attempts.get(lastAttemptId) ?? attempt;
       return (
-        this.#network.receivingSinceMs(attempt.to) < sentMs + request.waitMs + SUSPICION_MS.missing
+        this.#network.receivingSinceMs(attempt.to) <
+        sentMs + longPollMs(request) + SUSPICION_MS.missing
       );
     });
   }
 
   /** Returns the time by which a node must have responded to a long poll that it has received.
    *  Returns -Infinity if the call is not a long poll, or if the request may have been lost. */
-  #longPollEndMs({ request, lastAttemptId }: Call, nextHop: NodeConnection): MonotonicMs {
+  #longPollEndMs({ request, traits, lastAttemptId }: Call, nextHop: NodeConnection): MonotonicMs {
     const waitMs = longPollMs(request);
     const attempt = this.#attempts.get(lastAttemptId);
     if (waitMs === 0 || attempt === undefined) return -Infinity;
-    // A store request goes to a different node on each attempt, so check the node that received the
-    // last attempt instead of `nextHop`.
     const to =
-      request.type === "store" ? this.tracker.connection(attempt.to.remote.identity.id) : nextHop;
+      traits.waitsAtReceiver === true
+        ? this.tracker.connection(attempt.to.remote.identity.id)
+        : nextHop;
     if (to === undefined || !wasSentTo(attempt, to)) return -Infinity;
     if (to.lastContactMs <= attempt.sentMs) return -Infinity;
     return attempt.sentMs + waitMs + SUSPICION_MS.suspect;

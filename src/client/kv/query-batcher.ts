@@ -11,9 +11,22 @@ import {
 } from "../../protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../protocol/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
+import type { CallTraits } from "../call.ts";
 import type { RpcClient } from "../rpc.ts";
 import { invalidReplyError, replyError, storeReplacedError } from "./errors.ts";
 import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
+
+/** The traits of a request that waits for changes. Any node with a store service can serve it. */
+const POLL_TRAITS: CallTraits = {
+  needsCurrentCluster: true,
+  hasLargeResponse: true,
+  waitsAtReceiver: true,
+};
+/**
+ * The traits of any other request. It starts with the leader, because the leader is awake for each
+ * read and write anyway, and needs no round trip to obtain a read index.
+ */
+const QUERY_TRAITS: CallTraits = { ...POLL_TRAITS, prefersLeader: true };
 
 /** A reply, and the ID of the store that it is from. */
 export interface Served<Type = string> {
@@ -99,7 +112,8 @@ export class QueryBatcher {
     } as const;
     try {
       const { signal } = abandoned;
-      const { body } = await this.#rpc.request(request, "any", deadlineMs, { signal });
+      const traits = waitMs > 0 ? POLL_TRAITS : QUERY_TRAITS;
+      const { body } = await this.#rpc.request(request, "any", deadlineMs, { traits, signal });
       if (body === null) this.#handleMissingStore(batch);
       else this.#handleReplies(batch, body);
       void this.#request(batch, waitMs);
