@@ -109,6 +109,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   const [first, ...rest] = argv;
   try {
     if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
+    if (first === "kv" && rest[0] === "serve") return await runAsStoreService(rest.slice(1));
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatShortHelp(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview());
@@ -133,6 +134,22 @@ async function runAsWatchdog(): Promise<ExitCode> {
   const mismatch = checkParentBuild(version, machine.environment, "this raft command");
   await (mismatch === null ? runWatchdog(context.clock) : refuseCommands(mismatch));
   return 0;
+}
+
+/** Runs the store service that `raft up` starts. */
+async function runAsStoreService(rest: readonly string[]): Promise<number> {
+  const { executable } = context;
+  const { isChildService } = await import("./up/service-command.ts");
+  if (!isChildService(context))
+    throw new UsageError(
+      advice(
+        "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd:",
+        `${executable} up --id N --etcd`,
+      ),
+      false,
+    );
+  const { serveCommand } = await import("./kv/serve.ts");
+  return runCommand(serveCommand, `${executable} kv serve`, rest);
 }
 
 /** Validates the arguments in `rest`, runs `command`, and returns its exit code. */

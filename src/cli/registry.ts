@@ -124,10 +124,6 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       summary: "Serve the HTTP API",
       load: async () => (await import("./commands/http.ts")).httpCommand,
     },
-    etcd: {
-      summary: "Serve a key-value store to etcd clients",
-      load: async () => (await import("./commands/etcd.ts")).etcdCommand,
-    },
     bench: {
       summary: "Measure the throughput and latency of a running cluster",
       load: async () => (await import("./commands/bench.ts")).benchCommand,

@@ -23,7 +23,7 @@ export function diagnoseServices(
 ): readonly ServiceDiagnostic[] {
   const { id, userHost, dataDir, services = [], leaderSinceMs } = node;
   const peer = { id, userHost, dataDir, address: node.address };
-  const diagnostics = services.flatMap((service): ServiceDiagnostic | [] => {
+  return services.flatMap((service): ServiceDiagnostic | [] => {
     const { kind, state, address, restarts, problem } = service;
     if (state === "down") return { type: "service down", peer, kind, problem };
     // No service can work without a leader, and other diagnostics explain why there is none.
@@ -39,8 +39,6 @@ export function diagnoseServices(
     const isMissed = kind === "store" && (address !== null || restarts > 0);
     return isMissed ? { type: "store loading", peer } : [];
   });
-  // One node of `--local` also reports the shared etcd port, which can have the same problem.
-  return [...new Map(diagnostics.map((each) => [JSON.stringify(each), each])).values()];
 }
 
 /** Returns the size of the store according to the first node that has loaded it, or null. */

@@ -3,7 +3,7 @@
  *
  *     the node -------------------+
  *                                 v
- *     listenEtcd --> ApiGate --> EtcdServer --> replica --> RaftClient
+ *     EtcdPort ----> ApiGate --> EtcdServer --> replica --> RaftClient
  *     (optional)     (one)       (replaced if the replica   (replaced after a
  *                                stops)                     restore or recovery)
  */
@@ -19,27 +19,20 @@ import {
 } from "../index.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { memoryLimitBytes } from "../os/memory.ts";
-import { localHosts } from "../os/host.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
 import { RESERVED_NAME } from "../protocol/state-machines.ts";
-import { type ServiceEndpoint, endpointUrls } from "../service/endpoint.ts";
-import { ListenError } from "../service/listen.ts";
 import type { Service, ServiceStatus } from "../service/service.ts";
-import type { TlsTerminator } from "../service/tls/terminator.ts";
 import { ApiGate } from "./etcd/gate.ts";
+import { EtcdPort, type PortEvent, type PortOptions } from "./etcd/port.ts";
 import { RequestMeter } from "./request-meter.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";
 import { EtcdServer } from "./etcd/server/server.ts";
-import type { EtcdListener } from "./etcd/transport/listener.ts";
-import type { Overload } from "./etcd/transport/overload.ts";
 
 /** The time after which a starting server reports that the cluster does not respond. */
 const PROBE_TIMEOUT_MS = 2_000;
 /** The delay before the next start. It doubles after each failure that a retry may not resolve. */
 const MIN_RETRY_DELAY_MS = 100;
 const MAX_RETRY_DELAY_MS = 5_000;
-/** The interval at which the service tries again to open a port that it could not get. */
-const LISTEN_RETRY_INTERVAL_MS = 1_000;
 /** The interval at which the service checks whether a deleted store has been created again. */
 const CREATION_CHECK_INTERVAL_MS = 500;
 
@@ -58,12 +51,9 @@ const DELETED_PROBLEM =
 
 /** What a {@link StoreService} reports while it runs. */
 export type EtcdEvent =
-  /** The port is open. Calls wait until the server is "serving". */
-  | { readonly type: "listening"; readonly port: number; readonly urls: readonly string[] }
+  | PortEvent
   /** A replica has caught up. */
   | { readonly type: "serving" }
-  /** The port cannot be opened. Reported once, although the attempts continue. */
-  | { readonly type: "listen failed"; readonly error: ListenError }
   /** The store was deleted. The service does not create it again. */
   | { readonly type: "deleted" }
   /**
@@ -73,26 +63,12 @@ export type EtcdEvent =
   | { readonly type: "waiting"; readonly error: RaftError; readonly isTemporary: boolean }
   /** The replica has stopped, and all connections were closed. A new replica follows. */
   | { readonly type: "replica stopped"; readonly error: RaftError }
-  | { readonly type: "snapshot failed"; readonly error: RaftError }
-  /** Clients have exceeded a limit of the port. */
-  | { readonly type: "overload"; readonly overload: Overload }
-  /** A call has failed because of a bug. */
-  | { readonly type: "internal error"; readonly error: unknown };
+  | { readonly type: "snapshot failed"; readonly error: RaftError };
 
 /** The settings of a {@link StoreService}. */
 export interface StoreServiceOptions {
-  /**
-   * The address for etcd's clients, or null for none. Port 0 means any free port. Only a service
-   * with a port creates the store.
-   */
-  readonly endpoint: ServiceEndpoint | null;
-  /** The TLS layer of the etcd port, or null if the port is plain. The service closes it. */
-  readonly tls: TlsTerminator | null;
-  /**
-   * True for `raft etcd`, which ends if it cannot open its port or the store is deleted. A service
-   * of `raft up` reports these problems and waits, because its node may still need it.
-   */
-  readonly isStandalone: boolean;
+  /** The port for etcd's clients, or null for none. Only a service with one creates the store. */
+  readonly port: Pick<PortOptions, "endpoint" | "tls" | "sharing"> | null;
   /** The entry of this server in the member list. */
   readonly identity: Omit<ServerIdentity, "clientUrls">;
   /** Opens a client. `isReplacement` is true if the previous client's cluster has been replaced. */
@@ -117,11 +93,9 @@ export class StoreService implements Service {
   readonly #options: StoreServiceOptions;
   readonly #gate: ApiGate;
   readonly #meter: RequestMeter;
+  readonly #port: EtcdPort | null;
   readonly #closing = new AbortController();
-  #listening: Promise<void> = Promise.resolve();
   #serving: Promise<void> = Promise.resolve();
-  #listener: EtcdListener | null = null;
-  #listenError: ListenError | null = null;
   #client: RaftClient | null = null;
   /** The first result of `clusterIdOfNode` that is not null. A running node keeps its ID. */
   #nodeClusterId: string | null = null;
@@ -137,26 +111,34 @@ export class StoreService implements Service {
     this.#options = options;
     this.#gate = new ApiGate(options.clock);
     this.#meter = new RequestMeter(options.clock);
+    const { port, clock, onEvent } = options;
+    // End the waiting Lock calls before their connections close. They would otherwise count as
+    // canceled by their clients, and lose their positions in the queue.
+    const beforeClose = (): void => this.#server?.concurrency.interrupt(etcdError("stopped"));
+    this.#port =
+      port &&
+      new EtcdPort({
+        ...port,
+        api: this.#gate.api,
+        meter: this.#meter,
+        clock,
+        beforeClose,
+        onEvent,
+      });
   }
 
   /**
    * Opens the port, even if the cluster is not available yet, and loads the store in the
    * background.
-   *
-   * @throws {ListenError} If a standalone service cannot open its port.
    */
   static async start(options: StoreServiceOptions): Promise<StoreService> {
     const service = new StoreService(options);
-    await service.#listen();
-    service.#listening = service.#retryListen();
+    await service.#port?.open();
     service.#serving = service.#serveClusters();
     return service;
   }
 
-  /**
-   * Resolves after `close`, or when the store of a standalone service has been deleted. Rejects
-   * with `PERMISSION_DENIED` if a standalone service lacks administrative permission.
-   */
+  /** Resolves after `close`. */
   get ended(): Promise<void> {
     return this.#serving;
   }
@@ -165,11 +147,11 @@ export class StoreService implements Service {
     const server = this.#server;
     const common = {
       store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
-      address: this.clientUrls()[0] ?? null,
+      address: this.#port?.address ?? null,
       requests: this.#meter.stats(),
       stoppedAt: this.#unusableEntry,
     };
-    const problem = this.#listenError?.message ?? this.#options.tls?.problem ?? null;
+    const problem = this.#port?.problem ?? null;
     if (problem !== null) return { ...common, state: "down", problem };
     if (server === null) return { ...common, ...this.#absence };
     return { ...common, state: server.hasLeader ? "serving" : "waiting", problem: null };
@@ -188,58 +170,11 @@ export class StoreService implements Service {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#options.tls?.close();
-    await Promise.allSettled([this.#listening, this.#serving]);
-    // End the waiting Lock calls before their connections close. They would otherwise count as
-    // canceled by their clients, and lose their positions in the queue.
-    this.#server?.concurrency.interrupt(etcdError("stopped"));
-    // The listener waits for the pending calls, so the server must run until it has closed.
-    await this.#listener?.close();
+    await Promise.allSettled([this.#serving]);
+    // The port waits for the pending calls, so the server must run until it has closed.
+    await this.#port?.close();
     await this.#server?.close();
     await this.#client?.close();
-  }
-
-  /** Returns the current URLs for etcd's clients. A service without a port has none. */
-  clientUrls(): readonly string[] {
-    const { endpoint, tls } = this.#options;
-    if (endpoint === null) return [];
-    const port = this.#listener?.port ?? endpoint.port;
-    return endpointUrls({ ...endpoint, port }, tls?.isPlain === false, localHosts(false));
-  }
-
-  async #listen(): Promise<void> {
-    const { endpoint, tls, isStandalone, onEvent } = this.#options;
-    if (endpoint === null) return;
-    // Import lazily, because a service without a port needs neither HTTP nor etcd's messages.
-    const { listenEtcd } = await import("./etcd/transport/listener.ts");
-    const onInternalError = (error: unknown): void => onEvent({ type: "internal error", error });
-    try {
-      this.#listener = await listenEtcd({
-        host: endpoint.host,
-        port: endpoint.port,
-        tls,
-        api: this.#gate.api,
-        meter: this.#meter,
-        onInternalError,
-        onOverload: (overload) => onEvent({ type: "overload", overload }),
-      });
-      this.#listenError = null;
-      onEvent({ type: "listening", port: this.#listener.port, urls: this.clientUrls() });
-    } catch (error) {
-      if (isStandalone || !(error instanceof ListenError)) throw error;
-      const isNew = this.#listenError === null;
-      this.#listenError = error;
-      if (isNew) onEvent({ type: "listen failed", error });
-    }
-  }
-
-  async #retryListen(): Promise<void> {
-    const { signal } = this.#closing;
-    while (this.#listenError !== null) {
-      await sleep(this.#options.clock, LISTEN_RETRY_INTERVAL_MS, signal);
-      if (signal.aborted) return;
-      await this.#listen();
-    }
   }
 
   /**
@@ -263,9 +198,9 @@ export class StoreService implements Service {
    *   service should stop. In the second case, the last server may still be running.
    */
   async #serve(client: RaftClient): Promise<"ended" | "replaced"> {
-    const { clock, endpoint, isStandalone } = this.#options;
+    const { clock, port } = this.#options;
     const { signal } = this.#closing;
-    let mustExist = endpoint === null;
+    let mustExist = port === null;
     let delayMs = MIN_RETRY_DELAY_MS;
     while (!signal.aborted) {
       try {
@@ -274,7 +209,6 @@ export class StoreService implements Service {
         // A replica that a trim has overtaken may have missed the deletion of its state machine.
         if (mustExist && !exists) {
           this.#handleDeletion();
-          if (isStandalone) break;
           await sleep(clock, CREATION_CHECK_INTERVAL_MS, signal);
           continue;
         }
@@ -286,10 +220,8 @@ export class StoreService implements Service {
       } catch (error) {
         if (signal.aborted) break;
         if (!(error instanceof RaftError)) throw error;
-        if (isStandalone && error.code === "PERMISSION_DENIED") throw error;
         await this.#handleFailure(error);
         if (isClusterReplaced(error)) return "replaced";
-        if (isStandalone && isDeletion(error)) break;
         await sleep(clock, delayMs, signal);
         if (!error.isRetryable) delayMs = Math.min(2 * delayMs, MAX_RETRY_DELAY_MS);
       }
@@ -308,7 +240,7 @@ export class StoreService implements Service {
       signal: this.#closing.signal,
       identity: {
         ...identity,
-        clientUrls: () => (this.#listener === null ? [] : this.clientUrls()),
+        clientUrls: () => this.#port?.clientUrls() ?? [],
       },
       onProgress,
       meter: this.#meter,
@@ -332,7 +264,7 @@ export class StoreService implements Service {
     this.#server = null;
     this.#gate.shut();
     // Make clients connect again, because their watches and revisions belong to the old replica.
-    if (server !== null) this.#listener?.closeConnections();
+    if (server !== null) this.#port?.closeConnections();
     if (isDeletion(error)) this.#handleDeletion();
     else if (server === null || entry !== null) this.#handleFailedStart(error);
     else this.#options.onEvent({ type: "replica stopped", error });
@@ -351,10 +283,10 @@ export class StoreService implements Service {
   }
 
   #handleDeletion(): void {
-    const { endpoint, onEvent } = this.#options;
+    const { port, onEvent } = this.#options;
     this.#unusableEntry = null;
     // A service without a port has no clients left, and its node is about to stop it.
-    if (endpoint === null) return;
+    if (port === null) return;
     const isNew = this.#absence.problem !== DELETED_PROBLEM;
     this.#refuse(DELETED_PROBLEM);
     if (isNew) onEvent({ type: "deleted" });

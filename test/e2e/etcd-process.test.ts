@@ -1,13 +1,14 @@
-/** Tests the life cycle of the etcd server's process, under `raft up --etcd` and as `raft etcd`. */
+/** Tests the life cycle of a store service that has an etcd port. */
 
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { freePorts } from "../bench/free-ports.ts";
 import { isAlive, noProcReason } from "../bench/process-use.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
-import { startEtcdCluster, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
+import { EtcdEndpoint, startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const COLOR = { key: btoa("color") };
@@ -21,7 +22,7 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
     await fixture.node(2).waitForLine(/kv\.restarting.*the store service was killed by SIGKILL/);
     await server(2).ready();
     expect(await server(2).post("kv/range", COLOR)).toMatchObject({ kvs: [BLUE] });
-    expect(fixture.formatNodeOutput()).not.toMatch(/kv\.(insecure|cluster_un)/);
+    expect(fixture.formatNodeOutput()).not.toMatch(/kv\.insecure/);
 
     const pids = [1, 2, 3].map((id) => server(id).pid!);
     await fixture.mustRun(["stop", "1"]);
@@ -35,33 +36,39 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
 
   it("refuses requests after the store is deleted, until it is created again", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
-    const standalone = await startEtcdServer(fixture);
-    await standalone.ready();
     const { stderr } = await fixture.run(["state-machine", "delete", "kv"]);
     expect(stderr).toContain("restart all etcd clients");
     expect(stderr).toContain(
       `the key-value store of cluster "${fixture.cluster}", including all keys and leases`,
     );
     await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
-    expect(await standalone.owner.exited).toMatchObject({ code: 8 });
     await fixture.node(1).waitForLine(/kv\.deleted/);
     await expect(server(1).post("kv/put", BLUE)).rejects.toThrow("the key-value store was deleted");
     expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
-    await startEtcdServer(fixture);
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
     await server(1).ready();
     expect(fixture.formatNodeOutput()).not.toContain("kv.restarting");
   });
 });
 
-describe("raft etcd", () => {
-  it("reports a port that is in use, while raft up keeps trying", async () => {
+describe("the etcd port of a node", () => {
+  it("is the only way to serve etcd clients, and other attempts point to it", async () => {
+    const fixture = createFixture();
+    for (const args of [
+      ["etcd", "2379"],
+      ["kv", "serve"],
+    ]) {
+      const { code, stderr } = await fixture.run(args);
+      expect([code, stderr]).toEqual([2, expect.stringContaining("raft up --id N --etcd")]);
+    }
+  });
+
+  it("is reported if it is in use, and opens when it becomes free", async () => {
     const occupant = createServer().listen(0, "127.0.0.1");
     onTestFinished(() => void occupant.close());
     await once(occupant, "listening");
     const port = String((occupant.address() as AddressInfo).port);
     const fixture = createFixture({ env: { RAFT_ETCD: port } });
-    const { code, stderr } = await fixture.run(["etcd", port]);
-    expect([code, stderr]).toEqual([8, expect.stringContaining("the port is already in use")]);
     const node = fixture.up(1, "--size", "1");
     await node.waitForLine(/kv\.failed.*the port is already in use/);
     occupant.close();
@@ -70,21 +77,21 @@ describe("raft etcd", () => {
 
   it("refuses requests until the cluster starts, and then serves them", async () => {
     const fixture = createFixture();
-    const server = await startEtcdServer(fixture);
+    const [port] = await freePorts(1);
+    const node = fixture.up(1, "--size", "2", "--etcd", String(port));
+    const server = new EtcdEndpoint(port!, () => node);
+    await node.waitForLine(/kv\.listening/);
     await expect(server.post("kv/put", BLUE)).rejects.toThrow("no leader");
-    await server.owner.waitForLine(/kv\.cluster_unavailable/);
-    fixture.up(1, "--size", "1");
+    fixture.up(2, "--size", "2");
     await server.ready();
     await server.post("kv/put", BLUE);
-    expect(await server.owner.stop()).toBe(0);
   });
 
   it("warns of a cluster key, and follows a key rotation and a recovery", async () => {
     const keyFile = join(temporaryDirectory("key"), "raft.key");
     const fixture = createFixture({ env: { RAFT_KEY_FILE: keyFile } });
     await fixture.mustRun(["key", "new"]);
-    await fixture.bootstrap(1);
-    const server = await startEtcdServer(fixture);
+    const server = (await startEtcdCluster(fixture, 1)).server(1);
     await server.owner.waitForLine(/kv\.insecure.*every user of this machine/);
     await server.ready();
     await server.post("kv/put", BLUE);
@@ -103,7 +110,6 @@ describe("raft etcd", () => {
     expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "kv"');
     await fixture.mustRun(["recover", "--yes"]);
     await fixture.restart(1).ready();
-    await server.owner.waitForLine(/kv\.replica_stopped/);
     await server.ready();
     expect(await server.post("kv/range", COLOR)).toMatchObject({ kvs: [{ value: btoa("red") }] });
     expect(await watch.exited).toMatchObject({ code: 8 });
@@ -113,9 +119,7 @@ describe("raft etcd", () => {
   it("uses no revision twice after the restore of an older backup", async () => {
     type Response = { header: { cluster_id: string; revision: string } };
     const fixture = createFixture();
-    await fixture.bootstrap(1);
-    const server = await startEtcdServer(fixture);
-    await server.ready();
+    const server = (await startEtcdCluster(fixture, 1)).server(1);
     await server.post("kv/put", BLUE);
     const directory = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", directory]);
@@ -123,8 +127,7 @@ describe("raft etcd", () => {
 
     await fixture.node(1).stop();
     await fixture.mustRun(["restore", directory, "--id", "2"]);
-    await fixture.up(2).ready();
-    await server.owner.waitForLine(/kv\.replica_stopped/);
+    await fixture.up(2, "--etcd", String(server.port)).ready();
     await server.ready();
     const restored = await server.post<Response>("kv/range", COLOR);
     expect(restored).toMatchObject({ kvs: [BLUE] });

@@ -20,13 +20,6 @@ function createLab(): [LanHost, LanHost, LanHost] {
   return machines as [LanHost, LanHost, LanHost];
 }
 
-/** Gives the machines one cluster key, which `raft etcd` needs on the machine of a non-member. */
-async function shareKey(first: LanHost, second: LanHost): Promise<void> {
-  for (const machine of [first, second])
-    machine.env["RAFT_KEY_FILE"] = join(first.directory, "shared.key");
-  await first.mustRun(["key", "new"]);
-}
-
 describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
   it.each([
     ["group2", []],
@@ -52,20 +45,19 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
         expectFailure(mine, [...command.split(" "), "--timeout", "2s"], 3, unreachable),
       ),
     );
-    const servers = [mine.start(["http", "8080"]), mine.start(["etcd"])];
+    const gateway = mine.start(["http", "8080"]);
     expect(await mine.mustRun(["-e", PROGRAM], { program: process.execPath })).toMatch(unreachable);
-    for (const server of servers) await server.waitForLine(unreachable);
+    await gateway.waitForLine(unreachable);
     expect(await neighbor.mustRun(["log", "--raw"])).toBe("");
   });
 
-  it("ignores another user's etcd server, although its cluster has the same name", async () => {
+  it("ignores another user's gateway, although its cluster has the same name", async () => {
     const [mine, neighbor] = createLab();
-    await shareKey(mine, neighbor);
     await mine.bootstrap(1);
     await mine.node(1).kill();
     await neighbor.bootstrap(1);
     const env = { XDG_STATE_HOME: join(mine.directory, "other-user") };
-    await mine.start(["etcd"], { env }).waitForLine(/kv\.serving/);
+    await mine.start(["http", "8080"], { env }).waitForLine(/http\.listening/);
     await expectFailure(
       mine,
       ["kv", "put", "a", "b", "--timeout", "5s"],
@@ -90,11 +82,9 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
 
   it("explains both ways past leftover data", async () => {
     const [mine, other] = createLab();
-    await shareKey(mine, other);
     await mine.bootstrap(1);
     await mine.node(1).stop();
     await other.bootstrap(1);
-    const server = mine.start(["etcd"]);
     const message = await expectFailure(
       mine,
       ["send", "x", "--timeout", "5s"],
@@ -106,6 +96,5 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await mine.mustRun([.../raft (wipe .*)/.exec(message)![1]!.split(" "), "--yes"]);
     await mine.mustRun(["send", "after the wipe"]);
     expect(await other.mustRun(["log", "--raw"])).toBe("by ID\nafter the wipe\n");
-    await server.waitForLine(/kv\.serving/);
   });
 });

@@ -3,7 +3,6 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { createFixture, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
-import { type EtcdEndpoint, startEtcdServer } from "../support/etcd/etcd-fixture.ts";
 
 /** Starts a one-node cluster, and returns it with a path for its backup. */
 async function startSingleNode() {
@@ -26,20 +25,10 @@ async function restoreAs(
   return output;
 }
 
-/** Sends a request for one key, and returns the revision in the response. */
-async function revisionOf(server: EtcdEndpoint, method: "put" | "range"): Promise<number> {
-  await server.ready();
-  const response = await server.post<{ header: { revision: string } }>(`kv/${method}`, {
-    key: btoa("k"),
-  });
-  return Number(response.header.revision);
-}
-
 /** Returns a new revision and a new fencing token. */
 async function issueNumbers(fixture: ProcessFixture, round: number) {
-  const server = await startEtcdServer(fixture);
-  const revision = await revisionOf(server, "put");
-  await server.owner.stop();
+  const put = await fixture.mustRun(["kv", "put", "k", "v", "--json"]);
+  const { revision } = JSON.parse(put) as { revision: number };
   // Use a run-once job, because a lock is granted only one TTL after the restore.
   await fixture.mustRun(["once", `job-${round}`, "--", "true"]);
   const entries = parseLog(await fixture.mustRun(["log", "--all", "--json"]));

@@ -123,8 +123,12 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
   it("is plain only with --etcd-insecure, and only until the cluster has a key", async () => {
     const { fixture, port, url, up, key, issue, curl, finishRotation } = await createMachine();
     const address = `0.0.0.0:${port}`;
-    for (const command of [["etcd"], ["up", "--id", "1", "--etcd"]])
-      await expectFailure(fixture, [...command, address], 2, /has no key[^]*--etcd-insecure/);
+    await expectFailure(
+      fixture,
+      ["up", "--id", "1", "--etcd", address],
+      2,
+      /has no key[^]*--etcd-insecure/,
+    );
     const node = up("--etcd", address, "--etcd-insecure");
     await waitForText(node, /anyone who can reach port[^]*has loaded the store/);
     const plain = [...PUT, `http://127.0.0.1:${port}/v3/kv/put`];
@@ -210,7 +214,12 @@ describe("raft key cert", () => {
     await key("new");
     const asClient = ["--key-file", (await key("client")).trim()];
     await expectFailure(fixture, [...cert("app"), ...asClient], 8, /is a client key/);
-    await expectFailure(fixture, ["etcd", "0.0.0.0:0", ...asClient], 8, /is a client key/);
+    await expectFailure(
+      fixture,
+      ["up", "--id", "1", "--etcd", "0.0.0.0:0", ...asClient],
+      8,
+      /is a client key/,
+    );
     for (const name of ["../app", "ca", "raft", "a,CN=root"])
       await expectFailure(fixture, cert(name), 2, /invalid argument/);
     const { stderr } = await fixture.run(cert("app"));

@@ -57,7 +57,6 @@ describe("the code that a process loads", { timeout: 60_000 }, () => {
     ["status", ["wire", "client"]],
     ["kv", ["wire", "client"]],
     ["lock", ["wire", "client", "supervisor"]],
-    ["etcd", ["wire", "client", "logger"]],
     ["up", ["wire", "node", "logger", "terminal"]],
   ])("is limited for raft %s to the parts %j", (command, parts) => {
     const loaded = listLoadedCode(MAIN, command, "--help");

@@ -123,7 +123,7 @@ export const FLAGS = {
   verbose: booleanFlag("Print a stack trace after an internal error", "v"),
   json: booleanFlag("Print the result, or the error, as one JSON object"),
   yes: booleanFlag("Do not ask for confirmation"),
-  // Options of `raft up`, `raft http` and `raft etcd`.
+  // Options of `raft up` and its services.
   "log-level": valueFlag("LEVEL", "Minimum level to log: error, warn, info or debug", "info"),
   "log-format": valueFlag("FORMAT", "Log format: text, or json for one object per line", "text"),
   // Options of `raft up`.
@@ -175,6 +175,11 @@ export const FLAGS = {
     "URL,...",
     "URL by which etcd clients reach this server, such as https://etcd1:2379. It appears in the member list and in the server's certificate",
     "the addresses on which the server listens",
+  ),
+  "port-lock": valueFlag(
+    "FILE",
+    "Share the etcd port with the other store services that lock this file",
+    "none",
   ),
   "etcd-insecure": booleanFlag(
     "Serve etcd clients on the network without TLS, so that anyone can read and write all keys",

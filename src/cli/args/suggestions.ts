@@ -18,6 +18,7 @@ type Guesses = Readonly<Record<string, string>>;
 export const COMMAND_GUESSES: Guesses = {
   "up --id N": "start, run, serve, server, agent, daemon, node, init, bootstrap, create, join",
   "up --local 3": "demo, dev, local, init",
+  "up --id N --etcd": "etcd",
   "up --id N --print-systemd-unit": "install, enable, service, systemd, unit",
   "send ENTRY": "put, append, write, set, add, push, publish, pub, produce, post",
   log: "get, read, cat, logs, dump, show, range, entries",
@@ -69,7 +70,7 @@ export const COMMAND_GUESSES: Guesses = {
   bench: "benchmark, perf, check perf",
   "help state-machines": "state-machines, statemachine, statemachines, fsm, replicate",
   "help metrics": "prometheus",
-  "help etcd": "etcdctl, kubernetes, k8s, patroni, tls, certificates",
+  "help etcd": "etcd, etcdctl, kubernetes, k8s, patroni, tls, certificates",
   help: "man, manual, docs, usage",
 };
 

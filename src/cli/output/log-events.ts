@@ -129,7 +129,7 @@ export const EVENT_LEVELS = {
   "kv.listening": "info",
   "kv.serving": "info",
   "kv.insecure": "warn",
-  "kv.cluster_unavailable": "warn",
+  "kv.port_released": "warn",
   "kv.start_blocked": "error",
   "kv.replica_stopped": "warn",
   "kv.snapshot_failed": "warn",

@@ -67,7 +67,7 @@ export function formatDeletionWarning(
   if (name === RESERVED_NAME)
     return lines(
       `This will permanently delete the key-value store of cluster "${cluster}", including all keys and leases.`,
-      "The next 'raft kv put', or the next etcd server that starts, creates an empty store.",
+      "The next 'raft kv put', or the next node that starts with --etcd, creates an empty store.",
       "Then restart all etcd clients, because their watches would miss changes in the new store.",
     );
   const contents =

@@ -6,6 +6,7 @@
  */
 
 import type { ChildProcess } from "node:child_process";
+import { dirname } from "node:path";
 import { createInterface } from "node:readline";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -17,6 +18,7 @@ import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters } from "../host/local-nodes.ts";
 import type { Logger } from "../output/logger.ts";
+import { chooseFreePort, readChosenPort } from "./local-etcd-port.ts";
 import type { UpSettings } from "./node-options.ts";
 import { NodeProcesses } from "./node-processes.ts";
 import { logPageEnd, Services } from "./services.ts";
@@ -58,6 +60,12 @@ export async function runLocalCluster(
     );
     log({ event: "node.already_running", message });
     return 0;
+  }
+  if (settings.etcd?.port === 0) {
+    const directory = dirname(nodes[0].dataDir);
+    const isInUse = processes.listNodes().some(({ isRunning }) => isRunning);
+    if (!isInUse || readChosenPort(directory) === null)
+      await chooseFreePort(directory, settings.etcd);
   }
   const inherited = {
     key: settings.keyPath === null ? null : key,
@@ -114,9 +122,7 @@ async function shareReports(
   const sent = new WeakMap<ChildProcess, string>();
   while (!processes.isClosed) {
     const child = processes.oldest;
-    // Omit the `store` field, which would suggest that the node can serve the store through this
-    // service. A node cannot relay requests to the services of its parent process.
-    const line = JSON.stringify(services.reports().map((report) => ({ ...report, store: null })));
+    const line = JSON.stringify(services.reports());
     if (child?.stdin?.writable === true && line !== sent.get(child)) {
       child.stdin.write(`${line}\n`);
       sent.set(child, line);

@@ -1,6 +1,6 @@
 /** Declares the options of `raft up`, validates them, and converts them to node settings. */
 
-import { formatAddress, isLoopback } from "../../base/hosts.ts";
+import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
@@ -38,6 +38,7 @@ import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
+import { portLockPath, readChosenPort } from "./local-etcd-port.ts";
 import {
   checkCredentials,
   formatPortArguments,
@@ -122,6 +123,8 @@ export interface UpSettings {
   readonly logLevel: LogLevel;
   /** The services that this process runs as child processes. */
   readonly services: readonly ServiceSettings[];
+  /** The address of `--etcd`, or null without that option. */
+  readonly etcd: Address | null;
 }
 
 /** Reports whether `raft up --local` started this process as one of its nodes. */
@@ -201,13 +204,14 @@ export function readUpSettings(
     version: context.version,
   });
   const [first = id, ...others] = isParent ? initialVoters : [id];
-  const wanted = { ...ports, page, isParent, isChild };
+  const wanted = { ...ports, page, isParent, localDirectory: isChild ? directory : null };
   return {
     nodes: [settingsOf(first), ...others.map(settingsOf)],
     isParent,
     isChild,
     logLevel: logging.level,
     keyPath,
+    etcd,
     suggestions: (localSize === null ? suggestions : suggestions.forLocal(localSize)).with({
       directoryOf: (nodeId) =>
         isCustomDirectory && (isLocal || nodeId === id) ? directoryOf(nodeId) : null,
@@ -251,11 +255,12 @@ function readServices(
   wanted: Ports & {
     readonly page: readonly string[] | null;
     readonly isParent: boolean;
-    readonly isChild: boolean;
+    /** The directory of the `--local` cluster, if this process runs one of its nodes. */
+    readonly localDirectory: string | null;
   },
   target: Omit<ClusterTarget, "reloadKey">,
 ): readonly ServiceSettings[] {
-  const { http, etcd, page, isParent, isChild } = wanted;
+  const { http, etcd, page, isParent, localDirectory } = wanted;
   const { cluster, keyPath } = target;
   const clientArgs = [
     `--cluster=${cluster}`,
@@ -264,9 +269,10 @@ function readServices(
     `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
     ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
   ];
-  const store: ServiceSettings = { kind: "store", address: null, args: clientArgs };
-  // The ports of `--local` belong to its parent process, so that they outlive any one node.
-  if (isChild) return [store];
+  if (etcd !== null) checkCredentials(etcd, target);
+  const store = storeService(etcd, localDirectory, clientArgs);
+  // The other ports of `--local` belong to its parent process, so that they outlive any one node.
+  if (localDirectory !== null) return [store];
   const services: ServiceSettings[] = [];
   if (http !== null) {
     const tokenFile = readTokenFile(reader, machine);
@@ -276,13 +282,28 @@ function readServices(
     const scheme = http.security === "tls" ? "https" : "http";
     services.push({ kind: "http", address: `${scheme}://${formatAddress(http)}`, args });
   }
-  if (etcd !== null) {
-    checkCredentials(etcd, target);
-    const address = endpointUrls(etcd, etcd.security === "tls", localHosts(false))[0]!;
-    services.push({ kind: "store", address, args: [...formatPortArguments(etcd), ...clientArgs] });
-  } else if (!isParent) services.push(store);
+  if (!isParent) services.push(store);
   if (page !== null) services.push({ kind: "ui", address: null, args: [...page, ...clientArgs] });
   return services;
+}
+
+/** Returns the settings of a node's store service. The nodes of `--local` share their etcd port. */
+function storeService(
+  etcd: Ports["etcd"],
+  localDirectory: string | null,
+  clientArgs: readonly string[],
+): ServiceSettings {
+  if (etcd === null) return { kind: "store", address: null, args: clientArgs };
+  const isShared = localDirectory !== null;
+  const chosenPort = isShared && etcd.port === 0 ? readChosenPort(localDirectory) : null;
+  const port = { ...etcd, port: chosenPort ?? etcd.port };
+  const lockArgs = isShared ? [`--port-lock=${portLockPath(localDirectory, etcd.port)}`] : [];
+  const address = endpointUrls(port, port.security === "tls", localHosts(false))[0]!;
+  return {
+    kind: "store",
+    address,
+    args: [...formatPortArguments(port), ...lockArgs, ...clientArgs],
+  };
 }
 
 /** Returns the options that `--ui` passes on to `raft ui`, or null without `--ui`. */

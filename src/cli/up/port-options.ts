@@ -109,7 +109,7 @@ export function checkCredentials(
   throw new CommandError(lines.join("\n"), EXIT.usage);
 }
 
-/** Returns the arguments with which `raft etcd` or `raft http` opens a port. */
+/** Returns the arguments with which `raft kv serve` or `raft http` opens a port. */
 export function formatPortArguments(port: PortSettings): readonly string[] {
   const { name, security, advertised, files } = port;
   return [

@@ -198,8 +198,8 @@ function isSuspended(
   const hidesPageAddress =
     level === "warn" || level === "error" || args.isEnabled("print-systemd-unit");
   if (name === "ui" && hidesPageAddress) return true;
-  if (id !== null || isLocalChild(machine) || !["http", "etcd", "ui"].includes(name)) return false;
-  // While some nodes of `--local` run, the command that started them still holds the ports.
+  if (id !== null || isLocalChild(machine) || !["http", "ui"].includes(name)) return false;
+  // While some nodes of `--local` run, the command that started them still holds these ports.
   return listDirectories(directory).some((node) => readLockState(join(directory, node)) !== null);
 }
 

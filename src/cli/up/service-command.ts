@@ -1,4 +1,4 @@
-/** The steps that `raft http`, `raft etcd` and `raft ui` share before they start their service. */
+/** The steps that `raft http`, `raft kv serve` and `raft ui` share before they start a service. */
 
 import { checkParentBuild } from "../../os/same-build.ts";
 import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/child.ts";

@@ -1,4 +1,4 @@
-/** Starts the TLS of `raft etcd` and `raft http`, and writes its events to the log. */
+/** Starts the TLS of the etcd port and the HTTP port, and writes its events to the log. */
 
 import { hostname } from "node:os";
 import { formatAddress } from "../../base/hosts.ts";

@@ -1,7 +1,7 @@
 /**
  * Runs the services of `raft up` as child processes, so that no request of their clients delays the
- * node's event loop. A child is an ordinary `raft http`, `raft etcd` or `raft ui`. This file has
- * their command lines and log messages, and src/service has their life cycle.
+ * node's event loop. A child is `raft kv serve`, or an ordinary `raft http` or `raft ui`. This file
+ * has their command lines and log messages, and src/service has their life cycle.
  */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
@@ -27,7 +27,7 @@ import { type Logger, type LogMessage, parseChildLine } from "../output/logger.t
 /** The command of each service, the prefix of its log events, its option and its name. */
 const SERVICES = {
   http: { command: ["http"], prefix: "http", option: "--http", title: "the HTTP gateway" },
-  store: { command: ["etcd"], prefix: "kv", option: "--etcd", title: "the store service" },
+  store: { command: ["kv", "serve"], prefix: "kv", option: "--etcd", title: "the store service" },
   ui: { command: ["ui"], prefix: "ui", option: "--ui", title: "the server of the page" },
 } as const;
 

@@ -98,7 +98,7 @@ export function formatSystemdUnit(service: SystemdService): string {
     `User=${SERVICE_USER}`,
     `Group=${SERVICE_USER}`,
     ...storageDirectives(service),
-    "# Only the node receives SIGTERM, so that it can drain its HTTP gateway and etcd server.",
+    "# Only the node receives SIGTERM, so that it can drain its HTTP gateway and store service.",
     "KillMode=mixed",
     "# The node keeps running if the kernel kills one of those for lack of memory.",
     "OOMPolicy=continue",

@@ -11,7 +11,7 @@ const BUG_LINE =
   /This is a bug in raft \d|replica_stopped.*cannot apply(?!.*Cannot decode)|Bun has crashed/;
 /** The death of a server, or of a node of `raft up --local`, as its parent process reports it. */
 const KILLED_LINE = /(\.restarting|process\.failed)\b.* was killed( by SIG|, because it used)/;
-const SERVER_EXIT_LINE = /(http|etcd|ui)\.restarting\b.* exited with code/;
+const SERVER_EXIT_LINE = /(http|kv|ui)\.restarting\b.* exited with code/;
 
 /**
  * Returns the lines that report a crash. A server that has logged why it exits, for example because

@@ -38,7 +38,7 @@ const LEADER_LINE = /node (\d+) is the leader in term (\d+)/;
 const LOG_PREFIX = /^\d{4}-\d\d-\d\dT\S+ [A-Z]+ +\[[\w.]+\] (node \d+ \| )?/gm;
 
 /** The commands that run a node or a server. */
-const SERVER_COMMANDS = new Set(["up", "http", "etcd", "ui"]);
+const SERVER_COMMANDS = new Set(["up", "http", "ui"]);
 /** The commands with which tests read and write, and whose timeout only limits the wait. */
 const PATIENT_COMMANDS = new Set(["send", "log", "kv", "status"]);
 /** Matches the crash of a node that `raft stop --kill` causes. */

@@ -28,7 +28,7 @@ export class EtcdEndpoint {
   readonly url: string;
   readonly #owner: () => RunningProcess;
 
-  /** @param owner - Returns the `raft etcd` process, or the `raft up` that supervises it. */
+  /** @param owner - Returns the `raft up` that supervises the server. */
   constructor(port: number, owner: () => RunningProcess, host = "127.0.0.1") {
     this.host = host;
     this.port = port;
@@ -37,7 +37,7 @@ export class EtcdEndpoint {
     this.#owner = owner;
   }
 
-  /** The `raft up` or `raft etcd` process, whose output contains the server's log. */
+  /** The `raft up` process, whose output contains the server's log. */
   get owner(): RunningProcess {
     return this.#owner();
   }
@@ -45,7 +45,7 @@ export class EtcdEndpoint {
   /** The ID of the server's process, or null while there is none. */
   get pid(): number | null {
     const { pid, isRunning } = this.owner;
-    return (isRunning ? [pid, ...childPids(pid)].find(isEtcdServer) : null) ?? null;
+    return (isRunning ? childPids(pid).find(isEtcdServer) : null) ?? null;
   }
 
   /** Waits until the server can serve a linearizable read. */
@@ -73,7 +73,7 @@ export class EtcdEndpoint {
 
   /** Kills the server, and waits until it has exited. A supervising node starts a new one. */
   async kill(): Promise<void> {
-    this.owner.expectCrash(/^ended with SIGKILL|the store service was killed by SIGKILL/);
+    this.owner.expectCrash(/the store service was killed by SIGKILL/);
     const pid = await this.#signal("SIGKILL");
     await until("the server has exited", () => !isAlive(pid));
   }
@@ -139,18 +139,8 @@ export async function startEtcdCluster(
   return { fixture, servers, urls: servers.map(({ url }) => url), server };
 }
 
-/** Starts `raft etcd` on a free port, and waits until it listens. It need not be ready yet. */
-export async function startEtcdServer(
-  fixture: ProcessFixture,
-  ...flags: string[]
-): Promise<EtcdEndpoint> {
-  const running = fixture.start(["etcd", "0", ...flags]);
-  const [, port] = await running.waitForLine(/etcd clients at http:\/\/127\.0\.0\.1:(\d+)/);
-  return new EtcdEndpoint(Number(port), () => running);
-}
-
 function isEtcdServer(pid: number): boolean {
-  return readProc(pid, "cmdline").split("\0")[1] === "etcd";
+  return readProc(pid, "cmdline").includes("\0kv\0serve\0");
 }
 
 /** Returns an empty string if the process has exited. */

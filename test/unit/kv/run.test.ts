@@ -32,8 +32,8 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
   const client = { stateMachines: async () => rows, close: async () => {} };
   const events: EtcdEvent[] = [];
   const service = await StoreService.start({
-    endpoint: { host: "127.0.0.1", port: 0, advertised: [] },
-    ...{ tls: null, isStandalone: true, clock: systemClock, onProgress: () => {} },
+    port: { endpoint: { host: "127.0.0.1", port: 0, advertised: [] }, tls: null, sharing: null },
+    ...{ clock: systemClock, onProgress: () => {} },
     connect: async (isReplacement) =>
       stub<RaftClient>({ ...client, clusterId: isReplacement ? "second" : "first" }),
     identity: { name: "host", version: "2.0.0", loopbackId: "host", incarnation: null },
@@ -66,8 +66,8 @@ describe("StoreService", () => {
     const { replicas, rows, events, service } = await start();
     rows.pop();
     replicas[0]!.reject(TRIMMED);
-    await service.ended;
-    expect(events.at(-1)).toEqual({ type: "deleted" });
+    await until("the deletion is reported", () => events.at(-1)?.type === "deleted");
+    expect(service.status().state).toBe("down");
     expect(replicas).toHaveLength(1);
   });
 
@@ -85,7 +85,7 @@ describe("StoreService", () => {
   );
 
   it("opens no port and may not create the store if it has no port", async () => {
-    const { service, events, spy } = await start({ endpoint: null, isStandalone: false });
+    const { service, events, spy } = await start({ port: null });
     expect(events).toEqual([{ type: "serving" }]);
     expect(service.status()).toMatchObject({ address: null, state: "serving" });
     expect(spy.mock.calls).toMatchObject([[{ mustExist: true }]]);

@@ -1,0 +1,190 @@
+/**
+ * Keeps the etcd port of a store service open.
+ *
+ * The nodes of `raft up --local` share one port, which must survive the loss of any of them. Only
+ * the service that holds a lock listens. It releases the port if its node freezes or is removed
+ * from the cluster, and the kernel does so if it exits. The lock also tells the other services from
+ * a foreign program: if its holder cannot open the port, that is a problem to report.
+ */
+
+import { type Clock, sleep } from "../../os/clock.ts";
+import { localHosts } from "../../os/host.ts";
+import { type ServiceEndpoint, endpointUrls } from "../../service/endpoint.ts";
+import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
+import { ListenError } from "../../service/listen.ts";
+import type { TlsTerminator } from "../../service/tls/terminator.ts";
+import type { RequestMeter } from "../request-meter.ts";
+import type { EtcdApi } from "./api.ts";
+import type { EtcdListener } from "./transport/listener.ts";
+import type { Overload } from "./transport/overload.ts";
+
+/** The interval at which a service tries again to open its port, or to take over a shared one. */
+const RETRY_INTERVAL_MS = 200;
+
+/** What an {@link EtcdPort} reports. */
+export type PortEvent =
+  /** The port is open. Calls wait until the store has been loaded. */
+  | { readonly type: "listening"; readonly port: number; readonly urls: readonly string[] }
+  /** The port cannot be opened. Reported once, although the attempts continue. */
+  | { readonly type: "listen failed"; readonly error: ListenError }
+  /** The service has left a shared port to the other nodes, because of the state of its own. */
+  | { readonly type: "port released"; readonly cause: "unresponsive" | "non-member" }
+  /** Clients have exceeded a limit of the port. */
+  | { readonly type: "overload"; readonly overload: Overload }
+  /** A call has failed because of a bug. */
+  | { readonly type: "internal error"; readonly error: unknown };
+
+/** The means by which the services of several nodes share one port. */
+export interface PortSharing {
+  /** The lock for which the services compete. */
+  readonly lock: { tryAcquire(): boolean; release(): void };
+  /** Asks the service's node whether it is outside its cluster. Stays pending while it is frozen. */
+  readonly isNonMember: () => Promise<boolean>;
+}
+
+/** The settings of an {@link EtcdPort}. */
+export interface PortOptions {
+  /** The address for etcd's clients. Port 0 means any free port. */
+  readonly endpoint: ServiceEndpoint;
+  /** The TLS layer, or null if the port is plain. The port closes it. */
+  readonly tls: TlsTerminator | null;
+  /** Null if the port belongs to this service alone. */
+  readonly sharing: PortSharing | null;
+  readonly api: EtcdApi;
+  readonly meter: RequestMeter;
+  readonly clock: Clock;
+  /** Called before the port closes, while the connections are still open. */
+  readonly beforeClose: () => void;
+  readonly onEvent: (event: PortEvent) => void;
+}
+
+/** The TCP port on which a store service serves etcd's clients. */
+export class EtcdPort {
+  readonly #options: PortOptions;
+  readonly #closing = new AbortController();
+  #running: Promise<void> = Promise.resolve();
+  #listener: EtcdListener | null = null;
+  #error: ListenError | null = null;
+  #isNonMember = false;
+  /** The number of probes since the node last responded. Only a shared port sends probes. */
+  #missedProbes = 0;
+
+  constructor(options: PortOptions) {
+    this.#options = options;
+  }
+
+  /** The URL that this service serves or fails to open. Null while another one has the port. */
+  get address(): string | null {
+    const isElsewhere = this.#options.sharing !== null && (this.#listener ?? this.#error) === null;
+    return isElsewhere ? null : this.#urls()[0]!;
+  }
+
+  /** The reason why clients cannot use the port, with its remedy, or null. */
+  get problem(): string | null {
+    return this.#error?.message ?? this.#options.tls?.problem ?? null;
+  }
+
+  /**
+   * Returns the URLs for etcd's member list, or none if the port cannot be opened. All nodes list a
+   * shared port, so that the list stays the same when another node takes the port over.
+   */
+  clientUrls(): readonly string[] {
+    return this.#options.sharing === null && this.#listener === null ? [] : this.#urls();
+  }
+
+  /** Makes the first attempt to open the port, and leaves any further ones to the background. */
+  async open(): Promise<void> {
+    const { sharing } = this.#options;
+    await this.#update();
+    this.#running = this.#run();
+    if (sharing !== null) void this.#watchNode(sharing);
+  }
+
+  /** Closes all connections immediately, and continues to accept new ones. */
+  closeConnections(): void {
+    this.#listener?.closeConnections();
+  }
+
+  /** Closes the port permanently, and gives pending calls up to 1 s to finish. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#options.tls?.close();
+    await this.#running;
+    await this.#release();
+  }
+
+  #urls(): readonly string[] {
+    const { endpoint, tls } = this.#options;
+    const port = this.#listener?.port ?? endpoint.port;
+    return endpointUrls({ ...endpoint, port }, tls?.isPlain === false, localHosts(false));
+  }
+
+  async #run(): Promise<void> {
+    const { clock, sharing } = this.#options;
+    const { signal } = this.#closing;
+    while (sharing !== null || this.#listener === null) {
+      await sleep(clock, RETRY_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      await this.#update();
+    }
+  }
+
+  /** Counts probes instead of reading the clock, so that a frozen service does not blame its node. */
+  async #watchNode({ isNonMember }: PortSharing): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
+      if (this.#missedProbes++ === 0)
+        void isNonMember().then((result) => {
+          this.#isNonMember = result;
+          this.#missedProbes = 0;
+        });
+      await sleep(this.#options.clock, PROBE_INTERVAL_MS, signal);
+    }
+  }
+
+  /** Opens or releases the port, according to the state of the node and the lock. */
+  async #update(): Promise<void> {
+    const { sharing, onEvent } = this.#options;
+    // Import lazily, because a service without a port needs neither HTTP nor etcd's messages. Do so
+    // before taking the lock, so that the port opens as soon as the lock has a holder.
+    const transport = await import("./transport/listener.ts");
+    if (this.#isNonMember || this.#missedProbes > UNRESPONSIVE_PROBES) {
+      const cause = this.#isNonMember ? "non-member" : "unresponsive";
+      const wasOpen = this.#listener !== null;
+      await this.#release();
+      if (wasOpen) onEvent({ type: "port released", cause });
+    } else if (this.#listener === null && (sharing?.lock.tryAcquire() ?? true))
+      await this.#listen(transport);
+  }
+
+  async #listen({ listenEtcd }: typeof import("./transport/listener.ts")): Promise<void> {
+    const { endpoint, tls, api, meter, onEvent } = this.#options;
+    try {
+      this.#listener = await listenEtcd({
+        host: endpoint.host,
+        port: endpoint.port,
+        tls,
+        api,
+        meter,
+        onInternalError: (error) => onEvent({ type: "internal error", error }),
+        onOverload: (overload) => onEvent({ type: "overload", overload }),
+      });
+      this.#error = null;
+      onEvent({ type: "listening", port: this.#listener.port, urls: this.#urls() });
+    } catch (error) {
+      if (!(error instanceof ListenError)) throw error;
+      const isNew = this.#error === null;
+      this.#error = error;
+      if (isNew) onEvent({ type: "listen failed", error });
+    }
+  }
+
+  async #release(): Promise<void> {
+    const { sharing, beforeClose } = this.#options;
+    if (this.#listener !== null) beforeClose();
+    await this.#listener?.close();
+    this.#listener = null;
+    this.#error = null;
+    sharing?.lock.release();
+  }
+}
