@@ -55,7 +55,7 @@ describe("a snapshot of the store", () => {
   it("is rejected if any block is missing, repeated or out of place", () => {
     // Each block but the last consists of two parts.
     const framed = blocks.map((_, i) => Buffer.concat(parts.slice(2 * i, 2 * i + 2)));
-    expect(framed).toHaveLength(5);
+    expect(framed).toHaveLength(6);
     expect(load(framed)).not.toThrow();
     for (const [position, block] of framed.entries()) {
       expect(load(framed.toSpliced(position, 1))).toThrow(InvalidSnapshotError);

@@ -471,9 +471,9 @@ export const BUGS: readonly Bug[] = [
   {
     name: "snapshot-detaches-leased-keys",
     description: "A server that starts from a snapshot keeps the keys of a lease that has expired.",
-    file: "src/kv/store/snapshot.ts",
-    find: "writer.keyValue(kv)",
-    replace: "writer.keyValue({ ...kv, lease: 0n })",
+    file: "src/kv/store/key-space.ts",
+    find: "if (!isCurrent) return;\n      this.#leaseKeys.attach(address);",
+    replace: "if (!isCurrent) return;",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
@@ -530,6 +530,22 @@ export const BUGS: readonly Bug[] = [
     file: "src/kv/store/range.ts",
     find: "yield* unpinAll(kvs)",
     replace: "kvs.length < 0 ? yield* unpinAll(kvs) : kvs",
+    detectedBy: ["test/unit/kv/store/layout.test.ts"],
+  },
+  {
+    name: "corrupt-store-snapshot-loaded",
+    description: "A server starts from a snapshot in which a value has changed.",
+    file: "src/kv/store/snapshot-blocks.ts",
+    find: "this.#checksum !== this.#fields.getUint32(CHECKSUM, true)",
+    replace: "this.#checksum < 0",
+    detectedBy: ["test/fuzz/store-snapshot.test.ts"],
+  },
+  {
+    name: "loaded-key-counted-twice",
+    description: "After a start, each old version of a key counts as a key of its own.",
+    file: "src/kv/store/record-blocks.ts",
+    find: "this.#index.append(address, end, order === 0);",
+    replace: "this.#index.append(address, end, false);",
     detectedBy: ["test/unit/kv/store/layout.test.ts"],
   },
   {

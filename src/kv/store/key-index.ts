@@ -8,7 +8,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { partitionPoint } from "../../base/lists.ts";
+import { partitionPoint, partitionRange } from "../../base/lists.ts";
 import { isUnbounded } from "../../protocol/kv/keys.ts";
 import type { KeyRange, Revision } from "../../protocol/kv/messages.ts";
 import { type KeySelection, Leaf } from "./leaf.ts";
@@ -63,7 +63,7 @@ export class KeyIndex {
     const leaf = this.#leaves[leafNumber]!;
     if (follows(leaf, position, key)) leaf.supersede(position - 1, revision);
     if (leaf.length < this.#leafEntries) return leaf.insert(position, key, address);
-    // Keys that arrive in order, as from a snapshot, leave full leaves instead of half-full ones.
+    // Keys that arrive in order leave full leaves instead of half-full ones.
     const isLast = position === leaf.length && leaf === this.#leaves.at(-1);
     const middle = isLast ? position : this.#leafEntries / 2;
     const next = new Leaf(this.#records, this.#leafEntries);
@@ -71,6 +71,28 @@ export class KeyIndex {
     this.#leaves.splice(leafNumber + 1, 0, next);
     if (position < middle) leaf.insert(position, key, address);
     else next.insert(position - middle, key, address);
+  }
+
+  /**
+   * Adds a version of a snapshot after all others, without a search. No other method may be called
+   * before `finishAppending`.
+   *
+   * @param hasSameKey - True if the previous entry is a version of the same key, which has ended.
+   */
+  append(address: RecordAddress, end: Revision, hasSameKey: boolean): void {
+    let leaf = this.#leaves[this.#leaves.length - 1]!;
+    if (hasSameKey) leaf.supersede(leaf.length - 1, end);
+    if (leaf.length === this.#leafEntries) {
+      leaf.computeHeads();
+      this.#leaves.push((leaf = new Leaf(this.#records, this.#leafEntries)));
+    }
+    leaf.append(address, end);
+  }
+
+  /** Makes the index usable after the calls of `append`. */
+  finishAppending(): void {
+    const leaf = this.#leaves.at(-1)!;
+    if (leaf.length > 0) leaf.computeHeads();
   }
 
   /**
@@ -150,9 +172,17 @@ export class KeyIndex {
     return count;
   }
 
-  /** Returns a copy of all addresses, in order and in one array for each leaf. */
-  copyAddresses(): Uint32Array[] {
-    return this.#leaves.map(({ addresses, length }) => addresses.slice(0, length));
+  /** Returns a copy of the entries, given a frozen reader of their records. */
+  freeze(records: RecordReader): FrozenIndex {
+    const count = this.#leaves.reduce((sum, { length }) => sum + length, 0);
+    const frozen = new FrozenIndex(records, count);
+    let position = 0;
+    for (const { addresses, ends, length } of this.#leaves) {
+      frozen.addresses.set(addresses.subarray(0, length), position);
+      frozen.ends.set(ends.subarray(0, length), position);
+      position += length;
+    }
+    return frozen;
   }
 
   /** Iterates over a range in short spans, and skips the leaves that have no selected key. */
@@ -202,6 +232,33 @@ export class KeyIndex {
       this.#lastLeafNumber = leafNumber = Math.max(0, next - 1);
     }
     return { leafNumber, position: leaves[leafNumber]!.search(key, revision) };
+  }
+}
+
+/** The entries that a `KeyIndex` has had at one moment, in order. */
+export class FrozenIndex {
+  readonly addresses: Uint32Array;
+  readonly ends: Float64Array;
+  readonly #records: RecordReader;
+
+  constructor(records: RecordReader, count: number) {
+    this.#records = records;
+    this.addresses = new Uint32Array(count);
+    this.ends = new Float64Array(count);
+  }
+
+  /** Works like `KeyIndex.find`. */
+  find(key: Uint8Array, revision: Revision): RecordAddress {
+    const { addresses, ends } = this;
+    const records = this.#records;
+    const isBefore = (position: number): boolean => {
+      const order = records.compareKey(addresses[position]!, key);
+      return order === 0 ? records.modRevision(addresses[position]!) <= revision : order < 0;
+    };
+    const last = partitionRange(0, addresses.length, isBefore) - 1;
+    const isVisible =
+      last >= 0 && ends[last]! > revision && records.compareKey(addresses[last]!, key) === 0;
+    return isVisible ? addresses[last]! : NO_ADDRESS;
   }
 }
 

@@ -16,6 +16,7 @@ import { DeletedRanges } from "./deleted-ranges.ts";
 import { KeyIndex, LATEST } from "./key-index.ts";
 import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";
 import { LeaseKeys } from "./lease-keys.ts";
+import { encodeRecordBlocks, type FrozenKeys, RecordLoader } from "./record-blocks.ts";
 import { type RecordAddress, NO_ADDRESS, Records, recordSize } from "./records.ts";
 import { unpin } from "./unpin.ts";
 import { WriteLog } from "./write-log.ts";
@@ -33,6 +34,8 @@ export interface KeySpaceContents {
   readonly versions: Iterable<KeyValue>;
   /** Returns the same versions ordered by revision. It sorts their addresses, to save memory. */
   readonly sortByRevision: () => Steps<Iterable<KeyValue>>;
+  /** Yields the same versions as the blocks of a snapshot. */
+  readonly recordBlocks: () => Iterable<Uint8Array>;
 }
 
 /** As in etcd, an empty store has revision 1, and can be compacted at revision 0. */
@@ -42,6 +45,8 @@ const EVERY_KEY: KeyRange = { key: NO_BYTES, rangeEnd: Uint8Array.of(0) };
 const RECLAIM_RATIO = 2;
 /** The number of versions that are sorted in one step. */
 const SORT_STEP_VERSIONS = 10_000;
+/** The number of versions that are prefetched at a time. */
+const PREFETCHED_VERSIONS = 512;
 
 /** The fields of a key that does not exist. */
 export const MISSING_KEY: KeyValue = {
@@ -83,7 +88,7 @@ export class KeySpace {
   /** The dead bytes that puts have yet to reclaim. It is negative if they are ahead. */
   #reclaimDebtBytes = 0;
 
-  /** Creates a key space without keys. `load` adds those of a snapshot or an import. */
+  /** Creates a key space without keys. `load` or `createLoader` can then add some. */
   constructor(layout = DEFAULT_LAYOUT, { revision, compactRevision } = EMPTY) {
     this.#layout = layout;
     this.#records = new Records(layout.bufferBytes);
@@ -237,10 +242,25 @@ export class KeySpace {
     return count;
   }
 
+  /** Returns the loader that fills this new key space from `KeySpaceContents.recordBlocks`. */
+  createLoader(): RecordLoader {
+    const records = this.#records;
+    const { revision, compactRevision } = this;
+    const parts = { records, index: this.#index, log: this.#log };
+    return new RecordLoader(parts, { revision, compactRevision }, (address, isCurrent) => {
+      if (records.modRevision(address) > compactRevision)
+        this.#historyBytes += records.historyBytes(address);
+      if (!isCurrent) return;
+      this.#leaseKeys.attach(address);
+      this.#size++;
+      this.#currentBytes += this.#sizeAt(address);
+    });
+  }
+
   /**
-   * Adds the next versions and tombstones of a snapshot or an import, without changing the
-   * revision. They must have the order of `KeySpaceContents.versions`, except that those before the
-   * compaction revision may also be superseded or deleted.
+   * Adds the next versions and tombstones of an import, without changing the revision. They must
+   * have the order of `KeySpaceContents.versions`, except that those before the compaction revision
+   * may also be superseded or deleted.
    *
    * @returns False if no store could have written them. This object must then be discarded.
    */
@@ -327,17 +347,18 @@ export class KeySpace {
 
   /**
    * Returns the contents as they are now. Later commands do not change the result, so the caller
-   * can iterate over it in steps. The call copies only 4 bytes for each version.
+   * can iterate over it in steps. The call copies only 12 bytes for each version.
    */
   contents(): KeySpaceContents {
     const { revision, compactRevision } = this;
-    const records = this.#records.freeze();
-    const leaves = this.#index.copyAddresses();
-    const writes = this.#log.slice(this.#log.start, this.#log.end);
+    const frozen = this.#freeze();
+    const { records, index, writes } = frozen;
     function* oldest(): Generator<RecordAddress> {
-      for (const addresses of leaves) {
-        records.prefetch(addresses, 0, addresses.length);
-        for (const address of addresses)
+      const { addresses } = index;
+      for (let from = 0; from < addresses.length; from += PREFETCHED_VERSIONS) {
+        const part = addresses.subarray(from, from + PREFETCHED_VERSIONS);
+        records.prefetch(part, 0, part.length);
+        for (const address of part)
           if (records.modRevision(address) < compactRevision) yield address;
       }
     }
@@ -355,7 +376,16 @@ export class KeySpace {
       const sorted = yield* sortInSteps(addresses, byRevision, SORT_STEP_VERSIONS);
       return versionsAfter(() => sorted);
     }
-    return { revision, compactRevision, versions: versionsAfter(oldest), sortByRevision };
+    const versions = versionsAfter(oldest);
+    const recordBlocks = () => encodeRecordBlocks(frozen, compactRevision);
+    return { revision, compactRevision, versions, sortByRevision, recordBlocks };
+  }
+
+  #freeze(): FrozenKeys {
+    const records = this.#records.freeze();
+    const { start, end } = this.#log;
+    const writes = this.#log.slice(start, end);
+    return { records, index: this.#index.freeze(records), writes, firstPosition: start };
   }
 
   #advanceTo(revision: Revision): void {
@@ -404,11 +434,15 @@ export class KeySpace {
 
   /** Stops counting a version as current, and returns its size in bytes. */
   #retire(address: RecordAddress): number {
-    const records = this.#records;
-    const bytes = records.keyLength(address) + records.valueLength(address) + OVERHEAD_BYTES;
+    const bytes = this.#sizeAt(address);
     this.#size--;
     this.#currentBytes -= bytes;
     return bytes;
+  }
+
+  /** Works like `sizeOf`. */
+  #sizeAt(address: RecordAddress): number {
+    return this.#records.keyLength(address) + this.#records.valueLength(address) + OVERHEAD_BYTES;
   }
 
   /** Adds a write to the history. Only a write that is being loaded can be too old for that. */

@@ -118,8 +118,19 @@ export class Leaf {
     this.length++;
     this.#existingKeys++;
     this.#retainedKeys++;
-    if (this.length === 1 || !this.#hasPrefix(key)) this.#computeHeads();
+    if (this.length === 1 || !this.#hasPrefix(key)) this.computeHeads();
     else if (position === 0) this.#copyFirstKey();
+  }
+
+  /** Appends a version of a snapshot. The caller must call `computeHeads` after the last one. */
+  append(address: RecordAddress, end: Revision): void {
+    const position = this.length++;
+    this.addresses[position] = address;
+    this.ends[position] = end;
+    this.#isNewest[position] = 1;
+    this.#retainedKeys++;
+    if (end === Infinity) this.#existingKeys++;
+    else if (end < this.#firstEnd) this.#firstEnd = end;
   }
 
   /** Ends a current version at `revision`. */
@@ -142,8 +153,8 @@ export class Leaf {
     for (let position = start; position < this.length; position++) this.#copyTo(target, position);
     this.#clear();
     for (let position = 0; position < start; position++) this.#copyTo(this, position);
-    target.#computeHeads();
-    if (start > 0) this.#computeHeads();
+    target.computeHeads();
+    if (start > 0) this.computeHeads();
   }
 
   /** Removes the entries that have ended at `revision` or before, and returns their records. */
@@ -159,6 +170,21 @@ export class Leaf {
     }
     if (removesFirst) this.#copyFirstKey();
     return removed;
+  }
+
+  /** Finds the longest prefix that all keys share, and the heads after it. */
+  computeHeads(): void {
+    const records = this.#records;
+    const { addresses, length } = this;
+    records.prefetch(addresses, 0, length);
+    this.#copyFirstKey();
+    this.#prefixLength = sharedLength(
+      this.#firstKey,
+      records.key(addresses[length - 1]!),
+      MAX_PREFIX_BYTES,
+    );
+    for (let position = 0; position < length; position++)
+      this.#heads[position] = records.keyWord(addresses[position]!, this.#prefixLength);
   }
 
   /** Resets the length and the counts. The arrays are unchanged, so entries can be copied back. */
@@ -188,21 +214,6 @@ export class Leaf {
 
   #copyFirstKey(): void {
     this.#firstKey = this.length === 0 ? NO_BYTES : this.#records.key(this.addresses[0]!).slice();
-  }
-
-  /** Finds the longest prefix that all keys share, and the heads after it. */
-  #computeHeads(): void {
-    const records = this.#records;
-    const { addresses, length } = this;
-    records.prefetch(addresses, 0, length);
-    this.#copyFirstKey();
-    this.#prefixLength = sharedLength(
-      this.#firstKey,
-      records.key(addresses[length - 1]!),
-      MAX_PREFIX_BYTES,
-    );
-    for (let position = 0; position < length; position++)
-      this.#heads[position] = this.#headOf(records.key(addresses[position]!));
   }
 
   #hasPrefix(key: Uint8Array): boolean {

@@ -24,6 +24,8 @@ const ALIGNMENT = 8;
 const CACHE_LINE_BYTES = 64;
 const OFFSET_BITS = 17;
 const MAX_BUFFERS = 2 ** (32 - OFFSET_BITS);
+/** The size of the largest buffer that can have several records. */
+export const MAX_BUFFER_BYTES = ALIGNMENT << OFFSET_BITS;
 /** The size of the first buffer. Further ones double the total, so a small store stays small. */
 const MIN_BUFFER_BYTES = 1_024;
 /** The length up to which a loop copies or compares bytes faster than a call of the runtime. */
@@ -33,20 +35,26 @@ const MAX_RECORD_SHARE = 1 / 4;
 /** The share of live bytes below which the live records of a buffer are moved out of it. */
 const MIN_LIVE_SHARE = 1 / 2;
 
-// The offsets of the fields of a record. Only the links and `IS_LIVE` ever change. The fields that
-// are read most often come last, so that they share a cache line with the key.
+// The offsets of the fields of a record. Only the links change after the write. The fields that
+// are read most often come last, so that they share a cache line with the key. Snapshots contain
+// these bytes, so a change needs a new format.
 /** The offsets of the two fields with which `LeaseKeys` links the records of a lease. */
 export const LINK = { previous: 0, next: 4 } as const;
+/** The field that a snapshot has instead of the links. */
+const END = 0;
 const CREATE_REVISION = 8;
 const VERSION = 16;
 const MOD_REVISION = 24;
 const LEASE = 32;
 const HISTORY_BYTES = 40;
-const IS_LIVE = 44;
+const POSITION = 44;
 const VALUE_LENGTH = 48;
 const KEY_LENGTH = 52;
 /** The size of the fields. The key and the value follow them. */
 const HEADER_BYTES = 56;
+
+/** The previous link of a record that is not live. No record can start at this address. */
+const DEAD = 0xffff_ffff;
 
 type Link = (typeof LINK)[keyof typeof LINK];
 
@@ -55,6 +63,7 @@ class RecordBuffer {
   readonly number: number;
   readonly bytes: Uint8Array;
   readonly fields: DataView;
+  readonly #memory: ArrayBufferLike;
   /** The size of all records, in bytes. */
   usedBytes = 0;
   /** The size of the *live* records, which are those in the index, in bytes. */
@@ -62,10 +71,18 @@ class RecordBuffer {
   /** The highest mod revision of any record. */
   newestRevision: Revision = 0;
 
-  constructor(number: number, size: number) {
+  /** @param bytes - An array that covers all of its memory. */
+  constructor(number: number, bytes: Uint8Array) {
     this.number = number;
-    this.bytes = new Uint8Array(size);
-    this.fields = new DataView(this.bytes.buffer);
+    this.bytes = bytes;
+    this.fields = new DataView(bytes.buffer);
+    this.#memory = bytes.buffer;
+  }
+
+  /** Returns a view of some bytes. */
+  view(offset: number, length: number): Uint8Array {
+    // The constructor is faster than `subarray`.
+    return new Uint8Array(this.#memory, offset, length);
   }
 
   /** Returns the size of the record at `offset`, in bytes. */
@@ -102,24 +119,36 @@ export class RecordReader {
 
   /** Returns a version or a tombstone. */
   read(address: RecordAddress): KeyValue {
-    const { bytes, fields } = this.bufferOf(address);
+    const buffer = this.bufferOf(address);
+    const { fields } = buffer;
     const offset = offsetOf(address);
-    const keyEnd = offset + HEADER_BYTES + fields.getUint32(offset + KEY_LENGTH, true);
+    const keyLength = fields.getUint32(offset + KEY_LENGTH, true);
     const valueLength = fields.getUint32(offset + VALUE_LENGTH, true);
+    const keyStart = offset + HEADER_BYTES;
     return {
-      key: bytes.subarray(offset + HEADER_BYTES, keyEnd),
+      key: buffer.view(keyStart, keyLength),
       createRevision: fields.getFloat64(offset + CREATE_REVISION, true),
       modRevision: fields.getFloat64(offset + MOD_REVISION, true),
       version: fields.getFloat64(offset + VERSION, true),
-      value: valueLength === 0 ? NO_BYTES : bytes.subarray(keyEnd, keyEnd + valueLength),
+      value: valueLength === 0 ? NO_BYTES : buffer.view(keyStart + keyLength, valueLength),
       lease: this.lease(address),
     };
   }
 
   /** Returns the key of a record. */
   key(address: RecordAddress): Uint8Array {
-    const start = offsetOf(address) + HEADER_BYTES;
-    return this.bufferOf(address).bytes.subarray(start, start + this.keyLength(address));
+    return this.bufferOf(address).view(offsetOf(address) + HEADER_BYTES, this.keyLength(address));
+  }
+
+  /** Returns four bytes of a record's key as a big-endian integer, padded with zeros. */
+  keyWord(address: RecordAddress, start: number): number {
+    const { bytes } = this.bufferOf(address);
+    const offset = offsetOf(address) + HEADER_BYTES;
+    const length = this.keyLength(address);
+    let word = 0;
+    for (let i = start; i < start + 4; i++)
+      word = (word << 8) | (i < length ? bytes[offset + i]! : 0);
+    return word >>> 0;
   }
 
   /** Returns the length of a record's key, in bytes. */
@@ -157,6 +186,39 @@ export class RecordReader {
   /** Returns the bytes that the write of a record has added to the history. */
   historyBytes(address: RecordAddress): number {
     return this.#uint32(address, HISTORY_BYTES);
+  }
+
+  /** Returns the low 32 bits of the position that a record has had in the write log. */
+  position(address: RecordAddress): number {
+    return this.#uint32(address, POSITION);
+  }
+
+  /** Returns the size of a record with its header and padding, in bytes. */
+  size(address: RecordAddress): number {
+    return this.bufferOf(address).sizeAt(offsetOf(address));
+  }
+
+  /**
+   * Copies a record into a block of a snapshot, with new values for the fields that depend on the
+   * replica, and returns its size in bytes.
+   *
+   * @param fields - A view of `block`.
+   */
+  save(
+    address: RecordAddress,
+    block: Uint8Array,
+    fields: DataView,
+    offset: number,
+    end: Revision,
+    position: number,
+    historyBytes: number,
+  ): number {
+    const size = this.size(address);
+    block.set(this.bufferOf(address).view(offsetOf(address), size), offset);
+    fields.setFloat64(offset + END, end, true);
+    fields.setUint32(offset + POSITION, position, true);
+    fields.setUint32(offset + HISTORY_BYTES, historyBytes, true);
+    return size;
   }
 
   /** Returns a neighbor of a record in the list of its lease, or `NO_ADDRESS`. */
@@ -271,7 +333,6 @@ export class Records extends RecordReader {
     if (kv.lease !== 0n) fields.setBigInt64(offset + LEASE, kv.lease, true);
     bytes.set(key, offset + HEADER_BYTES);
     bytes.set(value, offset + HEADER_BYTES + key.length);
-    bytes[offset + IS_LIVE] = 1;
     buffer.liveBytes += buffer.sizeAt(offset);
     return address;
   }
@@ -280,6 +341,7 @@ export class Records extends RecordReader {
   addTombstone(key: Uint8Array, revision: Revision, historyBytes: number): RecordAddress {
     const address = this.#add(key.length, 0, revision, historyBytes);
     this.bufferOf(address).bytes.set(key, offsetOf(address) + HEADER_BYTES);
+    this.setLink(address, LINK.previous, DEAD);
     return address;
   }
 
@@ -294,7 +356,38 @@ export class Records extends RecordReader {
     const from = offsetOf(version) + HEADER_BYTES;
     const to = offsetOf(address) + HEADER_BYTES;
     for (let i = 0; i < length; i++) target[to + i] = source[from + i]!;
+    this.setLink(address, LINK.previous, DEAD);
     return address;
+  }
+
+  /**
+   * Uses a block of records from `save` as a buffer. Each record is live until `release` is called.
+   *
+   * @param block - An array that covers all of its memory, and that the caller no longer uses.
+   * @param accept - Receives each record whose lengths are valid, with the end that was saved.
+   * @returns False if a length is invalid, or as soon as `accept` returns false.
+   */
+  adopt(block: Uint8Array, accept: (address: RecordAddress, end: Revision) => boolean): boolean {
+    const buffer = this.#register(block);
+    const { fields } = buffer;
+    for (let offset = 0; offset < block.length; offset = buffer.usedBytes) {
+      const room = block.length - offset - HEADER_BYTES;
+      if (room < 0 || offset >= MAX_BUFFER_BYTES || block.length % ALIGNMENT !== 0) return false;
+      const keyLength = fields.getUint32(offset + KEY_LENGTH, true);
+      if (keyLength + fields.getUint32(offset + VALUE_LENGTH, true) > room) return false;
+      const end = fields.getFloat64(offset + END, true);
+      fields.setFloat64(offset + END, 0, true);
+      const size = buffer.sizeAt(offset);
+      buffer.liveBytes += size;
+      if (!accept(buffer.claim(size, fields.getFloat64(offset + MOD_REVISION, true)), end))
+        return false;
+    }
+    return true;
+  }
+
+  /** Stores the position of a new record in the write log. */
+  setPosition(address: RecordAddress, position: number): void {
+    this.bufferOf(address).fields.setUint32(offsetOf(address) + POSITION, position, true);
   }
 
   /** Sets a neighbor of a record in the list of its lease. */
@@ -302,10 +395,10 @@ export class Records extends RecordReader {
     this.bufferOf(address).fields.setUint32(offsetOf(address) + link, neighbor, true);
   }
 
-  /** Records that the index no longer refers to a version. */
+  /** Records that the index does not refer to a record. No lease may list it. */
   release(address: RecordAddress): void {
     const buffer = this.bufferOf(address);
-    buffer.bytes[offsetOf(address) + IS_LIVE] = 0;
+    buffer.fields.setUint32(offsetOf(address) + LINK.previous, DEAD, true);
     buffer.liveBytes -= buffer.sizeAt(offsetOf(address));
   }
 
@@ -335,12 +428,12 @@ export class Records extends RecordReader {
   evacuate(onMoved: (from: RecordAddress, to: RecordAddress) => void): number {
     const source = this.#sparse.pop()!;
     for (let offset = 0; offset < source.usedBytes; offset += source.sizeAt(offset)) {
-      if (source.bytes[offset + IS_LIVE] === 0) continue;
+      if (source.fields.getUint32(offset + LINK.previous, true) === DEAD) continue;
       const from = source.addressAt(offset);
       const size = source.sizeAt(offset);
       const target = this.#bufferWithRoom("moved", size);
       const to = target.claim(size, this.modRevision(from));
-      target.bytes.set(source.bytes.subarray(offset, offset + size), offsetOf(to));
+      target.bytes.set(source.view(offset, size), offsetOf(to));
       target.liveBytes += size;
       onMoved(from, to);
     }
@@ -366,19 +459,19 @@ export class Records extends RecordReader {
   }
 
   #bufferWithRoom(kind: "new" | "moved", size: number): RecordBuffer {
-    if (size > MAX_RECORD_SHARE * this.#bufferBytes) return this.#allocate(size);
+    if (size > MAX_RECORD_SHARE * this.#bufferBytes) return this.#register(new Uint8Array(size));
     const open = this.#open[kind];
     if (open !== null && open.usedBytes + size <= open.bytes.length) return open;
     const grown = Math.max(MIN_BUFFER_BYTES, this.#allocatedBytes, size);
-    return (this.#open[kind] = this.#allocate(Math.min(grown, this.#bufferBytes)));
+    return (this.#open[kind] = this.#register(new Uint8Array(Math.min(grown, this.#bufferBytes))));
   }
 
-  #allocate(size: number): RecordBuffer {
+  #register(bytes: Uint8Array): RecordBuffer {
     const unused = this.buffers.indexOf(null, 1);
     const number = unused === -1 ? this.buffers.length : unused;
     assert(number < MAX_BUFFERS, "the store has more buffers than an address can name");
-    this.#allocatedBytes += size;
-    return (this.buffers[number] = new RecordBuffer(number, size));
+    this.#allocatedBytes += bytes.length;
+    return (this.buffers[number] = new RecordBuffer(number, bytes));
   }
 
   #free(buffer: RecordBuffer): void {

@@ -16,9 +16,8 @@ import {
   uint,
 } from "../../base/schema.ts";
 import { isValidLease } from "../../protocol/kv/import.ts";
-import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
+import { NO_BYTES } from "../../protocol/kv/keys.ts";
 import { MAX_MEMBERS } from "../../protocol/kv/members.ts";
-import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 import { EMPTY_REVISION } from "../../protocol/kv/queries.ts";
 import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
 import { BinaryReader, BinaryWriter } from "../../protocol/kv/binary.ts";
@@ -27,6 +26,7 @@ import type { SizeLimits } from "../../protocol/kv/limits.ts";
 import { ImportTracker } from "./import-tracker.ts";
 import { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
+import type { RecordLoader } from "./record-blocks.ts";
 import {
   BlockReader,
   InvalidSnapshotError,
@@ -37,8 +37,8 @@ import { type LoadedContents, Store, type StoreContents, type StoreMetadata } fr
 
 export { InvalidSnapshotError };
 
-/** The size at which a block ends, in bytes. */
-const BLOCK_BYTES = 256 * 1_024;
+/** The size at which a block of leases ends, in bytes. */
+const LEASE_BLOCK_BYTES = 256 * 1_024;
 
 const anyText = rawText(Infinity);
 const anyInteger = integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
@@ -88,11 +88,12 @@ const storeMetadata: Schema<StoreMetadata> = struct({
  * and belongs to the caller. Commands may run between the steps.
  */
 export function encodeSnapshot(contents: StoreContents): Generator<Uint8Array> {
-  const { leases, versions, sortByRevision: _sortByRevision, importBlocks, ...metadata } = contents;
+  const { leases, recordBlocks, importBlocks, ...rest } = contents;
+  const { versions: _versions, sortByRevision: _sortByRevision, ...metadata } = rest;
   function* blocks(): Generator<SnapshotBlock> {
     yield ["header", encodeHeader(metadata)];
-    yield* encodeBlocks("leases", leases, writeLease);
-    yield* encodeBlocks("records", versions, (writer, kv) => writer.keyValue(kv));
+    yield* encodeLeases(leases);
+    for (const block of recordBlocks()) yield ["records", block];
     for (const block of importBlocks) yield ["import", block];
     yield ["end", NO_BYTES];
   }
@@ -106,8 +107,7 @@ export class StoreLoader {
   readonly #reader = new BlockReader();
   /** The contents so far, or null before the header. */
   #loaded: LoadedContents | null = null;
-  /** The last key so far whose version is from before the compaction revision. */
-  #lastOldKey = NO_BYTES;
+  #recordLoader: RecordLoader | null = null;
   #hasEnded = false;
 
   constructor(limits: SizeLimits, layout: Layout) {
@@ -141,15 +141,16 @@ export class StoreLoader {
     if ((kind === "header") !== (this.#loaded === null))
       throw new InvalidSnapshotError("its header is missing or repeated");
     const { leases, keys, imports } = (this.#loaded ??= loadHeader(content, this.#layout));
-    const reader = new BinaryReader(content);
+    const recordLoader = (this.#recordLoader ??= keys.createLoader());
     switch (kind) {
       case "header":
         break;
       case "leases":
-        while (!reader.isAtEnd) leases.push(readLease(reader));
+        for (const reader = new BinaryReader(content); !reader.isAtEnd;)
+          leases.push(readLease(reader));
         break;
       case "records":
-        if (!keys.load(this.#readVersions(reader, keys.compactRevision)))
+        if (!recordLoader.add(content))
           throw new InvalidSnapshotError("a version of a key is invalid");
         break;
       case "import":
@@ -157,23 +158,10 @@ export class StoreLoader {
           throw new InvalidSnapshotError("a block of an import is invalid");
         break;
       case "end":
+        if (!recordLoader.finish())
+          throw new InvalidSnapshotError("the order of its writes is invalid");
         this.#hasEnded = true;
     }
-  }
-
-  /** Yields views of the versions in a block. `KeySpace.load` makes the other checks. */
-  *#readVersions(reader: BinaryReader, compactRevision: Revision): Generator<KeyValue> {
-    while (!reader.isAtEnd) {
-      const kv = reader.borrowKeyValue();
-      if (kv.modRevision < compactRevision) {
-        if (kv.version === 0 || compareBytes(this.#lastOldKey, kv.key) >= 0)
-          throw new InvalidSnapshotError("a version before the compaction revision is invalid");
-        this.#lastOldKey = kv.key;
-      }
-      yield kv;
-    }
-    // The caller may reuse the memory of the block.
-    this.#lastOldKey = this.#lastOldKey.slice();
   }
 }
 
@@ -191,17 +179,13 @@ function loadHeader(content: Uint8Array, layout: Layout): LoadedContents {
   return { metadata, leases: [], keys, imports: new ImportTracker(layout, metadata.imports) };
 }
 
-function* encodeBlocks<Item>(
-  kind: SnapshotBlock[0],
-  items: Iterable<Item>,
-  write: (writer: BinaryWriter, item: Item) => void,
-): Generator<SnapshotBlock> {
+function* encodeLeases(leases: StoreContents["leases"]): Generator<SnapshotBlock> {
   const writer = new BinaryWriter();
-  for (const item of items) {
-    write(writer, item);
-    if (writer.length >= BLOCK_BYTES) yield [kind, writer.take()];
+  for (const lease of leases) {
+    writeLease(writer, lease);
+    if (writer.length >= LEASE_BLOCK_BYTES) yield ["leases", writer.take()];
   }
-  if (writer.length > 0) yield [kind, writer.take()];
+  if (writer.length > 0) yield ["leases", writer.take()];
 }
 
 function writeLease(writer: BinaryWriter, { id, ttl, renewalIndex, age }: AgedLease): void {

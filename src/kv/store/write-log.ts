@@ -2,7 +2,7 @@
 
 import { partitionRange } from "../../base/lists.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
-import type { RecordAddress, RecordReader } from "./records.ts";
+import { NO_ADDRESS, type RecordAddress, type Records } from "./records.ts";
 
 const MIN_CAPACITY = 16;
 
@@ -11,7 +11,7 @@ const MIN_CAPACITY = 16;
  * writes that this object has had, so it stays the same when older writes are dropped.
  */
 export class WriteLog {
-  readonly #records: RecordReader;
+  readonly #records: Records;
   /** The addresses from position `#base` on. An element is written only once. */
   #addresses = new Uint32Array(MIN_CAPACITY);
   #base = 0;
@@ -21,7 +21,7 @@ export class WriteLog {
   /** The position of the first write of `#lastRevision`. */
   #lastRevisionStart = 0;
 
-  constructor(records: RecordReader) {
+  constructor(records: Records) {
     this.#records = records;
   }
 
@@ -60,10 +60,41 @@ export class WriteLog {
 
   /** Appends a write. Its revision must be at least `lastRevision`. */
   push(address: RecordAddress, revision: Revision): void {
-    if (this.#end - this.#base === this.#addresses.length) this.#resize();
     if (revision > this.#lastRevision) this.#lastRevisionStart = this.#end;
     this.#lastRevision = revision;
+    this.#records.setPosition(address, this.#end);
+    this.load(address);
+  }
+
+  /** Adds a write of a snapshot, in any order. No other method may be called before `sortLoaded`. */
+  load(address: RecordAddress): void {
+    if (this.#end - this.#base === this.#addresses.length) this.#resize();
     this.#addresses[this.#end++ - this.#base] = address;
+  }
+
+  /**
+   * Moves each loaded write to the position that its record names. Returns false unless that fills
+   * every position, in the order of the revisions.
+   */
+  sortLoaded(): boolean {
+    const records = this.#records;
+    const sorted = new Uint32Array(this.#addresses.length);
+    const revisions = new Float64Array(this.#end);
+    for (let i = 0; i < this.#end; i++) {
+      const address = this.#addresses[i]!;
+      const position = records.position(address);
+      if (position >= this.#end || sorted[position] !== NO_ADDRESS) return false;
+      sorted[position] = address;
+      revisions[position] = records.modRevision(address);
+    }
+    this.#addresses = sorted;
+    for (let position = 0; position < this.#end; position++) {
+      const revision = revisions[position]!;
+      if (revision < this.#lastRevision) return false;
+      if (revision > this.#lastRevision) this.#lastRevisionStart = position;
+      this.#lastRevision = revision;
+    }
+    return true;
   }
 
   /** Drops the writes before `revision`. */

@@ -160,28 +160,14 @@ export class BinaryReader {
 
   /** Reads a version of a key, or a tombstone. */
   keyValue(): KeyValue {
-    return this.#keyValue(false);
-  }
-
-  /** Like `keyValue`, but the key and the value are views of the input instead of copies. */
-  borrowKeyValue(): KeyValue {
-    return this.#keyValue(true);
-  }
-
-  #keyValue(isBorrowed: boolean): KeyValue {
     return {
-      key: isBorrowed ? this.#borrowBytes() : this.bytes(),
+      key: this.bytes(),
       createRevision: this.integer(),
       modRevision: this.integer(),
       version: this.integer(),
-      value: isBorrowed ? this.#borrowBytes() : this.bytes(),
+      value: this.bytes(),
       lease: this.leaseId(),
     };
-  }
-
-  #borrowBytes(): Uint8Array {
-    const start = this.#skipBytes();
-    return this.#bytes.subarray(start, this.#offset);
   }
 
   /** Moves past a byte array, and returns the offset of its first byte. */

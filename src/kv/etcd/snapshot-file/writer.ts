@@ -33,7 +33,9 @@ export interface FilePart {
  * short step of the preparation, so that the caller can do other work.
  */
 export function* writeSnapshotFile(
-  contents: Omit<KeySpaceContents, "versions"> & { readonly leases: readonly ImportedLease[] },
+  contents: Omit<KeySpaceContents, "versions" | "recordBlocks"> & {
+    readonly leases: readonly ImportedLease[];
+  },
 ): Generator<FilePart | void> {
   const { compactRevision } = contents;
   const versions = yield* contents.sortByRevision();

@@ -106,6 +106,28 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
 ];
 
+/** The fields of a record whose key has one byte. The default is a current version of "a". */
+const RECORD = {
+  ...{ end: Infinity, create: 2, version: 1, mod: 2, lease: 0, historyBytes: 0, position: 0 },
+  ...{ valueLength: 1, keyLength: 1, text: "a1" },
+};
+
+/** Builds a block of records as the README describes it. */
+function recordsBlock(...records: Partial<typeof RECORD>[]): SnapshotBlock {
+  const block = Buffer.alloc(64 * records.length);
+  for (const [i, fields] of records.entries()) {
+    const { end, create, version, mod, lease, text, ...rest } = { ...RECORD, ...fields };
+    let offset = 64 * i;
+    for (const value of [end, create, version, mod]) offset = block.writeDoubleLE(value, offset);
+    offset = block.writeBigInt64LE(BigInt(lease), offset);
+    for (const value of [rest.historyBytes, rest.position, rest.valueLength, rest.keyLength])
+      offset = block.writeUint32LE(value, offset);
+    block.write(text, offset);
+  }
+  return ["records", new Uint8Array(block)];
+}
+const TOMBSTONE = { end: 0, create: 0, version: 0, valueLength: 0, text: "b" };
+
 const GOLDEN_HEADER = {
   revision: 5,
   compactRevision: 4,
@@ -125,12 +147,11 @@ const headerBlock = (fields = {}): SnapshotBlock => [
 const GOLDEN_SNAPSHOT: SnapshotBlock[] = [
   headerBlock(),
   ["leases", fromHex("0007 05 0c 03 05 09")],
-  [
-    "records",
-    fromHex(
-      ["0161 02 02 01 0131 0007", "0162 00 04 00 00 0000", "0161 02 05 02 0133 0007"].join(""),
-    ),
-  ],
+  recordsBlock(
+    { end: 5, lease: 7 },
+    { version: 2, mod: 5, lease: 7, historyBytes: 102, position: 1, text: "a3" },
+  ),
+  recordsBlock({ ...TOMBSTONE, mod: 4 }),
   ["end", bytes("")],
 ];
 
@@ -257,17 +278,27 @@ describe("a snapshot", () => {
     expect(() => new StoreFixture().restore(blocks)).toThrow(/a lease is invalid/);
   });
 
-  it.each([
-    ["a key twice before the compaction revision", "0161 02 02 01 00 0000 0161 02 03 02 00 0000"],
-    ["keys out of order before that revision", "0162 02 02 01 00 0000 0161 03 03 01 00 0000"],
-    ["a tombstone before that revision", "0161 00 03 00 00 0000"],
-    ["revisions out of order", "0161 05 05 01 00 0000 0162 04 04 01 00 0000"],
-    ["a gap in the version numbers", "0161 02 02 01 00 0000 0161 02 05 03 00 0000"],
-    ["the deletion of a missing key", "0161 00 05 00 00 0000"],
-    ["an empty key", "00 05 05 01 00 0000"],
-    ["a value that is longer than its block", "0161 05 05 01 09 0000"],
-  ])("is rejected despite a correct checksum if it has %s", (_, hex) => {
-    const blocks = GOLDEN_SNAPSHOT.with(2, ["records", fromHex(hex)]);
+  it.each<[string, ...Partial<typeof RECORD>[]]>([
+    ["two current versions of a key", {}, { version: 2, mod: 3 }],
+    ["keys out of order", { text: "b1" }, { text: "a1" }],
+    ["a tombstone before the compaction revision", { ...TOMBSTONE, mod: 3 }],
+    ["a tombstone in the index", { ...TOMBSTONE, mod: 5, end: Infinity }],
+    ["a later version outside the index", { mod: 5, end: 0 }],
+    ["a version that the compaction has discarded", { end: 4 }],
+    ["a version that ends in the future", { end: 6 }],
+    ["a key that was created after its version", { create: 3 }],
+    ["a revision that is not a number", { mod: NaN }],
+    ["a version number that is a fraction", { version: 1.5 }],
+    ["revisions out of order", { mod: 5 }, { mod: 4, position: 1, text: "b1" }],
+    ["two writes at one position", { mod: 4 }, { mod: 5, text: "b1" }],
+    ["a position after the last write", { mod: 5, position: 1 }],
+    ["an empty key", { keyLength: 0 }],
+    ["a value that is longer than its block", { valueLength: 8 }],
+    ["lengths whose sum overflows", { keyLength: 2 ** 32 - 1, valueLength: 2 }],
+  ])("is rejected despite a correct checksum if it has %s", (_, ...records) => {
+    const valid = GOLDEN_SNAPSHOT.toSpliced(2, 2, recordsBlock({}));
+    new StoreFixture().restore(valid);
+    const blocks = valid.with(2, recordsBlock(...records));
     expect(() => new StoreFixture().restore(blocks)).toThrow(InvalidSnapshotError);
   });
 
@@ -278,14 +309,14 @@ describe("a snapshot", () => {
         { type: "grant", id: 0n, ttl: 9e9 },
         { index: 2 ** 40 + i, timeMs: 2e12 },
       );
-    for (const key of "abcdef") fixture.put(key, key.repeat(100_000));
+    for (const key of "abcdef") fixture.put(key, key.repeat(400_000));
     const contents = fixture.store.contents();
     const blocks = fixture.snapshot();
-    expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(400_000);
+    expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(1_100_000);
     fixture.reload();
     expect(fixture.store.contents().leases).toEqual(contents.leases);
     expect(fixture.list()).toEqual(
-      "abcdef".split("").map((key) => `${key}=${key.repeat(100_000)}`),
+      "abcdef".split("").map((key) => `${key}=${key.repeat(400_000)}`),
     );
   });
 });
@@ -303,6 +334,7 @@ describe("the keys and values in the store", () => {
     );
     fixture.definition.apply(fixture.store, command, { index: 1, timeMs: 0 });
     expect(bufferSizes()).toEqual([3, 5]);
+    fixture.put("other", "v".repeat(1_000));
     fixture.reload();
     expect(bufferSizes()).toEqual([3, 5]);
   });
