@@ -44,7 +44,7 @@ export class SimStoreService {
     const api = await EtcdServer.start({
       client: await program.connect(),
       clock: process.clock,
-      identity: { name: host, version, loopbackId: host, incarnation: null, clientUrls: () => [] },
+      identity: { name: host, version, loopbackId: host, incarnation: host, clientUrls: () => [] },
       mustExist: true,
     });
     this.#server = { api, process };

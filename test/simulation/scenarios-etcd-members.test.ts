@@ -2,7 +2,6 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import { MEMBER_EXPIRY_AGE_MS, type ServerIdentity } from "../../src/kv/etcd/server/membership.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
 import {
   SimulatedEtcdFixture,
@@ -22,16 +21,17 @@ const wait = <T>(promise: Promise<T>): Promise<T> => etcd.sim.wait(promise);
 const statusOf = ({ api }: SimulatedServer) => wait(api.status({}, DEFAULT_CALL));
 const idOf = async (server: SimulatedServer) => (await statusOf(server)).header.memberId;
 
-async function start(identity: ServerIdentity): Promise<SimulatedServer> {
+async function startOnNode(
+  id: number,
+  urls = [`http://n${id}`],
+  loopbackId = `n${id}`,
+): Promise<SimulatedServer> {
+  const { members } = await wait(etcd.sim.admin.members());
+  const { incarnation } = members.find((node) => node.id === id)!;
+  const identity = { ...identityOn(`n${id}`), incarnation, loopbackId, clientUrls: () => urls };
   const server = await etcd.startServer(identity);
   await etcd.sim.runFor(500);
   return server;
-}
-
-async function startOnNode(id: number, urls = [`http://n${id}`]): Promise<SimulatedServer> {
-  const { members } = await wait(etcd.sim.admin.members());
-  const { incarnation } = members.find((node) => node.id === id)!;
-  return start({ ...identityOn(`n${id}`), incarnation, clientUrls: () => urls });
 }
 
 /** Returns each member's name and URLs, in alphabetical order. */
@@ -46,25 +46,23 @@ describe("the member list", () => {
     await wait(first.api.defragment({}, DEFAULT_CALL));
     await wait(first.api.close());
     await etcd.trim();
-    for (const server of [await startOnNode(2), await start(identityOn("a", "http://a"))]) {
-      expect(await listOf(server)).toEqual(["a http://a", "n1 http://n1", "n2 http://n2"]);
+    for (const server of [await startOnNode(2), await startOnNode(3)]) {
+      expect(await listOf(server)).toEqual(["n1 http://n1", "n2 http://n2", "n3 http://n3"]);
       expect((await statusOf(server)).header.revision).toBe(1);
     }
   });
 
   it("gives a loopback URL only to the local clients of the same machine", async () => {
-    const local = await start(identityOn("a", "http://127.0.0.1:1"));
-    await start(identityOn("a", "http://localhost:2"));
-    const open = await start(identityOn("a", "http://a"));
-    const namesake = await start({ ...identityOn("a", "http://127.0.0.1:1"), loopbackId: "b" });
+    const local = await startOnNode(1, ["http://127.0.0.1:1"], "a");
+    const open = await startOnNode(2, ["http://a", "http://localhost:2"], "a");
+    const remote = await startOnNode(3, ["http://127.0.0.1:1"], "b");
     expect(await listOf(local)).toEqual([
-      "a",
-      "a http://127.0.0.1:1",
-      "a http://a",
-      "a http://localhost:2",
+      "n1 http://127.0.0.1:1",
+      "n2 http://a http://localhost:2",
+      "n3",
     ]);
-    expect(await listOf(open)).toEqual(["a", "a", "a", "a http://a"]);
-    expect(await listOf(namesake)).toEqual(["a", "a", "a http://127.0.0.1:1", "a http://a"]);
+    expect(await listOf(open)).toEqual(["n1", "n2 http://a", "n3"]);
+    expect(await listOf(remote)).toEqual(["n1", "n2 http://a", "n3 http://127.0.0.1:1"]);
   });
 
   it("keeps a node's server and its ID through an outage and a change of its URL", async () => {
@@ -72,7 +70,7 @@ describe("the member list", () => {
     const id = await idOf(second);
     await wait(second.api.close());
     const { lastIndex } = etcd;
-    await etcd.sim.runFor(2 * MEMBER_EXPIRY_AGE_MS);
+    await etcd.sim.runFor(60_000);
     const urls = ["http://n2"];
     expect(await idOf(await startOnNode(2, urls))).toBe(id);
     expect(etcd.lastIndex).toBe(lastIndex);
@@ -98,38 +96,14 @@ describe("the member list", () => {
     expect(etcd.lastIndex).toBe(lastIndex);
   });
 
-  it("has a separate server only while that server reaches the cluster", async () => {
-    const [first, separate] = [await startOnNode(1), await start(identityOn("a", "http://a"))];
-    for (let elapsedMs = 0; elapsedMs < 2 * MEMBER_EXPIRY_AGE_MS; elapsedMs += 250) {
-      await etcd.sim.runFor(250);
-      expect(await listOf(first)).toHaveLength(2);
-    }
-    etcd.sim.isolate(separate);
-    await etcd.sim.runFor(MEMBER_EXPIRY_AGE_MS + SETTLE_MS);
-    expect(await listOf(first)).toHaveLength(1);
-    etcd.sim.isolate(separate, "heal");
-    await etcd.sim.runFor(2 * SETTLE_MS);
-    expect(await listOf(first)).toHaveLength(2);
-    const id = await idOf(separate);
-    await wait(separate.api.close());
-    await etcd.sim.runFor(500);
-    expect(await listOf(first)).toHaveLength(1);
-    expect(await idOf(await start(identityOn("a", "http://a")))).toBe(id);
-  });
-
-  it("costs a single separate server no further log entries", async () => {
-    await start(identityOn("a", "http://a"));
-    const { lastIndex } = etcd;
-    await etcd.sim.runFor(MEMBER_EXPIRY_AGE_MS);
-    expect(etcd.lastIndex).toBe(lastIndex);
-  });
-
   it("has no server of the previous cluster after a recovery", async () => {
     await startOnNode(2);
-    const old = await start(identityOn("old", "http://old"));
-    await etcd.recoverFrom(1);
+    const old = await startOnNode(3);
+    const successor = await etcd.recoverFrom(1);
     await etcd.sim.failure(old.api.stopped);
-    expect(await listOf(await start(identityOn("new", "http://new")))).toEqual(["new http://new"]);
+    const { incarnation } = successor.node!.report();
+    const identity = { ...identityOn("new"), incarnation, clientUrls: () => ["http://new"] };
+    expect(await listOf(await etcd.startServer(identity))).toEqual(["new http://new"]);
   });
 });
 

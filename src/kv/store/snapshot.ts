@@ -68,7 +68,7 @@ const storeMetadata: Schema<StoreMetadata> = struct({
       name: anyText,
       version: anyText,
       loopbackId: anyText,
-      incarnation: nullable(anyText),
+      incarnation: anyText,
       clientUrls: list(anyText, Infinity),
       index: uint,
     }),

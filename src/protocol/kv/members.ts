@@ -15,8 +15,8 @@ export interface MemberRegistration {
   readonly version: string;
   /** A text that is equal for servers that can reach each other's loopback addresses. */
   readonly loopbackId: string;
-  /** The incarnation of the node that runs the server, or null for a separate server. */
-  readonly incarnation: Incarnation | null;
+  /** The incarnation of the node that runs the server. */
+  readonly incarnation: Incarnation;
   readonly clientUrls: readonly string[];
 }
 
@@ -25,7 +25,7 @@ export function writeRegistration(writer: BinaryWriter, member: MemberRegistrati
   const { id, name, version, loopbackId, incarnation, clientUrls } = member;
   writer.leaseId(id);
   writer.integer(clientUrls.length);
-  for (const text of [...clientUrls, name, version, loopbackId, incarnation ?? ""])
+  for (const text of [...clientUrls, name, version, loopbackId, incarnation])
     writer.bytes(new TextEncoder().encode(text));
 }
 
@@ -45,6 +45,6 @@ export function readRegistration(reader: BinaryReader): MemberRegistration {
     name: readText(),
     version: readText(),
     loopbackId: readText(),
-    incarnation: readText() || null,
+    incarnation: readText(),
   };
 }

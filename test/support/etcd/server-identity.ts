@@ -2,13 +2,13 @@
 
 import type { ServerIdentity } from "../../../src/kv/etcd/server/membership.ts";
 
-/** Returns the identity of a separate server on `host`. Without a URL, it does not register. */
-export function identityOn(host: string, ...urls: string[]): ServerIdentity {
+/** Returns the identity of a server on `host`. It has no URL, so it does not register. */
+export function identityOn(host: string): ServerIdentity {
   return {
     name: host,
     version: "2.0.0",
     loopbackId: host,
-    incarnation: null,
-    clientUrls: () => urls,
+    incarnation: host,
+    clientUrls: () => [],
   };
 }

@@ -137,7 +137,7 @@ export class HostileRequests {
     checkpoint: () => ({ sinceIndex: this.#index(), elapsedMs: this.#unsigned() }),
     register: () => ({
       member: {
-        ...{ id: 7n, name: "eve", version: "2.0.0", loopbackId: "", incarnation: null },
+        ...{ id: 7n, name: "eve", version: "2.0.0", loopbackId: "", incarnation: "" },
         clientUrls: ["http://10.9.9.9:2379"],
       },
     }),

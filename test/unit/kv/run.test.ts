@@ -36,7 +36,7 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
     ...{ clock: systemClock, onProgress: () => {} },
     connect: async (isReplacement) =>
       stub<RaftClient>({ ...client, clusterId: isReplacement ? "second" : "first" }),
-    identity: { name: "host", version: "2.0.0", loopbackId: "host", incarnation: null },
+    identity: { name: "host", version: "2.0.0", loopbackId: "host", incarnation: "1" },
     clusterIdOfNode: async () => null,
     onEvent: (event) => void events.push(event),
     ...options,

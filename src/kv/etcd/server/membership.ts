@@ -1,38 +1,25 @@
 /**
- * Maintains etcd's member list, which names the servers that have an etcd port. Those need not be
- * the nodes of the cluster, so each server registers itself in the store.
+ * Maintains etcd's member list, which names the nodes that have an etcd port. Only a node's own
+ * server knows its URLs, so each server registers itself in the store.
  *
- * The server of a node stays listed while its machine is down, as a member of etcd does. It leaves
- * when its node leaves the configuration, or runs without the port. A separate server, which
- * `raft etcd` starts, has no node that an operator could remove. It therefore stays listed only
- * while it repeats its registration.
+ * A server stays listed while its machine is down, as a member of etcd does. It leaves when its
+ * node leaves the configuration, or runs without the port.
  */
 
 import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import type { Incarnation, LogIndex } from "../../../base/types.ts";
+import type { Incarnation } from "../../../base/types.ts";
 import { isRaftError, type RaftClient } from "../../../index.ts";
 import { type Clock, sleep } from "../../../os/clock.ts";
-import { encodeCommand, type StoreCommand } from "../../../protocol/kv/commands.ts";
+import type { StoreCommand } from "../../../protocol/kv/commands.ts";
 import { MAX_MEMBERS, type MemberRegistration } from "../../../protocol/kv/members.ts";
 import type { EtcdMember } from "../../../protocol/kv/messages.ts";
 import type { StoreMember } from "../../store/member-registry.ts";
 import type { Store } from "../../store/store.ts";
-import { SUSPICION_MS } from "../../server/leader-monitor.ts";
 import { type StoreReplica, tryPropose } from "../../server/replica.ts";
 
 /** The interval at which a server checks whether the member list is up to date. */
 const CHECK_INTERVAL_MS = 2_000;
-/**
- * The interval at which a standalone server (`raft etcd`) renews its entry in etcd's member list,
- * to show that it is still running.
- */
-const RENEWAL_AGE_MS = 10_000;
-/**
- * The time without a renewal after which a standalone server (`raft etcd`) is removed from etcd's
- * member list.
- */
-export const MEMBER_EXPIRY_AGE_MS = 30_000;
 /** The time for which a server waits for the nodes to name their leader or their configuration. */
 const QUERY_TIMEOUT_MS = 2_000;
 /**
@@ -40,8 +27,6 @@ const QUERY_TIMEOUT_MS = 2_000;
  * because a cluster with full disks accepts no command, but must still serve reads.
  */
 const START_WAIT_MS = 1_000;
-/** The time for which a stopping `raft etcd` tries to remove itself from etcd's member list. */
-const UNREGISTER_TIMEOUT_MS = 500;
 
 const LOOPBACK_URL = /^\w+:\/\/(localhost|127(\.\d+){3}|\[::1\])(:|\/|$)/i;
 
@@ -62,11 +47,6 @@ export class Membership {
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #closed = new AbortController();
-  /**
-   * The age of each entry of etcd's member list, keyed by the log index that registered it. The age
-   * counts from when this server first saw the entry, and restarts after a cluster outage.
-   */
-  #agesMs = new Map<LogIndex, number>();
   /** The node that led the cluster at the last query. */
   #raftLeader: { readonly term: number; readonly incarnation: Incarnation | undefined } | null =
     null;
@@ -79,7 +59,7 @@ export class Membership {
     store: Store,
     clock: Clock,
   ) {
-    this.id = memberIdOf(identity);
+    this.id = hashToId(identity.incarnation);
     this.#identity = identity;
     this.#client = client;
     this.#replica = replica;
@@ -127,16 +107,6 @@ export class Membership {
     this.#closed.abort();
   }
 
-  /** Tries briefly to unregister a separate `raft etcd`. Call it after `close`. */
-  async leave(): Promise<void> {
-    const registered = this.#registered;
-    if (registered?.incarnation !== null) return;
-    const command = encodeCommand(unregister(registered));
-    await this.#replica
-      .propose(command, { timeoutMs: UNREGISTER_TIMEOUT_MS })
-      .catch(ignoreRaftError);
-  }
-
   get #registered(): StoreMember | undefined {
     return this.#store.members.find(({ id }) => id === this.id);
   }
@@ -154,7 +124,6 @@ export class Membership {
     for (;;) {
       await sleep(clock, CHECK_INTERVAL_MS, signal);
       if (signal.aborted) return;
-      this.#advanceAges();
       await this.#update();
     }
   }
@@ -164,60 +133,34 @@ export class Membership {
     if (!this.#closed.signal.aborted) await tryPropose(this.#replica, commands);
   }
 
-  /** Counts checks instead of reading the clock, so that a frozen server expires nothing. */
-  #advanceAges(): void {
-    const members = this.#replica.msSinceContact < SUSPICION_MS ? this.#store.members : [];
-    this.#agesMs = new Map(
-      members.map((member) => [member.index, this.#ageMsOf(member) + CHECK_INTERVAL_MS]),
-    );
-  }
-
-  #ageMsOf({ index }: StoreMember): number {
-    return this.#agesMs.get(index) ?? 0;
-  }
-
   /** Returns the commands that bring the list up to date. */
   async #findChanges(): Promise<StoreCommand[]> {
     const own = this.#describeSelf();
     const registered = this.#registered;
     if (own.clientUrls.length === 0) return registered ? [unregister(registered)] : [];
     const others = this.#others;
-    const due = this.#isRegistrationDue(own) ? [own] : [];
-    const needsConfiguration = [...others, ...due].some(({ incarnation }) => incarnation !== null);
-    const configuration = needsConfiguration
-      ? await this.#client.members({ timeoutMs: QUERY_TIMEOUT_MS }).catch(ignoreRaftError)
-      : { members: [] };
+    const isDue = this.#isRegistrationDue(own);
+    if (others.length === 0 && !isDue) return [];
+    const options = { timeoutMs: QUERY_TIMEOUT_MS };
+    const configuration = await this.#client.members(options).catch(ignoreRaftError);
     if (configuration === null) return [];
     const isRemoved = ({ incarnation }: MemberRegistration): boolean =>
-      incarnation !== null &&
       !configuration.members.some((node) => node.incarnation === incarnation);
-    const isExpired = (member: StoreMember): boolean =>
-      member.incarnation === null && this.#ageMsOf(member) >= MEMBER_EXPIRY_AGE_MS;
-    const commands = others.filter((each) => isRemoved(each) || isExpired(each)).map(unregister);
-    if (due.length > 0 && !isRemoved(own)) commands.push({ type: "register", member: own });
+    const commands = others.filter(isRemoved).map(unregister);
+    if (isDue && !isRemoved(own)) commands.push({ type: "register", member: own });
     return commands;
   }
 
   #isRegistrationDue(own: MemberRegistration): boolean {
     const registered = this.#registered;
     if (registered === undefined) return this.#others.length < MAX_MEMBERS;
-    if (!isDeepStrictEqual(registered, { ...own, index: registered.index })) return true;
-    // A standalone server renews its registration so that the other servers do not remove it. If
-    // there are no others, skip the renewal, which would only make an idle log grow.
-    const canExpire = own.incarnation === null && this.#others.length > 0;
-    return canExpire && this.#ageMsOf(registered) >= RENEWAL_AGE_MS;
+    return !isDeepStrictEqual(registered, { ...own, index: registered.index });
   }
 }
 
 /** Derives an ID from a text. It has 63 bits, because some clients parse IDs as signed integers. */
 export function hashToId(text: string): bigint {
   return createHash("sha256").update(text).digest().readBigUInt64BE() >> 1n;
-}
-
-/** Identifies the server of a node by that node, and a separate server by its name and URLs. */
-function memberIdOf({ incarnation, name, loopbackId, clientUrls }: ServerIdentity): bigint {
-  const places = clientUrls().map((url) => (isLoopbackUrl(url) ? `${url} ${loopbackId}` : url));
-  return hashToId(incarnation ?? [name, ...places].join(" "));
 }
 
 function isLoopbackUrl(url: string): boolean {

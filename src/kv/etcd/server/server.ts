@@ -260,7 +260,6 @@ export class EtcdServer implements EtcdApi {
   /** Ends all streams and closes the replica, which may first write a snapshot. Never rejects. */
   async close(): Promise<void> {
     this.#stop();
-    await this.#membership.leave();
     return this.#replica.close();
   }
 

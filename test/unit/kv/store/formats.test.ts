@@ -97,7 +97,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
         name: "n",
         version: "v",
         loopbackId: "l",
-        incarnation: null,
+        incarnation: "",
       },
     },
   ],
