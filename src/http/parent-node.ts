@@ -13,6 +13,8 @@ export interface ParentStatus {
   readonly report: NodeReport;
   /** The node's counters and latency histograms. */
   readonly measures: NodeStats;
+  /** True if the node knows that its cluster goes on without it. Absent if `metrics` is present. */
+  readonly isNonMember?: boolean;
   /** The additional values for `GET /metrics`. Only a snapshot of the kind "metrics" has them. */
   readonly metrics?: NodeMetrics;
   /** The metrics of the node's process, in the Prometheus text format. Present if `metrics` is. */

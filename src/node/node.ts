@@ -119,6 +119,13 @@ export class RaftNode implements RunningNode {
     return this.#replica !== null && hasStore(this.#replica);
   }
 
+  /** Reports whether this node knows that its cluster goes on without it. */
+  isNonMember(): boolean {
+    const { bootstrapper, diagnostics } = this.#components;
+    const hasOtherData = diagnostics.reported.some(({ type }) => type === "data mismatch");
+    return bootstrapper.isNonMember || hasOtherData;
+  }
+
   /** Returns the counters and latency histograms that this process has collected. */
   stats(): NodeStats {
     const replica = this.replica;

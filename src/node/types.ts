@@ -137,6 +137,13 @@ export interface RunningNode {
    * @internal
    */
   hasStore(): boolean;
+  /**
+   * Reports whether this node knows that its cluster goes on without it, for example because it was
+   * removed or its data was wiped.
+   *
+   * @internal
+   */
+  isNonMember(): boolean;
   /** Returns the counters and latency histograms that this process has collected. */
   stats(): NodeStats;
   /** Collects further values for monitoring. Takes up to 1 s if a voter does not respond. */

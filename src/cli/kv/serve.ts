@@ -93,7 +93,7 @@ function sharePort(lockPath: string, parent: ParentLink): PortSharing {
     lock: new FileLock(lockPath),
     async isNonMember() {
       const node = (await parent.describeNode(false)) as ParentStatus | null;
-      return node?.report.state === "non-member";
+      return node?.isNonMember === true;
     },
   };
 }

@@ -111,7 +111,8 @@ export class Services implements NodeServices {
   }
 
   async #describe(node: RunningNode, withMetrics: boolean): Promise<ParentStatus> {
-    if (!withMetrics) return { report: node.report(), measures: node.stats() };
+    if (!withMetrics)
+      return { report: node.report(), measures: node.stats(), isNonMember: node.isNonMember() };
     // Import lazily, so that a node whose metrics are never requested does not load prom-client.
     const { formatProcessMetrics } = await import("../../service/process-metrics.ts");
     const processMetrics = await formatProcessMetrics();
