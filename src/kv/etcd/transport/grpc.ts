@@ -44,10 +44,11 @@ export function createGrpcServer(registry: CallRegistry, checkAccess: AccessChec
     streamResetRate: UNLIMITED,
   };
   const server = createServer(options);
+  const trailerBatch = new TrailerBatch();
   server.on("stream", (stream: ServerHttp2Stream, headers) => {
     // A failed stream also emits `close`, which ends its call.
     stream.on("error", ignore);
-    if (!isClosed(stream)) handleStream(registry, checkAccess, stream, headers);
+    if (!isClosed(stream)) handleStream(registry, checkAccess, trailerBatch, stream, headers);
   });
   return server;
 }
@@ -55,6 +56,7 @@ export function createGrpcServer(registry: CallRegistry, checkAccess: AccessChec
 function handleStream(
   registry: CallRegistry,
   checkAccess: AccessCheck,
+  trailerBatch: TrailerBatch,
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
 ): void {
@@ -77,7 +79,7 @@ function handleStream(
     reject(stream, method);
   } else {
     const options = parseCallHeaders(headers["hasleader"], headers["grpc-timeout"]);
-    registry.start(method, new GrpcChannel(stream, encoding === "gzip"), options);
+    registry.start(method, new GrpcChannel(stream, encoding === "gzip", trailerBatch), options);
   }
 }
 
@@ -90,9 +92,11 @@ class GrpcChannel implements Channel {
   readonly writesLines = false;
   readonly encode = encodeGrpcMessage;
   readonly encodeParts = encodeGrpcParts;
+  readonly #trailerBatch: TrailerBatch;
   #trailers: OutgoingHttpHeaders = SUCCESS_TRAILERS;
 
-  constructor(stream: ServerHttp2Stream, isGzipAllowed: boolean) {
+  constructor(stream: ServerHttp2Stream, isGzipAllowed: boolean, trailerBatch: TrailerBatch) {
+    this.#trailerBatch = trailerBatch;
     this.input = stream;
     this.output = stream;
     this.connection = stream.session!;
@@ -115,10 +119,9 @@ class GrpcChannel implements Channel {
   }
 
   succeed(bytes: Uint8Array | null): void {
-    if (bytes !== null) this.write(bytes, ignore);
     if (isClosed(this.output)) return;
     this.#sendHeaders();
-    this.output.end();
+    this.output.end(bytes ?? undefined);
   }
 
   fail(error: EtcdError): void {
@@ -135,12 +138,40 @@ class GrpcChannel implements Channel {
     const stream = this.output;
     if (stream.headersSent) return;
     stream.respond(RESPONSE_HEADERS, RESPONSE_OPTIONS);
-    stream.on("wantTrailers", () => {
-      if (isClosed(stream)) return;
-      stream.sendTrailers(this.#trailers);
-      stopRequests(stream);
-    });
+    stream.on("wantTrailers", () => this.#trailerBatch.add(stream, this.#trailers));
   }
+}
+
+/**
+ * Sends the trailers of the calls that end together in one write.
+ *
+ * Bun collects a connection's frames, but writes them to the socket after each `wantTrailers` event.
+ * Trailers that are sent from that event therefore cost a system call and a packet for each call.
+ * The first call's trailers are still sent at once, so that a lone response needs only one packet.
+ */
+class TrailerBatch {
+  /** The trailers that wait for the end of this tick, or null if no call has ended in this tick. */
+  #held: [ServerHttp2Stream, OutgoingHttpHeaders][] | null = null;
+
+  add(stream: ServerHttp2Stream, trailers: OutgoingHttpHeaders): void {
+    if (this.#held === null) {
+      this.#held = [];
+      process.nextTick(() => this.#sendHeld());
+      sendTrailers(stream, trailers);
+    } else this.#held.push([stream, trailers]);
+  }
+
+  #sendHeld(): void {
+    const held = this.#held!;
+    this.#held = null;
+    for (const [stream, trailers] of held) sendTrailers(stream, trailers);
+  }
+}
+
+function sendTrailers(stream: ServerHttp2Stream, trailers: OutgoingHttpHeaders): void {
+  if (isClosed(stream)) return;
+  stream.sendTrailers(trailers);
+  stopRequests(stream);
 }
 
 /** Sends a "trailers-only" response, which has the status in its only block of headers. */

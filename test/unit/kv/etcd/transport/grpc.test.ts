@@ -105,6 +105,16 @@ describe("a unary gRPC call", () => {
     expect(fixture.api.calls).toEqual([]);
   });
 
+  it("gets its trailers if other calls end at the same moment", async () => {
+    const fixture = await TransportFixture.start();
+    const response = Promise.withResolvers<object>();
+    fixture.api.respond = () => response.promise;
+    const calls = Array.from({ length: 5 }, () => fixture.callGrpc("KV/Put", PUT));
+    await vi.waitUntil(() => fixture.api.calls.length === calls.length, WAIT);
+    response.resolve({});
+    expect((await Promise.all(calls)).map(({ status }) => status)).toEqual([0, 0, 0, 0, 0]);
+  });
+
   it("delivers a response of 30 MB while other calls use the connection", async () => {
     const fixture = await TransportFixture.start();
     const kvs = [{ value: new Uint8Array(30e6) }];
