@@ -25,7 +25,11 @@ interface MethodCounters extends Pick<StoreRequestStats, "api" | "method"> {
 /** The statistics of one process. All transports share it, and it outlives their servers. */
 export class RequestMeter {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #stats = new Map<string, MethodCounters>();
+  /** The counters of each API, by the name of the method. */
+  readonly #stats = {
+    etcd: new Map<string, MethodCounters>(),
+    native: new Map<string, MethodCounters>(),
+  };
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -33,7 +37,7 @@ export class RequestMeter {
 
   /** Returns the statistics of each method that a client has called. */
   stats(): StoreRequestStats[] {
-    return Array.from(this.#stats.values(), (stats) => ({
+    return [...this.#stats.etcd.values(), ...this.#stats.native.values()].map((stats) => ({
       ...stats,
       results: Array.from(stats.results, ([result, count]) => ({ result, count })),
     }));
@@ -47,13 +51,13 @@ export class RequestMeter {
    */
   start(api: StoreRequestStats["api"], method: string): RecordResult {
     const startedMs = this.#clock.monotonicMs();
-    const key = `${api} ${method}`;
+    const methods = this.#stats[api];
     return (failure) => {
       const result = failure === null ? "ok" : RESULT_LABELS.get(failure)!;
-      let stats = this.#stats.get(key);
+      let stats = methods.get(method);
       if (stats === undefined) {
         stats = { api, method, results: new Map(), latency: new Histogram(LATENCY_BOUNDS_MS) };
-        this.#stats.set(key, stats);
+        methods.set(method, stats);
       }
       stats.results.set(result, (stats.results.get(result) ?? 0) + 1);
       stats.latency.add(this.#clock.monotonicMs() - startedMs);

@@ -10,6 +10,10 @@ const REMOTE_DENIAL =
 const CROSS_SITE_DENIAL =
   "Access is denied, because the request comes from a web page on another site. Cross-origin requests are not allowed.";
 
+/** The headers in which a reverse proxy lists the addresses of clients, separated by commas. */
+const ADDRESS_LIST_HEADERS = ["x-forwarded-for", "x-real-ip"];
+const PROXY_HEADERS = ["forwarded", ...ADDRESS_LIST_HEADERS];
+
 /** The headers of a request, by their lowercase names. An absent header is null. */
 export type RequestHeaders = Pick<Headers, "get">;
 
@@ -107,10 +111,9 @@ function isFromAnotherSite(headers: RequestHeaders, scheme: "http" | "https"): b
  * can be forged, so they are used only to reject requests.
  */
 function isForwardedForRemoteClient(headers: RequestHeaders): boolean {
+  if (PROXY_HEADERS.every((name) => headers.get(name) === null)) return false;
   const forwarded = headers.get("forwarded")?.match(/(?<=\bfor=)[^;,]+/gi) ?? [];
-  const proxied = ["x-forwarded-for", "x-real-ip"].flatMap(
-    (name) => headers.get(name)?.split(",") ?? [],
-  );
+  const proxied = ADDRESS_LIST_HEADERS.flatMap((name) => headers.get(name)?.split(",") ?? []);
   const loopback = /^\s*"?\[?((::ffff:)?127\.|::1(\]|"|\s*$))/i;
   return [...forwarded, ...proxied].some((client) => !loopback.test(client));
 }

@@ -120,8 +120,7 @@ export class CallRegistry {
 
   /** Starts a call, or rejects it if too many are open. */
   start(method: Method, channel: Channel, options: EtcdCall): void {
-    const name = method.grpcPath.slice(method.grpcPath.lastIndexOf("/") + 1);
-    const record = method.kind === "unary" ? this.meter.start("etcd", name) : null;
+    const record = method.kind === "unary" ? this.meter.start("etcd", method.name) : null;
     if (!this.#isStopping && this.calls.size < this.#limits.maxCalls)
       return new Call(this, method, channel, options, record).start();
     const refusal = etcdError(this.#isStopping ? "stopped" : "tooManyRequests");

@@ -24,6 +24,8 @@ import type { PlainOf } from "./codecs.ts";
 import { ServerStream } from "./server-stream.ts";
 
 interface MethodBase {
+  /** The name without the service, such as "Put". */
+  readonly name: string;
   readonly grpcPath: string;
   /** The paths after `/v3/`. */
   readonly jsonPaths: readonly string[];
@@ -230,6 +232,7 @@ function serverStreaming<Rpc extends DescMethod>(
 
 function describeMethod(rpc: DescMethod, jsonPaths: readonly string[]): MethodBase {
   return {
+    name: rpc.name,
     grpcPath: `/${rpc.parent.typeName}/${rpc.name}`,
     jsonPaths,
     request: rpc.input,
