@@ -6,7 +6,9 @@
  */
 
 import { formatList, formatNodes } from "../base/lists.ts";
+import { capitalize } from "../base/text.ts";
 import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
+import { formatStateMachine, RESERVED_NAME } from "../protocol/state-machines.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import {
   advice,
@@ -49,7 +51,11 @@ export interface RetainingStateMachine {
 }
 
 /** Says what ends a state machine's hold on the log. */
-export function formatRetainerRemedy({ isIncomplete }: RetainingStateMachine): string {
+export function formatRetainerRemedy({ name, isIncomplete }: RetainingStateMachine): string {
+  if (name === RESERVED_NAME)
+    return isIncomplete
+      ? "The log lacks a part of the store, so no node can load it and write a snapshot. The log cannot be trimmed until the store is deleted."
+      : "Those entries can be trimmed only after the store has written a newer snapshot. It does so once the log has grown enough, or when you run 'raft kv defrag'.";
   return isIncomplete
     ? "The state machine is incomplete, so no replica can start and write a snapshot. The log cannot be trimmed until the state machine is deleted."
     : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes a snapshot once the log has grown enough, or when its program calls snapshot().";
@@ -61,7 +67,9 @@ export function deleteStateMachineAdvice(
   suggestions: CommandSuggestions,
 ): string {
   return advice(
-    "If the state machine is no longer needed, permanently delete it and its state:",
+    name === RESERVED_NAME
+      ? "If the store is no longer needed, permanently delete it with all keys and leases:"
+      : "If the state machine is no longer needed, permanently delete it and its state:",
     suggestions.command(`state-machine delete ${name}`),
   );
 }
@@ -73,7 +81,7 @@ export function formatTrimBlocked(
 ): string {
   const { name, firstIndex } = stateMachine;
   return lines(
-    `cannot trim before index ${firstEntry} because state machine "${name}" needs the entries from index ${firstIndex} on`,
+    `cannot trim before index ${firstEntry} because ${formatStateMachine(name)} needs the entries from index ${firstIndex} on`,
     formatRetainerRemedy(stateMachine),
   );
 }
@@ -81,7 +89,7 @@ export function formatTrimBlocked(
 /** Says in two or three sentences how much log a state machine retains, and what ends that. */
 export function formatRetainer(stateMachine: RetainingStateMachine): string {
   const { name, firstIndex, retainedBytes } = stateMachine;
-  return `State machine "${name}" needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log. ${formatRetainerRemedy(stateMachine)}`;
+  return `${capitalize(formatStateMachine(name))} needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log. ${formatRetainerRemedy(stateMachine)}`;
 }
 
 /** Formats the message that says which nodes have a full disk, and how much space they need. */

@@ -43,6 +43,11 @@ export const MAX_STATE_MACHINES = 16;
 /** The name of the key-value store's state machine, which other programs must not use. */
 export const RESERVED_NAME = "kv";
 
+/** Names a state machine in a message: `state machine "sum"`, or "the key-value store". */
+export function formatStateMachine(name: string): string {
+  return name === RESERVED_NAME ? "the key-value store" : `state machine "${name}"`;
+}
+
 /** The start of every message that rejects a use of {@link RESERVED_NAME}. */
 export const RESERVED_NAME_REASON = `the name "${RESERVED_NAME}" is reserved for the key-value store`;
 

@@ -107,7 +107,7 @@ describe("the etcd port of a node", () => {
     await watch.waitForLine(/\tred$/);
 
     await fixture.node(1).stop();
-    expect((await fixture.run(["wipe", "1"])).stderr).toContain('Contains:  state machine "kv"');
+    expect((await fixture.run(["wipe", "1"])).stderr).toContain("Contains:  the key-value store");
     await fixture.mustRun(["recover", "--yes"]);
     await fixture.restart(1).ready();
     await server.ready();

@@ -6,6 +6,7 @@ import { stateMachineJson } from "../../client/json.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
+import { formatStateMachine } from "../../protocol/state-machines.ts";
 import { FLAGS } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
 import { CHANGE_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
@@ -117,7 +118,7 @@ async function deleteByName(
   const deleted = await client.deleteStateMachine(name, { id: row.id, allowReserved: true });
   const text = isJson
     ? JSON.stringify({ cluster, deleted: stateMachineJson(deleted, firstIndex) })
-    : `Deleted state machine "${name}" (ID ${row.id}).`;
+    : `Deleted ${formatStateMachine(name)} (ID ${row.id}).`;
   await terminal.writeOutput(`${text}\n`);
   return EXIT.success;
 }

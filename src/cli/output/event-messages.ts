@@ -29,6 +29,7 @@ import {
 } from "../../diagnostics/format.ts";
 import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
+import { formatStateMachine } from "../../protocol/state-machines.ts";
 import type { AdminRequest } from "../../protocol/permissions.ts";
 import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
@@ -584,7 +585,7 @@ function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy):
     }
     case "deleteStateMachine": {
       const { name, id } = action;
-      const rest = `state machine "${name}"`;
+      const rest = formatStateMachine(name);
       return text("state_machine.deleted", "delete", "deleted", rest, { name, stateMachineId: id });
     }
     case "resume": {

@@ -1,8 +1,10 @@
 /** Describes the retained part of the log for `raft trim` and `raft retention`. */
 
+import { capitalize } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { RetentionInfo, LogEntry } from "../../client/types.ts";
 import { formatDay, formatSize } from "../../diagnostics/format.ts";
+import { formatStateMachine } from "../../protocol/state-machines.ts";
 import type { JsonHelp } from "../command.ts";
 
 /** The help paragraph about what happens to trimmed entries. */
@@ -54,7 +56,7 @@ export function formatRetained(
   const needed =
     oldestStateMachine === null
       ? ""
-      : `\nState machine "${oldestStateMachine.name}" needs the entries from index ${oldestStateMachine.firstIndex} on.`;
+      : `\n${capitalize(formatStateMachine(oldestStateMachine.name))} needs the entries from index ${oldestStateMachine.firstIndex} on.`;
   return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${skipped.join("")}${needed}`;
 }
 

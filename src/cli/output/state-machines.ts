@@ -5,6 +5,7 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatSize, labeled, lines } from "../../diagnostics/format.ts";
 import {
+  formatStateMachine,
   incompleteReasonOf,
   RESERVED_NAME,
   type StateMachineStatus,
@@ -46,7 +47,7 @@ export function formatStateMachineTable(
   ];
   const warnings = rows.filter(isIncomplete).map((row) => {
     const message = lines(
-      `state machine "${row.name}" is incomplete, so no replica can start`,
+      `${formatStateMachine(row.name)} is incomplete, so no replica can start`,
       `The reason is that ${incompleteReasonOf(row, firstIndex)}. Only a backup with an earlier start or a later snapshot can bring the state back.`,
       advice(
         "To give up the state, so that the name can be used again:",

@@ -6,13 +6,20 @@
 import { formatList } from "../../base/lists.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
-import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import {
+  formatStateMachine,
+  RESERVED_NAME,
+  incompleteReasonOf,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
 import { incompleteRows, type StoredStateMachines } from "../../storage/offline/inspect.ts";
 
 /** Formats the names of one or more state machines, such as `state machines "a" and "b"`. */
 export function formatStateMachineNames(rows: readonly StateMachineRow[]): string {
-  const noun = rows.length === 1 ? "state machine" : "state machines";
-  return `${noun} ${formatList(rows.map(({ name }) => `"${name}"`))}`;
+  const names = rows.map(({ name }) => name);
+  if (names.length === 1 || names.includes(RESERVED_NAME))
+    return formatList(names.map(formatStateMachine));
+  return `state machines ${formatList(names.map((name) => `"${name}"`))}`;
 }
 
 /** Returns a line that names the complete state machines, or no line if there are none. */

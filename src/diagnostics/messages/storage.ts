@@ -1,6 +1,7 @@
 /** Diagnostics for corrupt data, full disks and the trimming of the log. */
 
 import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
+import { formatStateMachine } from "../../protocol/state-machines.ts";
 import type { RetentionUnset } from "../../protocol/status-report.ts";
 import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
 import {
@@ -152,7 +153,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
 
   "retention blocked": ({ stateMachine }, { suggestions }) =>
     lines(
-      `state machine "${stateMachine.name}" keeps the log from being trimmed to its limits`,
+      `${formatStateMachine(stateMachine.name)} keeps the log from being trimmed to its limits`,
       formatRetainer(stateMachine),
       deleteStateMachineAdvice(stateMachine, suggestions),
     ),
