@@ -267,7 +267,7 @@ function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
     const lockLost = `${heading}: the append requires a lock that has been lost\nCurrently, ${withSinceTime(text, number)}.`;
     return new RaftError("LEASE_LOST", lockLost, { advice: LOCK_LOST_ADVICE });
   }
-  // Only the commands of a state machine can be forbidden, and their user does not think of appends.
+  // Only a state machine's records can be forbidden, and its user does not think of appends.
   if (code === "forbidden")
     return new RaftError("PERMISSION_DENIED", rejectionReason(rejection), {
       advice: RETRY_WILL_FAIL,

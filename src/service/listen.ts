@@ -1,6 +1,6 @@
 /** Opens the TCP port of a service, and explains a failure. */
 
-import type { Server, Socket } from "node:net";
+import type { AddressInfo, Server, Socket } from "node:net";
 import { type Address, formatAddress } from "../base/hosts.ts";
 
 /**
@@ -59,6 +59,18 @@ export function listenTcp(
     );
     server.listen({ host, port, backlog: BACKLOG }, () => resolve(server));
   });
+}
+
+/**
+ * Returns a TCP port that is free now. It is not reserved.
+ *
+ * @throws {ListenError} If the operating system refuses the host.
+ */
+export async function findFreePort(title: string, host: string): Promise<number> {
+  const server = await listenTcp(title, { host, port: 0 }, (socket) => socket.destroy());
+  const { port } = server.address() as AddressInfo;
+  server.close();
+  return port;
 }
 
 /**

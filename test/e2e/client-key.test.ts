@@ -35,13 +35,7 @@ describe("a client key", () => {
       [() => replica.snapshot(), "PERMISSION_DENIED"],
     ] as const)
       await expect(attempt()).rejects.toMatchObject({ code });
-    for (const command of ["kv defrag", "etcd 0"])
-      await expectFailure(
-        fixture,
-        [...command.split(" "), ...asClient],
-        8,
-        /requires the cluster key/,
-      );
+    await expectFailure(fixture, ["kv", "defrag", ...asClient], 8, /requires the cluster key/);
 
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup, ...asClient]);

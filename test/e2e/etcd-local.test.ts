@@ -47,7 +47,7 @@ async function startLocal(fixture: ProcessFixture, address: string, ...etcdctlFl
         TAKEOVER_TIMEOUT_MS,
       ),
     /** Waits until the log shows the `count`th takeover, and until the port accepts a write. */
-    async expectTakeover(count: number): Promise<void> {
+    expectTakeover: async (count: number): Promise<void> => {
       const openings = () => parent.lines.filter((line) => line.includes("kv.listening")).length;
       await until(
         "another node has opened the port",

@@ -8,7 +8,7 @@ import type { RaftError } from "../../client/errors.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { PortSharing } from "../../kv/etcd/port.ts";
-import { type EtcdEvent, StoreService } from "../../kv/run.ts";
+import type { EtcdEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
 import { FileLock } from "../../os/file-lock.ts";
 import { loopbackId } from "../../os/loopback-id.ts";
@@ -51,7 +51,7 @@ export const serveCommand: ListedCommand = {
   handlesShutdown: true,
   async run(args, commandContext) {
     const { parent, context, openLog } = await prepareService(args, commandContext);
-    assert(parent?.incarnation != null, "the store service has no node");
+    assert(parent !== null && parent.incarnation !== null, "the store service has no node");
     const etcd = args.readPositional(args.positionals[0], parseEtcdAddress);
     const port = readPorts(args, { etcd, http: null }, context).etcd;
     const defaultTimeoutMs = DEFAULT_SEND_TIMEOUT_MS;
@@ -59,6 +59,7 @@ export const serveCommand: ListedCommand = {
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
     const lockPath = args.text("port-lock");
+    const { StoreService } = await import("../../kv/run.ts");
     const service = await StoreService.start({
       port: port && {
         endpoint: port,

@@ -65,7 +65,7 @@ export async function runLocalCluster(
     const directory = dirname(nodes[0].dataDir);
     const isInUse = processes.listNodes().some(({ isRunning }) => isRunning);
     if (!isInUse || readChosenPort(directory) === null)
-      await chooseFreePort(directory, settings.etcd);
+      await chooseFreePort(directory, settings.etcd.host);
   }
   const inherited = {
     key: settings.keyPath === null ? null : key,

@@ -3,12 +3,10 @@
  * data directories. kv/etcd/port.ts decides which node serves it.
  */
 
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import type { Address } from "../../base/hosts.ts";
 import { orNull } from "../../os/disk.ts";
 import { makeDirectory, readSmallFile, writeFileAtomically } from "../../os/file-system.ts";
-import { listenTcp } from "../../service/listen.ts";
+import { findFreePort } from "../../service/listen.ts";
 
 /** The file with the port that `--etcd 0` stands for. */
 const PORT_FILE = "etcd-port";
@@ -31,10 +29,8 @@ export function readChosenPort(directory: string): number | null {
  * @throws {ListenError} If the operating system refuses the host.
  * @throws {DiskFailure} If the directory is not writable.
  */
-export async function chooseFreePort(directory: string, address: Address): Promise<void> {
-  const server = await listenTcp("the etcd server", address, (socket) => socket.destroy());
-  const { port } = server.address() as AddressInfo;
-  server.close();
+export async function chooseFreePort(directory: string, host: string): Promise<void> {
+  const port = await findFreePort("the etcd server", host);
   makeDirectory(directory);
   writeFileAtomically(join(directory, PORT_FILE), new TextEncoder().encode(`${port}\n`));
 }

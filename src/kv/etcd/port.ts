@@ -15,7 +15,7 @@ import { ListenError } from "../../service/listen.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { EtcdApi } from "./api.ts";
-import type { EtcdListener } from "./transport/listener.ts";
+import type { EtcdListener, ListenOptions } from "./transport/listener.ts";
 import type { Overload } from "./transport/overload.ts";
 
 /** The interval at which a service tries again to open its port, or to take over a shared one. */
@@ -38,7 +38,7 @@ export type PortEvent =
 export interface PortSharing {
   /** The lock for which the services compete. */
   readonly lock: { tryAcquire(): boolean; release(): void };
-  /** Asks the service's node whether it is outside its cluster. Stays pending while it is frozen. */
+  /** Asks the node whether it is outside its cluster. Stays pending while the node is frozen. */
   readonly isNonMember: () => Promise<boolean>;
 }
 
@@ -120,16 +120,16 @@ export class EtcdPort {
   }
 
   async #run(): Promise<void> {
-    const { clock, sharing } = this.#options;
+    const { clock } = this.#options;
     const { signal } = this.#closing;
-    while (sharing !== null || this.#listener === null) {
+    while (this.#options.sharing !== null || this.#listener === null) {
       await sleep(clock, RETRY_INTERVAL_MS, signal);
       if (signal.aborted) return;
       await this.#update();
     }
   }
 
-  /** Counts probes instead of reading the clock, so that a frozen service does not blame its node. */
+  /** Counts probes instead of time, so that a frozen service does not blame its node. */
   async #watchNode({ isNonMember }: PortSharing): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
@@ -147,17 +147,17 @@ export class EtcdPort {
     const { sharing, onEvent } = this.#options;
     // Import lazily, because a service without a port needs neither HTTP nor etcd's messages. Do so
     // before taking the lock, so that the port opens as soon as the lock has a holder.
-    const transport = await import("./transport/listener.ts");
+    const { listenEtcd } = await import("./transport/listener.ts");
     if (this.#isNonMember || this.#missedProbes > UNRESPONSIVE_PROBES) {
       const cause = this.#isNonMember ? "non-member" : "unresponsive";
       const wasOpen = this.#listener !== null;
       await this.#release();
       if (wasOpen) onEvent({ type: "port released", cause });
     } else if (this.#listener === null && (sharing?.lock.tryAcquire() ?? true))
-      await this.#listen(transport);
+      await this.#listen(listenEtcd);
   }
 
-  async #listen({ listenEtcd }: typeof import("./transport/listener.ts")): Promise<void> {
+  async #listen(listenEtcd: (options: ListenOptions) => Promise<EtcdListener>): Promise<void> {
     const { endpoint, tls, api, meter, onEvent } = this.#options;
     try {
       this.#listener = await listenEtcd({

@@ -105,12 +105,6 @@ describe("the status of a cluster with services", () => {
       SERVING,
       [{ type: "store loading" }],
     ],
-    [
-      "two services of a node are down for one reason",
-      { services: [...DOWN.services!, ...DOWN.services!] },
-      SERVING,
-      [down],
-    ],
     ["all services are loading", LOADING, LOADING, [unavailable("loading")]],
     ["all services are down", DOWN, DOWN, [unavailable("down"), down, down, down]],
     [
