@@ -89,7 +89,9 @@ export class DeferredReads {
   }
 
   /** Adds a read at the current position in the command. `evaluate` passes its keys to `fill`. */
-  add(request: RangeRequest, fill: (found: FoundKeys) => void): void {
+  add(borrowed: RangeRequest, fill: (found: FoundKeys) => void): void {
+    const [key, rangeEnd] = [new Uint8Array(borrowed.key), new Uint8Array(borrowed.rangeEnd)];
+    const request = { ...borrowed, key, rangeEnd };
     const isPast = request.revision > 0;
     if (isPast) this.#oldestRevision = Math.min(this.#oldestRevision, request.revision);
     this.#reads.push({ request, writeCount: isPast ? 0 : this.#writes.length, fill });

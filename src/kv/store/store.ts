@@ -329,7 +329,8 @@ export class Store {
   }
 
   /**
-   * Applies a command. A command that fails changes nothing.
+   * Applies a command. A command that fails changes nothing. Its byte arrays are borrowed only
+   * during the call.
    *
    * @param onCompacting - Called before the command compacts at a revision, so that the caller can
    *   finish the deferred results of earlier commands.

@@ -66,8 +66,13 @@ export class BinaryWriter {
   /** Returns a copy of the written bytes, and empties the writer. */
   take(): Uint8Array {
     const bytes = this.#buffer.slice(0, this.#length);
-    this.#length = 0;
+    this.clear();
     return bytes;
+  }
+
+  /** Empties the writer. It keeps its buffer. */
+  clear(): void {
+    this.#length = 0;
   }
 
   #reserve(count: number): void {
@@ -156,6 +161,13 @@ export class BinaryReader {
     const start = this.#skipBytes();
     if (start === this.#offset) return NO_BYTES;
     return this.#bytes.slice(start, Math.min(this.#offset, start + this.#maxArrayBytes));
+  }
+
+  /** Reads a byte array as a view of the input. */
+  borrowBytes(): Uint8Array {
+    const start = this.#skipBytes();
+    if (start === this.#offset) return NO_BYTES;
+    return this.#bytes.subarray(start, Math.min(this.#offset, start + this.#maxArrayBytes));
   }
 
   /** Reads a version of a key, or a tombstone. */

@@ -138,7 +138,7 @@ class MessageCodec<Message extends Record<keyof Message, FieldValue>> {
       if ((mask & (1 << bit)) === 0) continue;
       const name = this.#names[bit]!;
       const zero = message[name];
-      if (typeof zero === "object") message[name] = reader.bytes();
+      if (typeof zero === "object") message[name] = reader.borrowBytes();
       else if (typeof zero === "number") message[name] = reader.integer();
       else message[name] = typeof zero === "bigint" ? reader.leaseId() : true;
     }
@@ -199,9 +199,14 @@ const COMPARE = new MessageCodec(EMPTY_COMPARE);
 
 const IMPORT = new MessageCodec(EMPTY_IMPORT);
 
+/** The writer of all commands. A new one would cost more than encoding a put. */
+const commandWriter = new BinaryWriter();
+
 /** Encodes a command for `propose`. The result shares no memory with the command. */
 export function encodeCommand(command: StoreCommand): Uint8Array {
-  const writer = new BinaryWriter();
+  const writer = commandWriter;
+  // An invalid command may have made the previous call throw.
+  writer.clear();
   writer.integer(CODE[command.type]);
   switch (command.type) {
     case "put":
@@ -252,7 +257,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
 }
 
 /**
- * Decodes the result of `encodeCommand`. Each byte array in the command has its own memory.
+ * Decodes the result of `encodeCommand`. The byte arrays in the command are views of `encoded`.
  *
  * @throws {Error} If the value is not a command. The message is the reason.
  */
@@ -266,7 +271,7 @@ export function decodeCommand(encoded: Uint8Array): StoreCommand {
 
 /**
  * Decodes untrusted bytes in bounded time. Returns null if they are not exactly one command, or if
- * they have more integers than a valid transaction can have.
+ * they have more integers than a valid transaction can have. The result has views of them.
  */
 export function tryDecodeCommand(encoded: Uint8Array): StoreCommand | null {
   try {

@@ -132,7 +132,10 @@ export class StoreFixture {
   applyOnly(command: StoreCommand): AppliedResult {
     const decoded = decodeValue(encodeValue("command", encodeCommand(command))) as Uint8Array;
     const context = { index: ++this.index, timeMs: this.timeMs };
-    return this.definition.apply(this.store, decoded, context);
+    const result = this.definition.apply(this.store, decoded, context);
+    // The store only borrows the bytes of a command.
+    decoded.fill(0xee);
+    return result;
   }
 
   /** Applies a put. */
