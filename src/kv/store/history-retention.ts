@@ -21,9 +21,10 @@ const MARK_INTERVAL_MS = 10_000;
 const RETAINED_MARKS = 66;
 /**
  * The least and the most history that one automatic compaction discards, as shares of
- * `maxHistoryBytes`. The compaction after a large write may discard more.
+ * `maxHistoryBytes`. The compaction after a large write may discard more. Smaller steps would slow
+ * down overwrites, because each compaction may have to rewrite every leaf of the index.
  */
-const MIN_STEP_SHARE = 1 / 64;
+const MIN_STEP_SHARE = 1 / 8;
 const MAX_STEP_SHARE = 1 / 4;
 
 /** The state of a `HistoryRetention`. Snapshots contain it, so the names must not change. */

@@ -11,11 +11,8 @@ import { assert } from "../../base/assert.ts";
 import { partitionPoint, partitionRange } from "../../base/lists.ts";
 import { isUnbounded } from "../../protocol/kv/keys.ts";
 import type { KeyRange, Revision } from "../../protocol/kv/messages.ts";
-import { type KeySelection, Leaf } from "./leaf.ts";
+import { type KeySelection, LATEST, Leaf } from "./leaf.ts";
 import { type RecordAddress, NO_ADDRESS, type RecordReader } from "./records.ts";
-
-/** A revision after every other, at which the current versions are visible. */
-export const LATEST: Revision = Number.MAX_SAFE_INTEGER;
 
 /** The number of entries whose records a scan or a deletion prefetches at a time. */
 const SPAN_ENTRIES = 64;

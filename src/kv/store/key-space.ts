@@ -13,8 +13,9 @@ import type {
   WatchEvent,
 } from "../../protocol/kv/messages.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
-import { KeyIndex, LATEST } from "./key-index.ts";
+import { KeyIndex } from "./key-index.ts";
 import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";
+import { LATEST } from "./leaf.ts";
 import { LeaseKeys } from "./lease-keys.ts";
 import { encodeRecordBlocks, type FrozenKeys, RecordLoader } from "./record-blocks.ts";
 import { type RecordAddress, NO_ADDRESS, Records, recordSize } from "./records.ts";
@@ -291,7 +292,7 @@ export class KeySpace {
     const log = this.#log;
     let position = log.positionOf(this.#compactRevision + 1);
     for (let freed = 0; position < log.end; position++) {
-      freed += this.#records.historyBytes(log.at(position));
+      freed += this.#records.historyBytes(log.next(position));
       if (freed >= bytes) break;
     }
     assert(position < log.end, "a compaction should free more than the whole history");
@@ -313,7 +314,7 @@ export class KeySpace {
     const end = log.positionOf(revision + 1);
     const tombstones: RecordAddress[] = [];
     for (let position = log.start; position < end; position++) {
-      const address = log.at(position);
+      const address = log.next(position);
       if (records.version(address) === 0) tombstones.push(address);
       if (position < firstInHistory || records.historyBytes(address) === 0) continue;
       this.#historyBytes -= records.historyBytes(address);

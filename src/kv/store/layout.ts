@@ -19,6 +19,6 @@ export interface Layout {
 /** The layout of every store outside the tests. */
 export const DEFAULT_LAYOUT: Layout = {
   bufferBytes: 1 << 20,
-  leafEntries: 512,
+  leafEntries: 256,
   maxSortedLeaseKeys: 20_000,
 };

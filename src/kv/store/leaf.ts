@@ -14,6 +14,9 @@ import { compareBytes, NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
 import { MAX_LOOP_BYTES, type RecordAddress, type RecordReader } from "./records.ts";
 
+/** A revision after every other, at which the current versions are visible. */
+export const LATEST: Revision = Number.MAX_SAFE_INTEGER;
+
 const HEAD_BYTES = 4;
 /** The longest prefix that a leaf uses, because each search compares it byte by byte. */
 const MAX_PREFIX_BYTES = 256;
@@ -73,8 +76,10 @@ export class Leaf {
     for (let high = this.length; low < high;) {
       const middle = (low + high) >>> 1;
       const other = this.#heads[middle]!;
-      if (other === head ? this.isAfter(middle, key, revision) : other > head) high = middle;
-      else low = middle + 1;
+      // At `LATEST`, all versions of a key compare alike, and the newest is probably in the cache.
+      const last = other === head && revision === LATEST ? this.#lastVersion(middle, high) : middle;
+      if (other === head ? this.isAfter(last, key, revision) : other > head) high = middle;
+      else low = last + 1;
     }
     return low;
   }
@@ -185,6 +190,14 @@ export class Leaf {
     );
     for (let position = 0; position < length; position++)
       this.#heads[position] = records.keyWord(addresses[position]!, this.#prefixLength);
+  }
+
+  /** Returns the last position before `end` that has the same key as `position`. */
+  #lastVersion(position: number, end: number): number {
+    const isNewest = this.#isNewest;
+    let last = position;
+    while (last + 1 < end && isNewest[last] === 0) last++;
+    return last;
   }
 
   /** Resets the length and the counts. The arrays are unchanged, so entries can be copied back. */

@@ -5,6 +5,8 @@ import type { Revision } from "../../protocol/kv/messages.ts";
 import { NO_ADDRESS, type RecordAddress, type Records } from "./records.ts";
 
 const MIN_CAPACITY = 16;
+/** The number of records that `next` prefetches at a time. */
+const PREFETCHED_WRITES = 64;
 
 /**
  * The writes from the compaction revision on. Each is one event of a watch. A *position* counts all
@@ -43,6 +45,16 @@ export class WriteLog {
   /** Returns the record of a write. */
   at(position: number): RecordAddress {
     return this.#addresses[position - this.#base]!;
+  }
+
+  /** Works like `at` in a loop over ascending positions, and prefetches the following records. */
+  next(position: number): RecordAddress {
+    const offset = position - this.#base;
+    if (position % PREFETCHED_WRITES === 0) {
+      const end = Math.min(offset + PREFETCHED_WRITES, this.#end - this.#base);
+      this.#records.prefetch(this.#addresses, offset, end);
+    }
+    return this.#addresses[offset]!;
   }
 
   /** Returns the records from position `from` up to `to`. Later calls do not change the result. */

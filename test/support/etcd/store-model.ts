@@ -107,7 +107,7 @@ export class StoreModel {
     const { maxHistoryBytes, historyShare, defaultQuotaBytes } = this.#limits;
     const before = () => this.historyBytes(this.compactRevision, revision);
     const excessBytes = before() - Math.max(maxHistoryBytes, historyShare * defaultQuotaBytes);
-    if (excessBytes <= maxHistoryBytes / 64) return;
+    if (excessBytes <= maxHistoryBytes / 8) return;
     const stepBytes = Math.max(maxHistoryBytes / 4, this.historyBytes() - before());
     const retainedBytes = before() - Math.min(excessBytes, stepBytes);
     while (before() > retainedBytes) this.compactRevision++;

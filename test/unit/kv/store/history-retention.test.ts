@@ -45,16 +45,16 @@ describe("the history of a store", () => {
     // Each version counts 100 bytes and its one-byte key.
     expect(overwrite(fixture, 158, YEAR_MS)).toBe(158);
     const retained = Array.from({ length: 300 }, () => overwrite(fixture, 1, YEAR_MS));
-    expect([Math.min(...retained), Math.max(...retained)]).toEqual([159, 162]);
+    expect([Math.min(...retained), Math.max(...retained)]).toEqual([159, 180]);
   });
 
   it("stays within a quarter of the quota, and follows a lower quota in small steps", () => {
     const fixture = new StoreFixture(LIMITS);
-    // The newest revision is retained in addition to the budget.
-    expect(overwrite(fixture, 300, 1, 1_000)).toBe(129);
+    // The newest revision and up to 2 kB are retained in addition to the budget.
+    expect(overwrite(fixture, 300, 1, 1_000)).toBe(131);
     fixture.apply({ type: "setQuota", quotaBytes: 100_000 });
-    expect(overwrite(fixture, 1, 1, 1_000)).toBe(126);
-    expect(overwrite(fixture, 50, 1, 1_000)).toBe(26);
+    expect(overwrite(fixture, 1, 1, 1_000)).toBe(128);
+    expect(overwrite(fixture, 50, 1, 1_000)).toBe(27);
   });
 
   it("stays near the budget if each write supersedes far more than one step frees", () => {
