@@ -73,6 +73,14 @@ export interface ResponseStream<Response> {
    * Returns false if the server should send no more until `handleDrain`.
    */
   send(response: Response): boolean;
+  /**
+   * Sends the messages that `steps` return, in their place among the others. The steps run once
+   * `estimatedBytes` of memory can be reserved. The server should then wait for `handleDrain`.
+   * Undefined if the stream has no limits on memory.
+   *
+   * @returns True if the memory was reserved at once.
+   */
+  sendLarge?(estimatedBytes: number, steps: Steps<readonly Response[]>): boolean;
   /** Ends the call, successfully or with an `EtcdError`. */
   end(error?: Error): void;
   /** Stops or resumes the delivery of requests, so that a client cannot queue unlimited work. */

@@ -21,7 +21,7 @@ import { encodeRecordBlocks, type FrozenKeys, RecordLoader } from "./record-bloc
 import { type RecordAddress, NO_ADDRESS, Records, recordSize } from "./records.ts";
 import { unpin } from "./unpin.ts";
 import { WriteLog } from "./write-log.ts";
-import { eventOf, type EventSource, RevisionEvents } from "./writes.ts";
+import { eventOf, type LiveEventSource, RevisionEvents } from "./writes.ts";
 
 /** Everything that is needed to rebuild a `KeySpace`. */
 export interface KeySpaceContents {
@@ -79,7 +79,7 @@ export class KeySpace {
   readonly #index: KeyIndex;
   readonly #log: WriteLog;
   readonly #leaseKeys: LeaseKeys;
-  readonly #eventSource: EventSource;
+  readonly #eventSource: LiveEventSource;
   #revision: Revision;
   #compactRevision: Revision;
   #size = 0;
@@ -195,12 +195,14 @@ export class KeySpace {
    * Iterates over the events from a revision on. A compaction invalidates the iterator.
    *
    * @param skip - The number of events of that revision to leave out.
+   * @param withPrevious - False to save the search for each `prevKv`.
    */
-  *eventsFrom(revision: Revision, skip = 0): Generator<WatchEvent> {
+  *eventsFrom(revision: Revision, skip = 0, withPrevious = true): Generator<WatchEvent> {
     const log = this.#log;
     let position = log.positionOf(revision);
     if (skip > 0) position = Math.min(position + skip, log.positionOf(revision + 1));
-    for (; position < log.end; position++) yield eventOf(this.#eventSource, log.at(position));
+    for (; position < log.end; position++)
+      yield eventOf(this.#eventSource, log.at(position), withPrevious);
   }
 
   /** Returns the events of one retained revision. */

@@ -274,9 +274,10 @@ export class Store {
    * @param revision - The first revision. The caller must check that it is at least
    *   `compactRevision`, because earlier events are silently missing.
    * @param skip - The number of events of that revision to leave out.
+   * @param withPrevious - False to save the search for each `prevKv`.
    */
-  eventsFrom(revision: Revision, skip = 0): Iterable<WatchEvent> {
-    return this.#keys.eventsFrom(revision, skip);
+  eventsFrom(revision: Revision, skip = 0, withPrevious = true): Iterable<WatchEvent> {
+    return this.#keys.eventsFrom(revision, skip, withPrevious);
   }
 
   /** Returns the events of one revision, which must be at least `compactRevision`. */

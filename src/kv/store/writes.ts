@@ -4,18 +4,25 @@ import { partitionRange } from "../../base/lists.ts";
 import { type KeyInterval, type KeyString, toKeyString } from "../../protocol/kv/keys.ts";
 import { EVENT_TYPE, type WatchEvent } from "../../protocol/kv/messages.ts";
 import type { KeyIndex } from "./key-index.ts";
-import { type RecordAddress, NO_ADDRESS, type RecordReader } from "./records.ts";
+import { type RecordAddress, NO_ADDRESS, type RecordReader, type Records } from "./records.ts";
 import type { WriteLog } from "./write-log.ts";
-
-/** The number of events in a revision from which watches of the same keys share one list. */
-export const MIN_SHARED_EVENTS = 10_000;
 
 /** The parts of a key space from which its events are read. */
 export interface EventSource {
   readonly records: RecordReader;
+  readonly index: Pick<KeyIndex, "find">;
+  readonly log: Pick<WriteLog, "at">;
+}
+
+/** The parts of a key space that can still change. */
+export interface LiveEventSource extends EventSource {
+  readonly records: Records;
   readonly index: KeyIndex;
   readonly log: WriteLog;
 }
+
+/** Stands in for the index if no previous version is wanted. */
+const NO_INDEX: EventSource["index"] = { find: () => NO_ADDRESS };
 
 /** The events of a revision from number `from` up to, but not including, `to`. */
 interface Run {
@@ -23,11 +30,20 @@ interface Run {
   readonly to: number;
 }
 
-/** Returns the event of a write. At the compaction revision, it has no `prevKv`. */
-export function eventOf({ records, index }: EventSource, address: RecordAddress): WatchEvent {
+/**
+ * Returns the event of a write.
+ *
+ * @param withPrevious - Whether to search for `prevKv`. At the compaction revision, there is none.
+ */
+export function eventOf(
+  { records, index }: EventSource,
+  address: RecordAddress,
+  withPrevious: boolean,
+): WatchEvent {
   const kv = records.read(address);
   // A transaction can write a key twice. As in etcd, `prevKv` is from before the transaction.
-  const previous = kv.version === 1 ? NO_ADDRESS : index.find(kv.key, kv.modRevision - 1);
+  const hasPrevious = withPrevious && kv.version !== 1;
+  const previous = hasPrevious ? index.find(kv.key, kv.modRevision - 1) : NO_ADDRESS;
   const prevKv = previous === NO_ADDRESS ? null : records.read(previous);
   return { type: kv.version === 0 ? EVENT_TYPE.delete : EVENT_TYPE.put, kv, prevKv };
 }
@@ -39,19 +55,20 @@ export function eventOf({ records, index }: EventSource, address: RecordAddress)
 export class RevisionEvents implements Iterable<WatchEvent> {
   /** The number of events. */
   readonly length: number;
-  readonly #source: EventSource;
+  readonly #source: LiveEventSource;
   /** The position of the first event in the write log. */
   readonly #start: number;
   #runs: Run[] | null = null;
   /** The keys that searches have visited. Those of all watches visit mostly the same keys. */
   #names: Map<number, KeyString> | null = null;
-  /** The events that `within` has created, in order. All watches share them. */
-  #created: (WatchEvent | undefined)[] | null = null;
-  /** The results of `within` for a large revision, by interval. */
-  #lists: Map<string, readonly WatchEvent[]> | null = null;
+  /** The events that `within` has created, without and with `prevKv`. All watches share them. */
+  #created: [Map<number, WatchEvent>, Map<number, WatchEvent>] | null = null;
+  /** The source that `freezeWithin` has captured. All watches share it. */
+  #frozen: EventSource | null = null;
+  #averageBytes: { readonly own: number; readonly previous: number } | null = null;
 
   /** Selects the writes from position `start` up to `end`. */
-  constructor(source: EventSource, start: number, end: number) {
+  constructor(source: LiveEventSource, start: number, end: number) {
     this.#source = source;
     this.#start = start;
     this.length = end - start;
@@ -66,7 +83,7 @@ export class RevisionEvents implements Iterable<WatchEvent> {
   }
 
   *[Symbol.iterator](): Generator<WatchEvent> {
-    for (let i = 0; i < this.length; i++) yield eventOf(this.#source, this.#addressAt(i));
+    for (let i = 0; i < this.length; i++) yield eventOf(this.#source, this.#addressAt(i), true);
   }
 
   /** Iterates over the keys of the events. */
@@ -82,26 +99,71 @@ export class RevisionEvents implements Iterable<WatchEvent> {
     });
   }
 
-  /** Returns the events whose keys are in an interval. */
-  within(interval: KeyInterval): readonly WatchEvent[] {
-    if (this.length < MIN_SHARED_EVENTS) return this.#select(interval);
-    const name = JSON.stringify([interval.start, interval.end]);
-    const events =
-      (this.#lists ??= new Map<string, readonly WatchEvent[]>()).get(name) ??
-      this.#select(interval);
-    this.#lists.set(name, events);
+  /** Counts the events whose keys are in an interval, without creating them. */
+  countWithin(interval: KeyInterval): number {
+    return this.#runsWithin(interval).reduce((count, { from, to }) => count + to - from, 0);
+  }
+
+  /** Returns the average size of an event's keys and values, in bytes. */
+  averageBytes(withPrevious: boolean): number {
+    if (this.#averageBytes === null) {
+      const { records } = this.#source;
+      let own = 0;
+      let previous = 0;
+      for (let i = 0; i < this.length; i++) {
+        const address = this.#addressAt(i);
+        own += records.keyLength(address) + records.valueLength(address);
+        previous += records.historyBytes(address);
+      }
+      this.#averageBytes = { own: own / this.length, previous: previous / this.length };
+    }
+    return this.#averageBytes.own + (withPrevious ? this.#averageBytes.previous : 0);
+  }
+
+  /** Returns the events whose keys are in an interval. For many events, use `freezeWithin`. */
+  within(interval: KeyInterval, withPrevious: boolean): WatchEvent[] {
+    const created = (this.#created ??= [new Map(), new Map()])[withPrevious ? 1 : 0];
+    const events: WatchEvent[] = [];
+    for (const { from, to } of this.#runsWithin(interval))
+      for (let i = from; i < to; i++) {
+        const event = created.get(i) ?? eventOf(this.#source, this.#addressAt(i), withPrevious);
+        created.set(i, event);
+        events.push(event);
+      }
     return events;
   }
 
-  #select(interval: KeyInterval): WatchEvent[] {
-    const created = (this.#created ??= Array<WatchEvent | undefined>(this.length));
-    const events: WatchEvent[] = [];
-    for (const run of this.#findRuns()) {
-      const { from, to } = this.#narrow(run, interval);
-      for (let i = from; i < to; i++)
-        events.push((created[i] ??= eventOf(this.#source, this.#addressAt(i))));
-    }
-    return events;
+  /**
+   * Works like `within`, but creates the events only while the caller iterates. Commands may run
+   * meanwhile, even compactions. The result pins all buffers that the store has now.
+   */
+  freezeWithin(interval: KeyInterval, withPrevious: boolean): Iterable<WatchEvent> {
+    const runs = this.#runsWithin(interval);
+    const source = this.#freeze(withPrevious);
+    return {
+      *[Symbol.iterator]() {
+        for (const { from, to } of runs)
+          for (let i = from; i < to; i++) yield eventOf(source, source.log.at(i), withPrevious);
+      },
+    };
+  }
+
+  /** Returns a source whose log has only this revision. The index is copied only if needed. */
+  #freeze(withIndex: boolean): EventSource {
+    const { records, index, log } = this.#source;
+    if (this.#frozen !== null && (!withIndex || this.#frozen.index !== NO_INDEX))
+      return this.#frozen;
+    const frozenRecords = records.freeze();
+    const writes = log.slice(this.#start, this.#start + this.length);
+    return (this.#frozen = {
+      records: frozenRecords,
+      index: withIndex ? index.freeze(frozenRecords) : NO_INDEX,
+      log: { at: (i) => writes[i]! },
+    });
+  }
+
+  #runsWithin(interval: KeyInterval): Run[] {
+    return this.#findRuns().map((run) => this.#narrow(run, interval));
   }
 
   #findRuns(): readonly Run[] {

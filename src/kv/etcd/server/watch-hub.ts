@@ -1,17 +1,15 @@
 /** Holds what the watch streams of one server share: the index of watches, and the timers. */
 
-import { assert } from "../../../base/assert.ts";
 import type { Clock } from "../../../os/clock.ts";
 import type {
   KeyRange,
   ResponseHeader,
   Revision,
   WatchCreateRequest,
-  WatchEvent,
 } from "../../../protocol/kv/messages.ts";
 import type { KeyInterval } from "../../../protocol/kv/keys.ts";
 import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "../../server/watch-history.ts";
-import { MIN_SHARED_EVENTS, type RevisionEvents } from "../../store/writes.ts";
+import type { RevisionEvents } from "../../store/writes.ts";
 import { IntervalIndex } from "../../server/interval-index.ts";
 
 /**
@@ -24,11 +22,13 @@ export const MAX_WATCHES = 100_000;
 /** The total size of the keys and range ends of a server's watches, in bytes. */
 export const MAX_WATCH_KEY_BYTES = 32_000_000;
 /**
- * The number of events that all watches together may receive while one command is applied, in
- * addition to {@link PUBLISHED_COPIES} times its events. The remaining watches catch up in steps.
+ * The number of events that all watches together may receive while one command is applied. The
+ * remaining watches catch up in steps.
  */
 export const MAX_PUBLISHED_EVENTS = 200_000;
-const PUBLISHED_COPIES = 4;
+/** The number of a watch's events in one revision above which they are created in steps. */
+export const MAX_IMMEDIATE_EVENTS = 1_000;
+
 /** One watch. It holds no events. */
 export interface Watch extends KeyInterval {
   readonly id: bigint;
@@ -42,8 +42,12 @@ export interface Watch extends KeyInterval {
 
 /** The stream of a watch, as the hub sees it. */
 export interface WatchOwner {
-  /** Receives the events of the newest revision that are in the range of a watch. */
-  handleEvents(watch: Watch, events: readonly WatchEvent[]): void;
+  /**
+   * Receives the newest revision, which has events in the range of a watch.
+   *
+   * @returns The number of events that it has created.
+   */
+  handleEvents(watch: Watch, events: RevisionEvents): number;
   /** Called if the revisions after `previous` are not published, but must be read as history. */
   handleUnpublished(watch: Watch, previous: Revision): void;
   /** Called every {@link PROGRESS_INTERVAL_MS} for each watch that wants progress notifications. */
@@ -62,7 +66,7 @@ export class WatchHub {
   readonly #wantingProgress = new Set<Watch>();
   /** The streams that wait for a turn to catch up, in the order of their turns. */
   readonly #waiting = new Set<WatchOwner>();
-  /** The large revision that a lagging watch has read last. The progress timer frees it. */
+  /** The large revision that was published or read last. The progress timer frees it. */
   #shared: { readonly revision: Revision; readonly events: RevisionEvents } | null = null;
   #watchCount = 0;
   #keyBytes = 0;
@@ -110,30 +114,19 @@ export class WatchHub {
   /** Delivers the events of one command. Call it before the store applies the next command. */
   publish(events: RevisionEvents): void {
     if (this.#watchCount === 0) return;
-    let budget = MAX_PUBLISHED_EVENTS + PUBLISHED_COPIES * events.length;
-    const sharedLists = new Set<readonly WatchEvent[]>();
+    const { revision } = this.history;
+    if (events.length > MAX_IMMEDIATE_EVENTS) this.#share(revision, events);
+    let budget = MAX_PUBLISHED_EVENTS;
     for (const watch of this.#index.concernedBy(events)) {
-      if (budget <= 0) {
-        watch.owner.handleUnpublished(watch, this.history.revision - 1);
-        continue;
-      }
-      const matching = events.within(watch);
-      if (!sharedLists.has(matching)) budget -= matching.length;
-      if (matching.length >= MIN_SHARED_EVENTS) sharedLists.add(matching);
-      assert(
-        matching[0]!.kv.modRevision === this.history.revision,
-        "an event was published after a later revision had been applied",
-      );
-      watch.owner.handleEvents(watch, matching);
+      if (budget > 0) budget -= watch.owner.handleEvents(watch, events);
+      else watch.owner.handleUnpublished(watch, revision - 1);
     }
   }
 
-  /** Returns the events of a large past revision, without creating them again for each watch. */
+  /** Returns the events of a large retained revision, without searching it again for each watch. */
   sharedEventsAt(revision: Revision): RevisionEvents {
-    if (this.#shared?.revision !== revision)
-      this.#shared = { revision, events: this.history.eventsAt(revision) };
-    if (this.#cancelProgressTimer === null) this.#scheduleProgress();
-    return this.#shared.events;
+    if (this.#shared?.revision !== revision) this.#share(revision, this.history.eventsAt(revision));
+    return this.#shared!.events;
   }
 
   /** Makes every watch read the revisions that an import has added after `previous`. */
@@ -150,6 +143,11 @@ export class WatchHub {
   /** Stops the timer. The caller must first close all streams. */
   close(): void {
     this.#cancelProgressTimer?.();
+  }
+
+  #share(revision: Revision, events: RevisionEvents): void {
+    this.#shared = { revision, events };
+    if (this.#cancelProgressTimer === null) this.#scheduleProgress();
   }
 
   #scheduleStep(): void {

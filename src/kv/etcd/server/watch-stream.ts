@@ -10,6 +10,7 @@
  */
 
 import { assert } from "../../../base/assert.ts";
+import { runToCompletion, type Steps } from "../../../base/steps.ts";
 import type { ResponseStream, StreamHandler } from "../api.ts";
 import { etcdError } from "../../../protocol/kv/errors.ts";
 import {
@@ -20,10 +21,17 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from "../../../protocol/kv/messages.ts";
-import { MIN_SHARED_EVENTS } from "../../store/writes.ts";
+import type { RevisionEvents } from "../../store/writes.ts";
 import { rangeContains, toInterval } from "../../../protocol/kv/keys.ts";
-import { type Fragments, passesFilters, sizeOfEvent, toFragments } from "./watch-events.ts";
-import type { Watch, WatchHub, WatchOwner } from "./watch-hub.ts";
+import { READ_BYTES_PER_KEY } from "./large-reads.ts";
+import {
+  type Fragments,
+  passesFilters,
+  sizeOfEvent,
+  toFragments,
+  toFragmentsInSteps,
+} from "./watch-events.ts";
+import { MAX_IMMEDIATE_EVENTS, type Watch, type WatchHub, type WatchOwner } from "./watch-hub.ts";
 
 /** The number of responses that a client may leave unread before its requests are paused. */
 export const MAX_UNREAD_RESPONSES = 1_000;
@@ -79,13 +87,23 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     for (const watch of this.#watches.values()) this.#remove(watch);
   }
 
-  handleEvents(watch: Watch, events: readonly WatchEvent[]): void {
-    const revision = events[0]!.kv.modRevision;
-    if (!this.#isUpToDate(watch)) return;
-    const wanted = toFragments(watch.request, events);
-    if (wanted.length === 0) return;
-    if (this.#isBlocked) this.#lagging.set(watch, revision);
+  handleEvents(watch: Watch, events: RevisionEvents): number {
+    if (!this.#isUpToDate(watch)) return 0;
+    const { revision } = this.#hub.history;
+    if (isLargeFor(watch, events)) {
+      if (this.#isBlocked) this.#lagging.set(watch, revision);
+      else this.#sendLargeRevision(watch, revision, events);
+      return BATCH_COST_EVENTS;
+    }
+    const matching = events.within(watch, watch.request.prevKv);
+    assert(
+      matching[0]!.kv.modRevision === revision,
+      "an event was published after a later revision had been applied",
+    );
+    const wanted = toFragments(watch.request, matching);
+    if (wanted.length > 0 && this.#isBlocked) this.#lagging.set(watch, revision);
     else this.#sendEvents(watch, wanted, revision);
+    return matching.length;
   }
 
   handleUnpublished(watch: Watch, previous: Revision): void {
@@ -205,7 +223,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     let examined = 0;
     let bytes = 0;
     let revision = 0;
-    for (const event of history.eventsFrom(from)) {
+    for (const event of history.eventsFrom(from, 0, request.prevKv)) {
       const { modRevision, key } = event.kv;
       if (modRevision > revision && (examined >= budget || bytes >= BATCH_BYTES)) {
         this.#lagging.set(watch, modRevision);
@@ -213,10 +231,10 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       }
       if (modRevision > revision) revisionStart = examined;
       revision = modRevision;
-      if (examined - revisionStart >= MIN_SHARED_EVENTS) {
+      if (examined - revisionStart >= MAX_IMMEDIATE_EVENTS) {
         const earlier = events.filter(({ kv }) => kv.modRevision < revision);
         this.#sendEvents(watch, toFragments(request, earlier), revision - 1);
-        this.#sendLargeRevision(watch, revision);
+        this.#sendPastRevision(watch, revision);
         return examined;
       }
       examined++;
@@ -234,23 +252,60 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   }
 
   /** Sends one past revision, from events that all lagging watches share. */
-  #sendLargeRevision(watch: Watch, revision: Revision): void {
+  #sendPastRevision(watch: Watch, revision: Revision): void {
+    const { request } = watch;
     if (revision < this.#hub.history.revision) this.#lagging.set(watch, revision + 1);
-    const events = this.#hub.sharedEventsAt(revision).within(watch);
-    this.#sendEvents(watch, toFragments(watch.request, events), revision);
+    const events = this.#hub.sharedEventsAt(revision);
+    if (isLargeFor(watch, events)) this.#sendLargeRevision(watch, revision, events);
+    else
+      this.#sendEvents(watch, toFragments(request, events.within(watch, request.prevKv)), revision);
   }
 
-  /** Sends events in one response, or in consecutive fragments if the client has allowed them. */
+  /**
+   * Sends many events of one revision. They are created in steps, once the transport has memory for
+   * them. If it has that now, no compaction can discard them. Otherwise the stream retains only the
+   * revision while it waits, like a lagging watch.
+   */
+  #sendLargeRevision(watch: Watch, revision: Revision, events: RevisionEvents): void {
+    const { prevKv } = watch.request;
+    const eventBytes = READ_BYTES_PER_KEY * (prevKv ? 2 : 1) + events.averageBytes(prevKv);
+    const held = { events: events.freezeWithin(watch, prevKv) as Iterable<WatchEvent> | null };
+    const steps = this.#createLargeResponses(watch, revision, held);
+    if (this.#stream.sendLarge === undefined)
+      return runToCompletion(steps).forEach((response) => this.#write(response));
+    if (!this.#stream.sendLarge(events.countWithin(watch) * eventBytes, steps)) held.events = null;
+    this.#countUnread();
+  }
+
+  *#createLargeResponses(
+    watch: Watch,
+    revision: Revision,
+    held: { readonly events: Iterable<WatchEvent> | null },
+  ): Steps<WatchResponse[]> {
+    const hub = this.#hub;
+    const { request } = watch;
+    if (held.events === null && revision < hub.history.compactRevision)
+      return this.#watches.get(watch.id) === watch ? [this.#cancelAsCompacted(watch)] : [];
+    const events = held.events ?? hub.sharedEventsAt(revision).freezeWithin(watch, request.prevKv);
+    return this.#toResponses(watch, yield* toFragmentsInSteps(request, events), revision);
+  }
+
   #sendEvents(watch: Watch, fragments: Fragments, revision: Revision): void {
-    if (fragments.length === 0) return;
+    for (const response of this.#toResponses(watch, fragments, revision)) this.#write(response);
+  }
+
+  /** Returns one response, or consecutive fragments if allowed, and records them as sent. */
+  #toResponses(watch: Watch, fragments: Fragments, revision: Revision): WatchResponse[] {
+    if (fragments.length === 0) return [];
     assert(
       fragments[0]![0]!.kv.modRevision > watch.sentRevision,
       "a watch would send an event twice or out of order",
     );
     watch.sentRevision = revision;
     watch.isIdle = false;
-    for (const events of fragments)
-      this.#send(watch.id, { events, fragment: events !== fragments.at(-1) }, revision);
+    return fragments.map((events) =>
+      this.#response(watch.id, { events, fragment: events !== fragments.at(-1) }, revision),
+    );
   }
 
   /** Advances a watch to the oldest retained revision, or cancels it if it may miss events. */
@@ -258,22 +313,27 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     const { history } = this.#hub;
     const { request } = watch;
     const events = history.compactedEvents(request, from);
-    if (events === null || (request.prevKv && events.some(({ kv }) => kv.version > 1))) {
-      this.#remove(watch);
-      // As in etcd, the header has no revision, so that no client resumes after the lost events.
-      return this.#send(watch.id, { canceled: true, compactRevision: history.compactRevision }, 0);
-    }
+    if (events === null || (request.prevKv && events.some(({ kv }) => kv.version > 1)))
+      return this.#write(this.#cancelAsCompacted(watch));
     this.#lagging.set(watch, history.compactRevision);
     const wanted = events.filter((event) => passesFilters(request, event));
     if (wanted.length > 0) this.#sendEvents(watch, toFragments(request, wanted), from);
   }
 
-  #send(
-    watchId: bigint,
-    fields: Partial<WatchResponse>,
-    revision: Revision = this.#hub.history.revision,
-  ): void {
-    const hasRoom = this.#stream.send({
+  /** Removes a watch, and returns its last response. */
+  #cancelAsCompacted(watch: Watch): WatchResponse {
+    this.#remove(watch);
+    const { compactRevision } = this.#hub.history;
+    // As in etcd, the header has no revision, so that no client resumes after the lost events.
+    return this.#response(watch.id, { canceled: true, compactRevision }, 0);
+  }
+
+  #send(watchId: bigint, fields: Partial<WatchResponse>): void {
+    this.#write(this.#response(watchId, fields, this.#hub.history.revision));
+  }
+
+  #response(watchId: bigint, fields: Partial<WatchResponse>, revision: Revision): WatchResponse {
+    return {
       header: this.#hub.headerAt(revision),
       watchId,
       created: false,
@@ -283,10 +343,22 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       fragment: false,
       events: [],
       ...fields,
-    });
-    // Events wait for a drain, but requests are still answered, so that a client can cancel.
-    if (!hasRoom && ++this.#unreadCount === MAX_UNREAD_RESPONSES) this.#stream.setPaused(true);
+    };
   }
+
+  #write(response: WatchResponse): void {
+    if (!this.#stream.send(response)) this.#countUnread();
+  }
+
+  /** Events wait for a drain, but requests are still answered, so that a client can cancel. */
+  #countUnread(): void {
+    if (++this.#unreadCount === MAX_UNREAD_RESPONSES) this.#stream.setPaused(true);
+  }
+}
+
+/** Returns true if a revision has too many events for a watch to create them at once. */
+function isLargeFor(watch: Watch, events: RevisionEvents): boolean {
+  return events.length > MAX_IMMEDIATE_EVENTS && events.countWithin(watch) > MAX_IMMEDIATE_EVENTS;
 }
 
 /** Returns a request that does not refer to the transport's buffers. */

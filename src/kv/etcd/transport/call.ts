@@ -4,6 +4,7 @@
  */
 
 import type { Readable, Writable } from "node:stream";
+import type { Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
 import {
@@ -19,6 +20,7 @@ import type { MessageReader } from "./framing.ts";
 import type { Method, UnaryMethod } from "./methods.ts";
 import type { ReportOverload } from "./overload.ts";
 import { AdmissionQueue, StepScheduler } from "./pacing.ts";
+import { PinnedBuffers } from "./pinned-buffers.ts";
 import { CANCELED, type ResponseChannel, ResponseWriter } from "./response-writer.ts";
 
 /** The limits that all clients of a listener share. */
@@ -93,6 +95,8 @@ export class CallRegistry {
   readonly reportOverload: ReportOverload;
   /** The total size of the unfinished or unanswered requests, and of the unread responses. */
   bufferedBytes = 0;
+  /** The values of the responses that wait for admission. They count like `bufferedBytes`. */
+  readonly waitingResponses = new PinnedBuffers();
   readonly meter: RequestMeter;
   readonly #limits: Limits;
   readonly #onInternalError: (error: unknown) => void;
@@ -136,7 +140,7 @@ export class CallRegistry {
    */
   admit(messageBytes: number, countedBytes = 0): boolean {
     const { maxBufferedBytes } = this.#limits;
-    const otherBytes = this.bufferedBytes - countedBytes;
+    const otherBytes = this.bufferedBytes + this.waitingResponses.bytes - countedBytes;
     const isAdmitted =
       messageBytes <= SMALL_MESSAGE_BYTES || otherBytes + messageBytes <= maxBufferedBytes;
     this.#hasRefused ||= !isAdmitted;
@@ -146,7 +150,11 @@ export class CallRegistry {
   /** Ends the calls whose clients have stalled. Call this method about once per second. */
   expireCalls(): void {
     const nowMs = this.clock.monotonicMs();
-    const isFull = this.#hasRefused || this.bufferedBytes > this.#limits.maxBufferedBytes;
+    const { maxBufferedBytes } = this.#limits;
+    // An unread response retains its values, even after the store has discarded them.
+    let retainedBytes = this.bufferedBytes + this.waitingResponses.bytes;
+    for (const call of this.calls) retainedBytes += call.stalledBytes(nowMs);
+    const isFull = this.#hasRefused || retainedBytes > maxBufferedBytes;
     this.#hasRefused = false;
     for (const call of this.calls) call.maybeExpire(nowMs, isFull);
   }
@@ -256,6 +264,10 @@ class Call implements ResponseStream<object> {
     }
   }
 
+  sendLarge(estimatedBytes: number, steps: Steps<readonly object[]>): boolean {
+    return !this.#hasEnded && this.#writer.sendLarge(estimatedBytes, steps);
+  }
+
   end(error?: Error): void {
     if (error !== undefined) this.#fail(error);
     else if (this.#markEnded()) this.#writer.end(null);
@@ -270,6 +282,11 @@ class Call implements ResponseStream<object> {
       // The handler does not expect to be called from within this method.
       queueMicrotask(() => this.#readRequests());
     }
+  }
+
+  /** Returns the size of a large response whose client has stopped reading, in bytes, or 0. */
+  stalledBytes(nowMs: number): number {
+    return this.#writer.stalledMs(nowMs) >= STALL_TIMEOUT_MS ? this.#writer.largeBytes : 0;
   }
 
   /** Ends the call if its client has stalled. `isFull` is true if the buffers are full. */

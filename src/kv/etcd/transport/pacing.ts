@@ -60,6 +60,8 @@ export class StepScheduler {
 export interface Reservation {
   /** Resolves when the call is admitted, or has given up its place. */
   readonly admitted: Promise<void>;
+  /** True while the call waits for memory. */
+  isWaiting(): boolean;
   /** Leaves the queue, or returns the memory. Call it exactly once. */
   release(): void;
 }
@@ -108,7 +110,7 @@ export class AdmissionQueue {
       resolve();
       this.#admitWaiting();
     };
-    return { admitted: promise, release };
+    return { admitted: promise, isWaiting: () => calls.has(call), release };
   }
 
   #addReserved(connection: object, bytes: number): void {

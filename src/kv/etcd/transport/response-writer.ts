@@ -9,6 +9,7 @@ import { EtcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
 import { mappingOf, type MessageMapping } from "./conversion.ts";
 import { divide, type DividedMessage, measure, PART_BYTES } from "./large-messages.ts";
 import type { AdmissionQueue, Reservation, StepScheduler } from "./pacing.ts";
+import type { PinnedBuffers } from "./pinned-buffers.ts";
 
 /** The size of a stream's unread responses at which the server is told to wait. */
 const STREAM_BUFFER_BYTES = 64 << 10;
@@ -22,6 +23,8 @@ const MAX_WRITE_BYTES = 256 << 10;
  * clients cannot parse a message that is split across chunks.
  */
 const MAX_LINE_BYTES = 64 << 20;
+/** The approximate size of a message in JSON, as a multiple of that in Protocol Buffers. */
+const LINE_RATIO = 2;
 /** The estimated memory of a response that is being encoded, whose parts can have large values. */
 const ENCODING_BYTES = 2 << 20;
 /** The size of the largest message that gRPC's prefix can announce. */
@@ -56,9 +59,17 @@ export interface ResponseChannel {
 export interface WriterResources {
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
+  readonly waitingResponses: PinnedBuffers;
   bufferedBytes: number;
   admit(messageBytes: number): boolean;
   toEtcdError(error: unknown): EtcdError;
+}
+
+/** A place in the queue of a writer. */
+interface QueuedWrite {
+  readonly write: () => Promise<void>;
+  /** Stops counting the response among `waitingResponses`. Null if it is not counted. */
+  unpin: (() => void) | null;
 }
 
 /** The output of one call. A response must stay unchanged after it has been passed in. */
@@ -68,7 +79,7 @@ export class ResponseWriter {
   readonly #mapping: MessageMapping;
   readonly #onDrain: () => void;
   /** The large response that is being written, and all responses after it. */
-  readonly #queue: object[] = [];
+  readonly #queue: QueuedWrite[] = [];
   /** The function that ends the call once the queue is empty. */
   #finish: (() => void) | null = null;
   #reservation: Reservation | null = null;
@@ -77,6 +88,7 @@ export class ResponseWriter {
   #isClosed = false;
   #needsDrain = false;
   #unreadBytes = 0;
+  #largeBytes = 0;
   /** The time at which `stalledMs` first saw the oldest unread bytes. */
   #unreadSinceMs: number | null = null;
 
@@ -98,6 +110,11 @@ export class ResponseWriter {
     return this.#reservation !== null;
   }
 
+  /** The size of the large response that is being written, in bytes, or 0. */
+  get largeBytes(): number {
+    return this.#largeBytes;
+  }
+
   /** Implements `EtcdCall.runLarge`. The memory stays reserved until the response is written. */
   async runLarge<Result>(estimatedBytes: number, steps: Steps<Result>): Promise<Result> {
     await this.#reserve(estimatedBytes + ENCODING_BYTES);
@@ -108,9 +125,20 @@ export class ResponseWriter {
   send(response: object): boolean {
     if (this.#queue.length === 0 && this.#isSmall(response))
       this.#write(this.#channel.encode(this.#mapping.schema, response));
-    else this.#enqueue(response);
+    else this.#enqueueResponse(response);
     this.#needsDrain ||= this.#queue.length > 0 || this.#unreadBytes >= STREAM_BUFFER_BYTES;
     return !this.#needsDrain;
+  }
+
+  /** Implements `ResponseStream.sendLarge`. */
+  sendLarge(estimatedBytes: number, steps: Steps<readonly object[]>): boolean {
+    this.#needsDrain = true;
+    this.#enqueue(async () => {
+      await this.#reserve(estimatedBytes * (this.#channel.writesLines ? 1 + LINE_RATIO : 1));
+      for (const response of await this.#run(steps))
+        await this.#writeDivided(await this.#divide(response));
+    });
+    return !this.#isLastWaiting;
   }
 
   /** Sends the response of a unary call, and ends the call. */
@@ -121,7 +149,7 @@ export class ResponseWriter {
       this.#addUnread(bytes.length);
       this.#channel.succeed(bytes);
     } else {
-      this.#enqueue(response);
+      this.#enqueueResponse(response);
       this.end(null);
     }
   }
@@ -140,7 +168,7 @@ export class ResponseWriter {
   close(): void {
     this.#isClosed = true;
     this.#closing?.abort(CANCELED);
-    this.#queue.length = 0;
+    for (const { unpin } of this.#queue.splice(0)) unpin?.();
     this.#release();
     this.#addUnread(-this.#unreadBytes);
   }
@@ -156,8 +184,24 @@ export class ResponseWriter {
     return bytes <= PART_BYTES && this.#shared.admit(bytes);
   }
 
-  #enqueue(response: object): void {
-    if (this.#queue.push(response) > 1) return;
+  /** True if the last write in the queue has no memory yet. */
+  get #isLastWaiting(): boolean {
+    return this.#queue.length > 1 || this.#reservation?.isWaiting() === true;
+  }
+
+  #enqueueResponse(response: object): void {
+    const queued = this.#enqueue(() => this.#writeLarge(response));
+    // The store may discard the values while the response waits, so they count as buffered.
+    if (this.#isLastWaiting) queued.unpin = this.#shared.waitingResponses.add(response);
+  }
+
+  #enqueue(write: QueuedWrite["write"]): QueuedWrite {
+    const queued = { write, unpin: null };
+    if (this.#queue.push(queued) === 1) this.#startWriting();
+    return queued;
+  }
+
+  #startWriting(): void {
     this.#writeQueue().catch((error: unknown) => {
       if (this.#isClosed) return;
       this.close();
@@ -167,9 +211,9 @@ export class ResponseWriter {
 
   async #writeQueue(): Promise<void> {
     while (this.#queue.length > 0) {
-      await this.#writeLarge(this.#queue[0]!);
+      await this.#queue[0]!.write();
       this.#release();
-      this.#queue.shift();
+      this.#queue.shift()?.unpin?.();
     }
     if (this.#isClosed) return;
     this.#finish?.();
@@ -177,20 +221,29 @@ export class ResponseWriter {
   }
 
   async #writeLarge(response: object): Promise<void> {
-    const { writesLines } = this.#channel;
     await this.#reserve(Math.min(measure(this.#mapping, response), ENCODING_BYTES));
+    const divided = await this.#divide(response);
+    if (this.#channel.writesLines && divided.bytes > ENCODING_BYTES) {
+      // Reserve more memory, because a streamed JSON message is buffered whole before it is sent.
+      this.#release();
+      await this.#reserve(LINE_RATIO * divided.bytes);
+    }
+    await this.#writeDivided(divided);
+  }
+
+  async #divide(response: object): Promise<DividedMessage> {
     const divided = await this.#run(divide(this.#mapping, response));
     if (divided.bytes > MAX_RESPONSE_BYTES) {
       const message =
         "the response exceeds 4 GiB. If the request was a write, it has taken effect. Read fewer keys at a time.";
       throw new EtcdError(GRPC_STATUS.resourceExhausted, message);
     }
-    if (writesLines && divided.bytes > ENCODING_BYTES) {
-      // Reserve more memory, because a streamed JSON message is buffered whole before it is sent,
-      // and is about twice as large as in Protocol Buffers.
-      this.#release();
-      await this.#reserve(2 * divided.bytes);
-    }
+    return divided;
+  }
+
+  async #writeDivided(divided: DividedMessage): Promise<void> {
+    const { writesLines } = this.#channel;
+    this.#largeBytes = divided.bytes;
     const parts = this.#channel.encodeParts(divided);
     for (let isLast = false; !isLast;) {
       const minBytes = writesLines ? MAX_LINE_BYTES : MAX_WRITE_BYTES - PART_BYTES;
@@ -232,6 +285,7 @@ export class ResponseWriter {
   #release(): void {
     this.#reservation?.release();
     this.#reservation = null;
+    this.#largeBytes = 0;
   }
 
   #run<Result>(steps: Steps<Result>): Promise<Result> {

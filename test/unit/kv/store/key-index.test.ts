@@ -73,7 +73,7 @@ describe("a key space with many keys", () => {
       3_000, 0, 3_000,
     ]);
     const events = keys.latestEventsAfter(3);
-    const some = events.within(toInterval(rangeOf(19, 23)));
+    const some = events.within(toInterval(rangeOf(19, 23)), true);
     expect(namesOf(some.map(({ prevKv }) => prevKv!))).toEqual([19, 21, 22].map(nameOf));
     expect([20, 21].map((i) => events.touches(toInterval(rangeOf(i, i + 1))))).toEqual([
       false,

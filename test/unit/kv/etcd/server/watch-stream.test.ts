@@ -2,8 +2,11 @@
 
 import * as fc from "fast-check";
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { runToCompletion, type Steps } from "../../../../../src/base/steps.ts";
+import type { ResponseStream } from "../../../../../src/kv/etcd/api.ts";
 import { WATCH_FILTER, type WatchResponse } from "../../../../../src/protocol/kv/messages.ts";
 import {
+  MAX_IMMEDIATE_EVENTS,
   MAX_WATCHES,
   PROGRESS_INTERVAL_MS,
   WatchHub,
@@ -15,14 +18,13 @@ import {
 } from "../../../../../src/kv/etcd/server/watch-stream.ts";
 import { RESPONSE_BYTES } from "../../../../../src/kv/etcd/server/watch-events.ts";
 import { CATCH_UP_STEP_EVENTS } from "../../../../../src/kv/server/watch-history.ts";
-import { MIN_SHARED_EVENTS } from "../../../../../src/kv/store/writes.ts";
 import { FakeTime } from "../../../../support/client/fake-time.ts";
 import {
   createWatch,
   FakeResponseStream,
   formatWatchResponse,
 } from "../../../../support/etcd/fake-response-stream.ts";
-import { op, StoreFixture } from "../../../../support/etcd/store-fixture.ts";
+import { formatKvs, op, StoreFixture } from "../../../../support/etcd/store-fixture.ts";
 
 let time: FakeTime;
 let fixture: StoreFixture;
@@ -167,12 +169,12 @@ describe("the work for many watches", () => {
     client.take().reduce((sum, { events }) => sum + events.length, 0);
 
   it("is limited while a command is applied, and the other watches catch up", () => {
-    fill(2_000);
-    for (let count = 0; count < 200; count++) watch("k", "l");
+    fill(1_000);
+    for (let count = 0; count < 300; count++) watch("k", "l");
     write(op.delete("k", "l"));
-    expect(countEvents()).toBe(104 * 2_000);
+    expect(countEvents()).toBe(200 * 1_000);
     runDeferred();
-    expect(countEvents()).toBe(96 * 2_000);
+    expect(countEvents()).toBe(100 * 1_000);
   });
 
   it("does not grow with their number for a request for progress", () => {
@@ -400,8 +402,8 @@ describe("progress notifications", () => {
 });
 
 describe("a large deletion", () => {
-  it.each(["up to date", "lagging"])("is one list for all equal watches that are %s", (state) => {
-    const count = MIN_SHARED_EVENTS + 5;
+  it.each(["up to date", "lagging"])("reaches all watches that are %s", (state) => {
+    const count = MAX_IMMEDIATE_EVENTS + 5;
     for (let at = 0; at < count; at++) fixture.put(`k${at}`);
     const startRevision = fixture.store.revision + 1;
     const createWatches = (): void => {
@@ -421,8 +423,56 @@ describe("a large deletion", () => {
       expect(own.map(({ header }) => header.revision - startRevision)).toEqual([0, 1, 2]);
       return own[1]!.events;
     });
-    expect(deletions[0] === deletions[1]).toBe(true);
     expect(deletions.map(([event]) => event!.prevKv !== null)).toEqual([false, false, true, false]);
+  });
+
+  describe("behind a transport that limits memory", () => {
+    const COUNT = 5_000;
+
+    /** Deletes the watched keys, and returns the steps that the transport has received. */
+    function deleteWatched(isAdmitted: boolean): Steps<readonly WatchResponse[]> {
+      const sendLarge = vi.fn<Required<ResponseStream<WatchResponse>>["sendLarge"]>(
+        () => isAdmitted,
+      );
+      Object.assign(client, { sendLarge });
+      for (let at = 0; at < COUNT; at++) fixture.put(`k${1_000 + at}`, `v${at}`);
+      watch("k", "l", { prevKv: true });
+      write(op.delete("k", "l"));
+      put("k");
+      expect(received()).toEqual([`#0 @${COUNT + 1}: created`]);
+      expect(sendLarge.mock.calls[0]![0]).toBeGreaterThan(COUNT * 500);
+      return sendLarge.mock.calls[0]![1];
+    }
+
+    function expectAllEvents([response]: readonly WatchResponse[]): void {
+      expect(response!.header.revision).toBe(COUNT + 2);
+      expect(formatKvs(response!.events.map(({ prevKv }) => prevKv!))).toEqual(
+        Array.from({ length: COUNT }, (_, at) => `k${1_000 + at}=v${at}`),
+      );
+      drain();
+      expect(received()).toEqual([`#0 @${COUNT + 3}: put k=`]);
+    }
+
+    it("is created in steps, and survives a compaction once it is admitted", () => {
+      const steps = deleteWatched(true);
+      compact(COUNT + 3);
+      expect(steps.next().done).toBe(false);
+      expectAllEvents(runToCompletion(steps));
+    });
+
+    it("is read from the history if it has had to wait", () => {
+      expectAllEvents(runToCompletion(deleteWatched(false)));
+    });
+
+    it("is not retained while it waits, so a compaction cancels the watch", () => {
+      const steps = deleteWatched(false);
+      compact(COUNT + 3);
+      expect(runToCompletion(steps).map(formatWatchResponse)).toEqual([
+        `#0 @0: canceled, compacted at ${COUNT + 3}`,
+      ]);
+      drain();
+      expect([received(), hub.size]).toEqual([[], 0]);
+    });
   });
 });
 

@@ -255,6 +255,70 @@ describe("the limits of the etcd listener", () => {
     expect(fixture.overloads[0]).toMatchObject({ reason: "stalled" });
   });
 
+  it("count the values of the responses that wait for admission, but each only once", async () => {
+    const fixture = await TransportFixture.start({ maxBufferedBytes: 10e6, maxAdmittedBytes: 1e6 });
+    const putStatus = async () =>
+      (await fixture.post("/v3/kv/put", `{${" ".repeat(40_000)}}`)).status;
+    const readWithoutEnd = async (kvs: () => object[]) => {
+      fixture.api.respond = (method) => (method === "range" ? { kvs: kvs() } : {});
+      const total = fixture.api.calls.length + 30;
+      const streams = Array.from({ length: 30 }, () =>
+        fixture.openGrpc("KV/Range").end(grpcMessage()).pause(),
+      );
+      await vi.waitUntil(() => fixture.api.calls.length === total, WAIT);
+      return streams;
+    };
+    const shared = createKvs(1, 1e6);
+    await readWithoutEnd(() => shared);
+    expect(await putStatus()).toBe(200);
+    const streams = await readWithoutEnd(() => createKvs(1, 1e6));
+    expect(await putStatus()).toBe(429);
+    for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+    await vi.waitUntil(async () => (await putStatus()) === 200, WAIT);
+  });
+
+  it("close the unread streams whose responses together exceed the buffers", async () => {
+    const fixture = await TransportFixture.start({ maxBufferedBytes: 15e6 });
+    const sendUnread = async (count: number): Promise<void> => {
+      fixture.openGrpc("Watch/Watch").pause();
+      const { stream } = await vi.waitUntil(() => fixture.api.streams[count - 1], WAIT);
+      stream.send({ events: createKvs(10, 1e6).map((kv) => ({ kv })) });
+      for (let second = 0; second < 20; second++) {
+        await fixture.callGrpc("KV/Txn", grpcMessage());
+        fixture.skipSeconds(1);
+      }
+    };
+    await sendUnread(1);
+    expect(fixture.overloads).toEqual([]);
+    await sendUnread(2);
+    await vi.waitUntil(() => fixture.api.streams.every(({ closes }) => closes === 1), WAIT);
+  });
+
+  it("run the steps of a stream's large message only with memory, and keep the order", async () => {
+    const fixture = await TransportFixture.start({ maxAdmittedBytes: 1e6 });
+    const results = Array.from({ length: 4 }, () => resultOf(fixture.openGrpc("Watch/Watch")));
+    await vi.waitUntil(() => fixture.api.streams.length === 4, WAIT);
+    const started = new Set<number>();
+    let isHeld = true;
+    function* create(number: number): Generator<void, object[]> {
+      started.add(number);
+      while (isHeld) yield;
+      return [{ watchId: 1n }, { watchId: 2n }];
+    }
+    const admitted = fixture.api.streams.map(({ stream }, number) => {
+      const isAdmitted = stream.sendLarge!(1e6, create(number));
+      stream.send({ watchId: 3n });
+      stream.end();
+      return isAdmitted;
+    });
+    expect(admitted).toEqual([true, true, true, false]);
+    await vi.waitUntil(() => started.size >= 3, WAIT);
+    expect(started.has(3)).toBe(false);
+    isHeld = false;
+    const expected = Buffer.concat(["1001", "1002", "1003"].map((hex) => grpcMessage(hex)));
+    for (const { body } of await Promise.all(results)) expect(body).toEqual(expected);
+  });
+
   it("reject a response that gRPC cannot carry", async () => {
     const fixture = await TransportFixture.start();
     fixture.api.respond = () => ({ kvs: createKvs(5_000, 1e6) });
