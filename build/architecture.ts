@@ -29,7 +29,6 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   service: ["transport", ...FOUNDATION],
   // The examples import the package by its name, as a user's program does.
   examples: [],
-  // The store also imports src/index.ts, so that it uses only what any program can use.
   kv: ["service", "protocol", "os", "base"],
   diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
   node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
@@ -61,8 +60,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 /** The other subfolders of src/kv that each of its subfolders may import. */
 const ALLOWED_KV_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   store: [],
-  server: ["store"],
-  etcd: ["server", "store"],
+  replica: ["store"],
+  server: ["replica", "store"],
+  etcd: ["server", "replica", "store"],
 };
 
 /** The other subfolders of src/kv/etcd that each of its subfolders may import. */
@@ -167,11 +167,12 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "The transport knows neither the server nor the store.",
     within: ["kv/etcd/transport/"],
-    paths: ["kv/server/", "kv/store/"],
+    paths: ["kv/server/", "kv/replica/", "kv/store/"],
   },
   {
     message: "Import the file that defines it.",
-    except: ["kv/"],
+    // The importer is an ordinary client. The store service has no client of its own.
+    except: ["kv/etcd/snapshot-file/importer.ts"],
     within: foldersIn(""),
     paths: ["index.ts"],
   },

@@ -4,8 +4,9 @@ import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { encodeRequest } from "../protocol/request-codec.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
+import type { Rejection } from "../protocol/responses.ts";
 import { freeMemory } from "../transport/buffer-pool.ts";
-import { type ResponseTo, Call, type Rejection } from "./call.ts";
+import { type ResponseTo, Call } from "./call.ts";
 import type { GapFiller } from "./gap-filler.ts";
 import {
   type SessionPosition,

@@ -10,16 +10,13 @@
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { encodeRequest } from "../protocol/request-codec.ts";
 import type { Request } from "../protocol/requests.ts";
-import type { RejectionCode, Response } from "../protocol/responses.ts";
+import type { Rejection, RejectionCode, Response } from "../protocol/responses.ts";
 
 /**
  * The effect of a call that has not succeeded. "not applied" means that no attempt has taken effect
  * or can take effect later. "unknown" means that an attempt may have taken effect, or still may.
  */
 export type CallOutcome = "not applied" | "unknown";
-
-/** A response in which a node rejects a request. */
-export type Rejection = Extract<Response, { type: "rejected" }>;
 
 /**
  * The client's reaction to each rejection code:
@@ -73,6 +70,7 @@ const RESPONSE_TYPES = {
   deleteStateMachine: "done",
   upgradeStateMachine: "done",
   stateMachineAppend: "appended",
+  storeAppend: "applied",
   trace: "trace",
   store: "store",
 } as const satisfies Record<Request["type"], Response["type"]>;

@@ -49,7 +49,7 @@ import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
 import { ReplicaSet } from "./state-machine/replica-set.ts";
 import type { StateMachineReplica } from "./state-machine/replica.ts";
-import { SNAPSHOT_LIMITS } from "./state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../protocol/snapshots.ts";
 import {
   checkNotReserved,
   deleteStateMachine,

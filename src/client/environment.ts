@@ -11,7 +11,7 @@ import type { Frame } from "../protocol/frames.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import type { ClientOptions } from "./options.ts";
-import type { SnapshotLimits } from "./state-machine/snapshot-limits.ts";
+import type { SnapshotLimits } from "../protocol/snapshots.ts";
 
 /** The clock, the source of randomness and the network that a client uses. */
 export interface ClientEnvironment {

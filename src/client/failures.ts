@@ -18,9 +18,9 @@ import {
 } from "../diagnostics/request-failures.ts";
 import { formatHourAndMinute } from "../os/clock.ts";
 import type { Request } from "../protocol/requests.ts";
-import type { RejectionCode } from "../protocol/responses.ts";
+import type { Rejection, RejectionCode } from "../protocol/responses.ts";
 import { majorityOf } from "../raft/membership.ts";
-import { type Call, type Rejection, REJECTION_ACTIONS, type CallTarget } from "./call.ts";
+import { type Call, REJECTION_ACTIONS, type CallTarget } from "./call.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import {
   reworded,
@@ -203,8 +203,8 @@ function formatNotAppended(append: Append): string {
 }
 
 function formatEntriesWere({ kind, payloads }: Append): string {
-  if (kind !== "client")
-    return `the ${kind === "command" || kind === "chunk" ? kind : "snapshot record"} was`;
+  if (kind === "command" || kind === "command with result") return "the command was";
+  if (kind !== "client") return `the ${kind === "chunk" ? kind : "snapshot record"} was`;
   return payloads.length === 1 ? "the entry was" : "the entries were";
 }
 

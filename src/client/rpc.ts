@@ -28,15 +28,15 @@ import { MAX_DATAGRAM_BYTES, type Frame } from "../protocol/frames.ts";
 import { isAdminRequest } from "../protocol/permissions.ts";
 import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
 import type { ReadRequest, Request } from "../protocol/requests.ts";
+import type { Rejection } from "../protocol/responses.ts";
 import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
 import { ClusterBinding } from "./binding.ts";
-import { CallTimer } from "./call-timer.ts";
+import { CallTimer } from "../os/call-timer.ts";
 import {
   type ResponseTo,
   Call,
-  type Rejection,
   REJECTION_ACTIONS,
   type CallTarget,
   type CallTraits,

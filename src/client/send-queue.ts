@@ -25,10 +25,13 @@ const MAX_BATCH_ENTRIES = 1_000;
  */
 const MAX_CONSUMED_SLOTS = 4_096;
 
+/** What a session appends: a kind of record, or commands whose results the leader sends back. */
+export type SessionKind = AppendKind | "command with result";
+
 /** One call of `send`: its entries, its options and its promise. */
 export interface Submission {
   /** The kind of record to append, which is the same for all submissions of a session. */
-  readonly kind: AppendKind;
+  readonly kind: SessionKind;
   /** The caller's buffers, or copies of them once the call has failed with an unknown outcome. */
   payloads: readonly Uint8Array[];
   /** The encoded size of `payloads` in bytes. */

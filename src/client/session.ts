@@ -19,7 +19,6 @@
 
 import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { AppendKind } from "../protocol/requests.ts";
 import {
   type ClusterSession,
   createClusterSession,
@@ -28,16 +27,23 @@ import {
   AppendCall,
   firstDeadlineMs,
 } from "./append-call.ts";
-import { type Rejection, REJECTION_ACTIONS } from "./call.ts";
+import { REJECTION_ACTIONS } from "./call.ts";
 import { RaftError } from "./errors.ts";
 import { appendError, type Interruption } from "./failures.ts";
 import { createAppendRequest } from "./gap-filler.ts";
 import { type SendOptions, SEND_OPTION_RULES } from "./options.ts";
 import { parseRequestId } from "./request-id.ts";
-import { validateEntries, needsOwnRequest, SendQueue, type Submission } from "./send-queue.ts";
+import {
+  validateEntries,
+  needsOwnRequest,
+  SendQueue,
+  type SessionKind,
+  type Submission,
+} from "./send-queue.ts";
 import type { SessionGroup } from "./session-group.ts";
 import type { AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, RULES } from "./validation.ts";
+import type { Rejection } from "../protocol/responses.ts";
 
 const UTF8 = new TextEncoder();
 const NO_OPTIONS: SendOptions = {};
@@ -66,7 +72,7 @@ export type Entry = string | Uint8Array;
 export class Session {
   readonly #group: SessionGroup;
   /** The kind of record that the session appends. Programs append only user entries. */
-  readonly #kind: AppendKind;
+  readonly #kind: SessionKind;
   readonly #queue: SendQueue;
   /** The identity under which the next ordered request is sent. */
   #clusterSession: ClusterSession;
@@ -90,7 +96,7 @@ export class Session {
    *
    * @internal
    */
-  constructor(group: SessionGroup, kind: AppendKind = "client") {
+  constructor(group: SessionGroup, kind: SessionKind = "client") {
     this.#group = group;
     this.#kind = kind;
     this.#clusterSession = createClusterSession(group.entropy);
@@ -257,11 +263,8 @@ export class Session {
    * Resolves the submissions of a committed request, and retries the requests that were waiting for
    * it.
    */
-  #handleAppended(
-    request: AppendCall,
-    { index: firstIndex, term, timeMs, persistedOn, duplicate: wasInLog }: AppendedResponse,
-    nowMs: MonotonicMs,
-  ): void {
+  #handleAppended(request: AppendCall, response: AppendedResponse, nowMs: MonotonicMs): void {
+    const { index: firstIndex, term, timeMs, persistedOn, duplicate: wasInLog } = response;
     this.#remove(request);
     // Report a duplicate only if the caller supplied a request ID. Otherwise the leader merely
     // recognized a retransmission of this same request.
@@ -272,7 +275,11 @@ export class Session {
       const tookMs = nowMs - submission.startedMs;
       if (!submission.isSettled) {
         this.#settle(submission);
-        submission.resolve({ index, count, term, timeMs, duplicate, persistedOn, tookMs });
+        submission.resolve(
+          response.type === "applied"
+            ? { index, count, term, timeMs, duplicate, persistedOn, tookMs, response }
+            : { index, count, term, timeMs, duplicate, persistedOn, tookMs },
+        );
       }
       index += count;
     }

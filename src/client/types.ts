@@ -27,6 +27,12 @@ export interface AppendResult {
   readonly persistedOn: readonly NodeId[];
   /** The time from the call to the acknowledgment, in milliseconds. */
   readonly tookMs: number;
+  /**
+   * For a command with a result, the first index and the encoded results of its whole record.
+   *
+   * @internal
+   */
+  readonly response?: { readonly index: LogIndex; readonly results: Uint8Array | null };
 }
 
 /** One committed entry of the log. */

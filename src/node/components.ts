@@ -33,7 +33,8 @@ import { RequestRouter } from "./request-router.ts";
 import { LoopScheduler } from "./scheduler.ts";
 import { SelfDescription } from "./self-description.ts";
 import { Shutdown } from "./shutdown.ts";
-import { StoreRelay } from "./store-relay.ts";
+import { StoreLink } from "./store/link.ts";
+import { StoreRelay } from "./store/relay.ts";
 import type { NodeOptions } from "./types.ts";
 
 /** The resources that `startNode` acquires before it creates a node. */
@@ -199,6 +200,14 @@ function createHandlers(
     core,
     emit,
   });
+  const storeLink = new StoreLink({
+    clock,
+    scheduler,
+    directory,
+    replica,
+    route: (request, respond, nowMs): void => router.handleServiceRequest(request, respond, nowMs),
+    onStoreChange: () => options.services?.handleStoreChange(),
+  });
   const router = new RequestRouter({
     self,
     userHost,
@@ -211,11 +220,11 @@ function createHandlers(
     bootstrapper,
     description,
     shutdown,
-    storeRelay: new StoreRelay(options.services, scheduler),
+    storeRelay: new StoreRelay(storeLink, options.services !== undefined),
     replica,
     emit,
   });
-  return { announcer, description, shutdown, bootstrapper, router };
+  return { announcer, description, shutdown, bootstrapper, storeLink, router };
 }
 
 /** Creates the components that call the others when input arrives or a deadline is reached. */
@@ -224,7 +233,7 @@ function createDrivers(
   { env, directory, socket, emit }: NodeResources,
   { replica, core, discovery, startReplica, diagnose, onCoreEvent }: NodeHooks,
   { endpoint, scheduler, pauses, outgoing, peers, diagnostics }: Foundation,
-  { announcer, shutdown, bootstrapper, router }: Handlers,
+  { announcer, shutdown, bootstrapper, storeLink, router }: Handlers,
 ) {
   const { clock } = env;
   const maintenance = new Maintenance({
@@ -267,6 +276,7 @@ function createDrivers(
     scheduler,
     pauses,
     maintenance,
+    storeLink,
     announcer,
     replica,
     onCoreEvent,

@@ -16,6 +16,7 @@ import type { PauseMonitor } from "./pause-monitor.ts";
 import { MAX_CATCH_UP_BYTES_PER_ITERATION } from "./replica/catch-up.ts";
 import type { Replica } from "./replica/replica.ts";
 import type { LoopScheduler } from "./scheduler.ts";
+import type { StoreLink } from "./store/link.ts";
 
 /** The dependencies of `EventLoop`. */
 export interface EventLoopDependencies {
@@ -24,6 +25,7 @@ export interface EventLoopDependencies {
   readonly scheduler: Pick<LoopScheduler, "schedule" | "scheduleBy">;
   readonly pauses: Pick<PauseMonitor, "recordIteration">;
   readonly maintenance: Pick<Maintenance, "tick" | "nextDeadlineMs">;
+  readonly storeLink: Pick<StoreLink, "tick">;
   readonly announcer: Pick<Announcer, "tick">;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
   readonly replica: () => Replica | null;
@@ -68,10 +70,14 @@ export class EventLoop {
     if (text !== null) emit({ type: "notice", topic: "paused", text });
   }
 
-  /** Fires the replica's timers, and then processes the core's output until there is none left. */
+  /**
+   * Fires the replica's timers, processes the core's output until there is none left, and passes
+   * the newly committed commands of the store to its service.
+   */
   #advanceCore(replica: Replica, nowMs: MonotonicMs): void {
     replica.tick(nowMs);
     while (this.#processReady(replica, nowMs) || replica.appends.releaseHeldRequests(nowMs));
+    this.#deps.storeLink.tick(replica, nowMs);
   }
 
   /**

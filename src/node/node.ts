@@ -24,8 +24,8 @@ import { MemberWatch } from "./member-watch.ts";
 import { collectMetrics } from "./metrics.ts";
 import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
-import { hasStore } from "./store-relay.ts";
-import type { NodeMetrics, NodeStats, RunningNode, NodeOptions } from "./types.ts";
+import { storeRowOf } from "./store/feed.ts";
+import type { NodeMetrics, NodeStats, RunningNode, NodeOptions, StoreConnection } from "./types.ts";
 
 /** One running node. It owns the replica and all other components. */
 export class RaftNode implements RunningNode {
@@ -116,7 +116,22 @@ export class RaftNode implements RunningNode {
 
   /** Reports whether this node knows that the cluster has a key-value store. */
   hasStore(): boolean {
-    return this.#replica !== null && hasStore(this.#replica);
+    return this.#replica !== null && storeRowOf(this.#replica) !== null;
+  }
+
+  /** Starts to feed a new process of the store service. */
+  connectStore(send: (message: Uint8Array) => void): StoreConnection {
+    const { storeLink, shutdown } = this.#components;
+    const connection = storeLink.connect(send);
+    const enter = (run: () => void): void => void (shutdown.isClosed || this.enter(run));
+    return {
+      handleMessage(message) {
+        let defect: string | null = null;
+        enter(() => (defect = connection.handleMessage(message)));
+        return defect;
+      },
+      close: () => enter(() => connection.close()),
+    };
   }
 
   /** Reports whether this node knows that its cluster goes on without it. */
@@ -185,7 +200,7 @@ export class RaftNode implements RunningNode {
   #startReplica(record: BootstrapRecord | null): void {
     if (record === null || this.#replica !== null) return;
     const { shutdown, endpoint, receiveWindowBytes } = this.#components;
-    const { peers, outgoing, scheduler, bootstrapper, diagnostics } = this.#components;
+    const { peers, outgoing, scheduler, bootstrapper, diagnostics, storeLink } = this.#components;
     const { env, directory, self, emit } = this.#resources;
     const { clock } = env;
     const { timings } = this.#options;
@@ -209,6 +224,7 @@ export class RaftNode implements RunningNode {
         outgoing,
         directory,
         scheduler,
+        storeLink,
         emit,
         traceListener: this.#traceListener(),
       },

@@ -349,8 +349,8 @@ export class Peers {
   }
 
   /**
-   * Returns all known IP addresses of a member's machine. The member's store service may use
-   * another interface than its node, and may reach a new leader before its node does.
+   * Returns all known IP addresses of a member's machine. A client on that machine may use another
+   * interface than the node, and may reach a new leader before the node does.
    */
   #hostsOf(id: NodeId): readonly string[] {
     const { connection, known } = this.statusOf(id);

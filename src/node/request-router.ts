@@ -24,11 +24,13 @@ import type { DataDirectory } from "./data-directory.ts";
 import type { Caller, Emit } from "./events.ts";
 import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
+import type { Reader } from "./replica/read-queue.ts";
 import type { Replica } from "./replica/replica.ts";
 import { type Respond, rejection } from "./responses.ts";
 import type { SelfDescription } from "./self-description.ts";
 import type { Shutdown } from "./shutdown.ts";
-import type { StoreRelay } from "./store-relay.ts";
+import type { ServiceRequest } from "./store/link.ts";
+import type { StoreRelay } from "./store/relay.ts";
 
 /** The time for which a node waits for the leader's response to a forwarded request. */
 const FORWARD_TIMEOUT_MS = 5_000;
@@ -148,6 +150,21 @@ export class RequestRouter {
     }
   }
 
+  /** Handles a request of this node's store service, which has every permission. */
+  handleServiceRequest(request: ServiceRequest, respond: Respond, nowMs: MonotonicMs): void {
+    const replica = this.#deps.replica();
+    const refusal = this.#checkAvailability(replica, request);
+    if (refusal !== null) return respond(refusal);
+    const onForwarded: Respond = (response) => {
+      // The service gets its result by applying the entries, which need not wait for a heartbeat.
+      if (response.type === "appended")
+        replica!.core.reportCommitted(response.index + response.count - 1, response.term);
+      respond(response);
+    };
+    const forward = (): void => this.#forward(request, undefined, 1, onForwarded, nowMs);
+    this.#routeToReplica(replica!, null, request, forward, respond, nowMs);
+  }
+
   /**
    * Sends the identity of the current leader to the connected clients, so that a client that is
    * waiting for a failed leader can continue immediately. If this notification is lost, the client
@@ -208,7 +225,7 @@ export class RequestRouter {
    */
   #routeToReplica(
     replica: Replica,
-    from: Connection,
+    from: Reader,
     request: ReplicaRequest,
     forward: () => void,
     respond: Respond,
@@ -223,10 +240,14 @@ export class RequestRouter {
     }
     if (request.type === "sessions")
       return replica.reads.handleSessionsRequest(respond, nowMs, from);
-    if (request.type === "store")
-      return this.#deps.storeRelay.handleRequest(replica, request, respond, nowMs, from);
-    if (replica.core.role !== "leader") return forward();
+    const { storeRelay } = this.#deps;
+    const needsLeader = request.type !== "store" || request.consistency === "leader";
+    if (needsLeader && replica.core.role !== "leader") return forward();
     switch (request.type) {
+      case "store":
+        return storeRelay.handleQueries(replica, request, respond, nowMs, from);
+      case "storeAppend":
+        return storeRelay.handleAppend(replica, request, respond, nowMs);
       case "append":
       case "lockedAppend":
       case "stateMachineAppend":

@@ -77,18 +77,24 @@ export interface NodeOptions {
 export interface NodeServices {
   /** Returns the last known state of each service. Must not wait for the services. */
   reports(): readonly ServiceReport[];
+  /** Called when the result of `RunningNode.hasStore` has changed. */
+  handleStoreChange(): void;
+}
+
+/**
+ * A node's end of the pipe to one process of its store service.
+ *
+ * @internal
+ */
+export interface StoreConnection {
   /**
-   * Passes the body of a `store` request to the store service, and calls `respond` at most once:
-   * with the body of the response, or with null if the service cannot serve it. The response to a
-   * watch or a snapshot can take seconds.
+   * Handles a message of the service (protocol/kv/pipe-messages.ts). The bytes are borrowed.
    *
-   * @param readIndex - A commit index that a quorum confirmed after the request arrived, or null.
+   * @returns The reason why the message is invalid, or null. The caller must then end the service.
    */
-  callStore(
-    body: Uint8Array,
-    readIndex: LogIndex | null,
-    respond: (body: Uint8Array | null) => void,
-  ): void;
+  handleMessage(message: Uint8Array): string | null;
+  /** Tells the node that the process has exited. */
+  close(): void;
 }
 
 /**
@@ -144,6 +150,13 @@ export interface RunningNode {
    * @internal
    */
   isNonMember(): boolean;
+  /**
+   * Starts to feed a new process of the store service.
+   *
+   * @param send - Passes a message to the service, without waiting.
+   * @internal
+   */
+  connectStore(send: (message: Uint8Array) => void): StoreConnection;
   /** Returns the counters and latency histograms that this process has collected. */
   stats(): NodeStats;
   /** Collects further values for monitoring. Takes up to 1 s if a voter does not respond. */

@@ -15,3 +15,13 @@ export const systemEntropy: Entropy = (count) => new Uint8Array(randomBytes(coun
 export function randomId(entropy: Entropy): string {
   return Array.from(entropy(16), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
+
+/**
+ * Returns a random integer below 2^53, for a replica or an attempt to write a snapshot. That is
+ * enough, because it only has to differ from those that one state machine uses at about one time.
+ */
+export function randomSenderId(entropy: Entropy): number {
+  const bytes = entropy(8);
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  return (view.getUint32(0) >>> 11) * 2 ** 32 + view.getUint32(4);
+}

@@ -110,8 +110,11 @@ const frames = {
   repairResponse: [7, { firstIndex: uint, bytes: body }],
   /** A notice that the sender is shutting down. */
   shutdown: [8, { reason: text(256) }],
-  /** The sender's wall clock, and the cumulative log size at which its disk will be full. */
-  resourceReport: [13, { wallMs: uint, fullAtBytes: uint }],
+  /**
+   * The sender's wall clock, the cumulative log size at which its disk will be full, and whether it
+   * could serve the key-value store as the leader.
+   */
+  resourceReport: [13, { wallMs: uint, fullAtBytes: uint, canServeStore: bool }],
   /** The index of the oldest entry that the leader retains. */
   trimNotice: [14, { firstEntry: uint }],
 } as const;

@@ -15,7 +15,7 @@ import type { StoreQuery } from "./kv/queries.ts";
 import { decodeQueries } from "./kv/query-codec.ts";
 import { validateDeleteRange, validatePut, validateTxn } from "./kv/validation.ts";
 import { checkPayloads, payloadsIn, RECORD_KIND } from "./record.ts";
-import type { Request } from "./requests.ts";
+import type { AppendKind, Request } from "./requests.ts";
 import {
   byteArrayIn,
   FIRST_VERSION,
@@ -63,7 +63,8 @@ const REQUESTS = {
   // This includes the store, so that a program's first put works in a new cluster.
   createStateMachine: "client",
   upgradeStateMachine: ({ id }, find) => permissionForStateMachine(id, find),
-  stateMachineAppend: permissionToAppend,
+  stateMachineAppend: ({ kind, payloads }, find) => permissionToAppend(kind, payloads, find),
+  storeAppend: ({ payloads }, find) => permissionToAppend("command", payloads, find),
   store: ({ body }, find) => {
     const queries = decodeQueries(body);
     if (typeof queries === "string") return "invalid";
@@ -154,7 +155,8 @@ function permissionForStateMachine(id: LogIndex, find: FindStateMachine): Permis
 
 /** Returns who may append these commands, chunks or this snapshot record to a state machine. */
 function permissionToAppend(
-  { kind, payloads }: Extract<Request, { type: "stateMachineAppend" }>,
+  kind: Exclude<AppendKind, "client">,
+  payloads: Uint8Array,
   find: FindStateMachine,
 ): Permission {
   if (typeof checkPayloads(payloads, MAX_ENTRY_BYTES) === "string") return "invalid";

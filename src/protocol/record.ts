@@ -433,6 +433,29 @@ export function recordHeadersOf(
   return headers;
 }
 
+/** Removes the records that are not fully committed from the end of a log read. */
+export function committedPrefix(
+  read: { readonly bytes: Uint8Array; readonly firstIndex: LogIndex; readonly lastIndex: LogIndex },
+  commitIndex: LogIndex,
+): { readonly bytes: Uint8Array; readonly lastIndex: LogIndex } {
+  if (read.lastIndex <= commitIndex) return read;
+  const { bytes } = read;
+  let offset = 0;
+  let lastIndex = read.firstIndex - 1;
+  while (offset < bytes.length) {
+    const header = readRecordHeader(bytes, offset);
+    if (typeof header === "string" || header.lastIndex > commitIndex) break;
+    lastIndex = header.lastIndex;
+    offset += header.bytes;
+  }
+  return { bytes: bytes.subarray(0, offset), lastIndex };
+}
+
+/** Returns the kind of the verified record at `offset`, without decoding its other fields. */
+export function recordKindAt(bytes: Uint8Array, offset: number): RecordKind {
+  return readU8(bytes, offset + 28) as RecordKind;
+}
+
 function isKind(kind: number): kind is RecordKind {
   return kind <= RECORD_KIND.checkpoint;
 }

@@ -166,17 +166,30 @@ export const requests = variants({
   upgradeStateMachine: [20, { id: stateMachineId, version: stateMachineVersion }],
   /**
    * Carries queries (kv/queries.ts) to the receiving node's store service. `waitMs` is the time for
-   * which the client expects the service to hold them. `needsReadIndex` says that they include a
-   * linearizable read. It only saves time, because a service that gets no read index asks for one.
+   * which the client expects the service to hold them. `consistency` is what the node ensures
+   * first:
+   *
+   * - "stale": Nothing. The service then refuses linearizable reads.
+   * - "linearizable": That the service has every command that was committed before the request.
+   * - "leader": The same, and that this node is still the leader. Other nodes forward the request.
    */
-  store: [21, { waitMs: uint, body: bytes(MAX_STORE_BODY_BYTES), needsReadIndex: bool }],
+  store: [
+    21,
+    {
+      waitMs: uint,
+      body: bytes(MAX_STORE_BODY_BYTES),
+      consistency: choice("stale", "linearizable", "leader"),
+    },
+  ],
+  /** Appends commands of the store, and waits for their results. `ifLast` must be null. */
+  storeAppend: [22, appendFields],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;
 /** A request to append user entries, or records of a state machine, in a client session. */
 export type AppendRequest = Extract<
   Request,
-  { type: "append" | "lockedAppend" | "stateMachineAppend" }
+  { type: "append" | "lockedAppend" | "stateMachineAppend" | "storeAppend" }
 >;
 /** The kind of record that an append creates. "client" stands for user entries. */
 export type AppendKind = "client" | Extract<Request, { type: "stateMachineAppend" }>["kind"];
@@ -199,5 +212,6 @@ export function isAppendRequest(request: Request): request is AppendRequest {
 
 /** Returns the kind of record that an append request creates. */
 export function appendKindOf(request: AppendRequest): AppendKind {
+  if (request.type === "storeAppend") return "command";
   return request.type === "stateMachineAppend" ? request.kind : "client";
 }

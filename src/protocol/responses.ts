@@ -101,24 +101,23 @@ function copiedBytes(maxBytes: number) {
   );
 }
 
+const appendedFields = {
+  /** The index of the first appended entry. */
+  index: positiveInteger,
+  count: entryCount,
+  term: uint,
+  timeMs: uint,
+  /** True if an earlier attempt of the same request had already appended the entries. */
+  duplicate: bool,
+  /** The sorted IDs of the voters known to have persisted the entries when they committed. */
+  persistedOn: list(nodeId, MAX_MEMBERS),
+  commitIndex: uint,
+};
+
 /** The schema of all responses, with the wire code and the fields of each type. */
 export const responses = variants({
   /** Confirms that the entries of an append are committed. */
-  appended: [
-    APPENDED_CODE,
-    {
-      /** The index of the first appended entry. */
-      index: positiveInteger,
-      count: entryCount,
-      term: uint,
-      timeMs: uint,
-      /** True if an earlier attempt of the same request had already appended the entries. */
-      duplicate: bool,
-      /** The sorted IDs of the voters known to have persisted the entries when they committed. */
-      persistedOn: list(nodeId, MAX_MEMBERS),
-      commitIndex: uint,
-    },
-  ],
+  appended: [APPENDED_CODE, appendedFields],
   /** A page of committed records, in response to a read. */
   records: [
     1,
@@ -195,6 +194,14 @@ export const responses = variants({
   trace: [12, { report: json(traceReport, MAX_REPORT_BYTES) }],
   /** The replies of the store service, or null if a linearizable read has found no store. */
   store: [13, { body: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
+  /**
+   * Confirms that the commands of a `storeAppend` are committed. `results` is the body of a `store`
+   * response with the first page of each result, or null if the leader's service has none.
+   */
+  applied: [14, { ...appendedFields, results: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;
+
+/** A response in which a node rejects a request. */
+export type Rejection = Extract<Response, { type: "rejected" }>;

@@ -91,7 +91,8 @@ const rowFields = {
     }),
   ),
 };
-const stateMachineRow = struct(rowFields);
+/** The schema of a row. */
+export const stateMachineRow = struct(rowFields);
 /** One row of the table of state machines. */
 export type StateMachineRow = ValueOf<typeof stateMachineRow>;
 
@@ -299,6 +300,15 @@ export function encodeByteArray(content: Uint8Array): Uint8Array {
   bytes[width + 2] = UINT8_ARRAY;
   bytes.set(content, width + 3);
   return bytes;
+}
+
+/**
+ * Encodes the payload for a result of the store's `encodeCommand`. The store does not use the
+ * sender and the counter, because the session of a record already identifies its commands.
+ */
+export function encodeStorePayload(id: LogIndex, command: Uint8Array): Uint8Array {
+  const prefix = { id, senderId: 0, version: FIRST_VERSION, counter: 0 };
+  return encodePrefixed(prefix, encodeByteArray(command));
 }
 
 /** Returns the content of a `Uint8Array` that the library has encoded, or null for other values. */

@@ -107,6 +107,17 @@ export function acceptLeader(
 }
 
 /**
+ * Commits up to an entry that is known to be committed, if this follower has it. The index and the
+ * term identify the entry and all entries before it (Log Matching Property, §5.3), so the report
+ * may come from the leader of any term.
+ */
+export function handleCommitReport(state: CoreState, index: LogIndex, term: Term): void {
+  const isVerified = state.role === "follower" && index <= state.following.verifiedIndex;
+  if (isVerified && state.divergedAt === null && state.log.termAt(index) === term)
+    commitTo(state, index);
+}
+
+/**
  * Handles a heartbeat from a leader.
  *
  * A heartbeat has no consistency check, so the follower commits only entries that earlier messages

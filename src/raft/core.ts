@@ -8,6 +8,7 @@ import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/
 import {
   maybeScheduleAck,
   handleAppendEntries,
+  handleCommitReport,
   handleHeartbeat,
   markDiverged,
   maybeSendAck,
@@ -350,6 +351,15 @@ export class Core {
     this.#advanceTime(nowMs);
     if (state.leadership === null || term !== state.hardState.term) return;
     handleSent(state, state.leadership, to, prevLogIndex, lastIndex, bytes);
+  }
+
+  /**
+   * Records that the entry with this index and term is committed, as a leader has told a client.
+   * A follower that has the entry then need not wait for the leader's next message.
+   */
+  reportCommitted(index: LogIndex, term: Term): void {
+    handleCommitReport(this.#state, index, term);
+    assertInvariants(this.#state);
   }
 
   /**

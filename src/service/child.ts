@@ -7,7 +7,7 @@ import type { Clock } from "../os/clock.ts";
 import { dieWithParent } from "../os/posix/process-tree.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { PROBE_INTERVAL_MS } from "./hang-detector.ts";
-import type { Service } from "./service.ts";
+import type { Service, StorePipe } from "./service.ts";
 
 /**
  * The environment variable in which a child receives its {@link ParentInfo} as JSON. The name must
@@ -54,6 +54,8 @@ export class ParentLink implements ParentInfo {
   readonly #pipe: Pipe<ServiceMethods, ParentMethods>;
   /** The pending `describeNode` requests, by the value of `withMetrics`. */
   readonly #descriptions = new Map<boolean, Promise<unknown>>();
+  /** The store messages that have arrived before `attach`. */
+  readonly #earlyMessages: Uint8Array[] = [];
   #service: Service | null = null;
   #lastProgressMs = -Infinity;
 
@@ -64,21 +66,34 @@ export class ParentLink implements ParentInfo {
     this.incarnation = incarnation;
     this.clusterId = clusterId;
     this.#clock = clock;
+    const stop = Promise.withResolvers<void>();
     this.#pipe = new Pipe<ServiceMethods, ParentMethods>(
       process.stdin,
       process.stdout,
       {
         probe: () => this.#service?.status() ?? null,
-        call: (body, readIndex) => this.#service?.call?.(body, readIndex) ?? null,
+        stop: () => stop.resolve(),
       },
       (reason) => assert(false, `the parent has sent an invalid message: ${reason}`),
     );
-    this.closed = this.#pipe.closed;
+    this.closed = Promise.race([this.#pipe.closed, stop.promise]);
+    this.#pipe.onStoreMessage = (message) => this.#earlyMessages.push(message);
+  }
+
+  /** The pipe for the messages of a store service. `attach` connects the other direction. */
+  get storePipe(): StorePipe {
+    const pipe = this.#pipe;
+    return {
+      send: (message) => pipe.sendStoreMessage(message),
+      isCongested: () => pipe.isCongested,
+    };
   }
 
   /** Tells the parent that `service` has started, and passes the parent's requests to it. */
   attach(service: Service): void {
     this.#service = service;
+    this.#pipe.onStoreMessage = (message) => service.handleMessage?.(message);
+    for (const message of this.#earlyMessages.splice(0)) service.handleMessage?.(message);
     this.reportStatus();
   }
 

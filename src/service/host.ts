@@ -1,7 +1,6 @@
 /** Keeps one service of `raft up` running for as long as it is needed, and reports its state. */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
-import type { LogIndex } from "../base/types.ts";
 import { messageOf } from "../base/text.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { type ServiceReport, toReportText } from "../protocol/status-report.ts";
@@ -17,11 +16,6 @@ const MIN_RESTART_DELAY_MS = 100;
 const MAX_RESTART_DELAY_MS = { store: 2_000, http: 10_000, ui: 10_000 } as const;
 /** The maximum time for which the node delays its "ready" message while a service starts. */
 const START_TIMEOUT_MS = 5_000;
-/**
- * The interval between checks of whether the service should be running. A request for the service
- * also triggers the check.
- */
-const DEMAND_CHECK_INTERVAL_MS = 500;
 
 const UNRESPONSIVE_PROBLEM =
   "its process does not respond\nIt may be busy. If it hangs, the node restarts it automatically.";
@@ -67,7 +61,7 @@ export class ServiceHost {
     this.#options = options;
     this.#clock = clock;
     this.started = sleep(clock, START_TIMEOUT_MS, this.#firstAttempt.signal);
-    this.#watchDemand();
+    this.checkDemand();
     if (this.#period === null) this.#firstAttempt.abort();
   }
 
@@ -98,12 +92,6 @@ export class ServiceHost {
     };
   }
 
-  /** See {@link ServiceProcess.call}. */
-  call(body: Uint8Array, readIndex: LogIndex | null = null): Promise<Uint8Array | null> {
-    if (this.#period === null) this.#checkDemand();
-    return this.#process?.call(body, readIndex) ?? Promise.resolve(null);
-  }
-
   /** Returns the statistics of the current process as of its last probe, if it keeps any. */
   requests(): ServiceStatus["requests"] {
     return this.#process?.status?.requests ?? [];
@@ -113,17 +101,12 @@ export class ServiceHost {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#firstAttempt.abort();
-    this.#checkDemand();
+    this.checkDemand();
     await this.#period?.ended;
   }
 
-  #watchDemand(): void {
-    this.#checkDemand();
-    if (!this.#isStopped && this.#options.isNeeded !== undefined)
-      this.#clock.after(DEMAND_CHECK_INTERVAL_MS, () => this.#watchDemand());
-  }
-
-  #checkDemand(): void {
+  /** Starts or stops the service. Call it whenever the result of `isNeeded` may have changed. */
+  checkDemand(): void {
     if (this.#isStopped || this.#options.isNeeded?.() === false)
       return this.#period?.demand.abort();
     if (this.#period !== null) return;
@@ -132,6 +115,8 @@ export class ServiceHost {
     const ended = this.#supervise(demand.signal).then(() => {
       this.#period = null;
       this.#problem = null;
+      // The service may have become needed again while it was stopping.
+      this.checkDemand();
     });
     this.#period = { demand, ended };
   }

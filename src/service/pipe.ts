@@ -1,7 +1,8 @@
 /**
  * Carries requests in both directions between `raft up` and one of its services, over the service's
- * standard input and output. A message is a length of four bytes and a structured clone. The format
- * may change freely, because both processes are the same build.
+ * standard input and output. A message is a length of four bytes, one byte for its kind, and either
+ * a structured clone or the bytes of a store message (protocol/kv/pipe-messages.ts). The format may
+ * change freely, because both processes are the same build.
  *
  * A pipe checks only the framing and the name of the method. `ServiceProcess` validates the values
  * that a service sends.
@@ -9,11 +10,13 @@
 
 import type { Readable, Writable } from "node:stream";
 import { deserialize, serialize } from "node:v8";
-import type { LogIndex, NodeId } from "../base/types.ts";
+import type { NodeId } from "../base/types.ts";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;
-/** The size of the unwritten messages at which a relayed request gets null as its response. */
+const HEADER_BYTES = LENGTH_BYTES + 1;
+const KIND = { clone: 0, store: 1 } as const;
+/** The size of the unwritten messages from which a pipe counts as congested. */
 const MAX_UNSENT_BYTES = 64 << 20;
 /**
  * The size of the largest message that a pipe accepts. It is far above the largest relayed request,
@@ -26,10 +29,8 @@ const MAX_MESSAGE_VALUES = 16;
 /** The requests that a service handles. */
 export type ServiceMethods = {
   readonly probe: () => ServiceStatus | null;
-  readonly call: (
-    body: Uint8Array,
-    readIndex: LogIndex | null,
-  ) => Promise<Uint8Array | null> | null;
+  /** Asks the service to finish its pending requests and exit. The pipe stays open for them. */
+  readonly stop: () => void;
 };
 
 /** The requests with which the page of `raft up --local` controls the nodes. */
@@ -70,6 +71,10 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   readonly #methods: Local;
   readonly #onInvalid: (reason: string) => void;
   readonly #pending = new Map<number, (value: never) => void>();
+  /** The receiver of the store messages from the other process. The bytes stay unchanged. */
+  onStoreMessage: (message: Uint8Array) => void = () => {};
+  /** The parts of the messages that the next write will contain. */
+  #unwritten: Uint8Array[] = [];
   #nextId = 0;
   #unsentBytes = 0;
   #isClosed = false;
@@ -118,17 +123,37 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     });
   }
 
+  /** Whether the other process has left so much unread that further messages should be left out. */
+  get isCongested(): boolean {
+    return this.#unsentBytes >= MAX_UNSENT_BYTES;
+  }
+
+  /** Sends a store message. Those of one task share a write, and keep their order. */
+  sendStoreMessage(message: Uint8Array): void {
+    if (this.#unwritten.length === 0) queueMicrotask(() => this.#write());
+    this.#enqueue(KIND.store, message);
+  }
+
+  /** Writes immediately, because a service reports progress while its event loop is blocked. */
   #send(message: Message): void {
-    if (this.#output.writableEnded) return;
-    // Copy each byte array first, because serializing a view would include its whole underlying
-    // buffer.
-    const body = serialize(
-      message.map((item) => (item instanceof Uint8Array ? new Uint8Array(item) : item)),
-    );
-    const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32LE(body.length);
-    this.#unsentBytes += body.length;
-    this.#output.write(Buffer.concat([length, body]), () => (this.#unsentBytes -= body.length));
+    this.#enqueue(KIND.clone, serialize(message));
+    this.#write();
+  }
+
+  #enqueue(kind: number, body: Uint8Array): void {
+    const header = Buffer.allocUnsafe(HEADER_BYTES);
+    header.writeUInt32LE(body.length);
+    header[LENGTH_BYTES] = kind;
+    this.#unwritten.push(header, body);
+    this.#unsentBytes += HEADER_BYTES + body.length;
+  }
+
+  #write(): void {
+    const bytes = Buffer.concat(this.#unwritten);
+    const { length } = bytes;
+    this.#unwritten = [];
+    if (length === 0 || this.#isClosed || this.#output.writableEnded) return;
+    this.#output.write(bytes, () => (this.#unsentBytes -= length));
   }
 
   #handleChunk(chunk: Buffer): void {
@@ -136,20 +161,23 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     this.#chunks.push(chunk);
     this.#missingBytes -= chunk.length;
     if (this.#missingBytes > 0) return;
-    let bytes = Buffer.concat(this.#chunks);
-    const messages: Message[] = [];
+    let bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
+    const messages: (Message | Uint8Array)[] = [];
     for (;;) {
-      const end = LENGTH_BYTES + (bytes.length < LENGTH_BYTES ? 0 : bytes.readUInt32LE());
+      const end = HEADER_BYTES + (bytes.length < LENGTH_BYTES ? 0 : bytes.readUInt32LE());
       if (end > MAX_MESSAGE_BYTES) return this.#handleInvalidInput("it is too long");
       this.#missingBytes = end - bytes.length;
       if (this.#missingBytes > 0) break;
-      const message = this.#decode(bytes.subarray(LENGTH_BYTES, end));
+      const body = bytes.subarray(HEADER_BYTES, end);
+      const message = bytes[LENGTH_BYTES] === KIND.store ? body : this.#decode(body);
       if (typeof message === "string") return this.#handleInvalidInput(message);
       messages.push(message);
       bytes = bytes.subarray(end);
     }
-    this.#chunks = [bytes];
-    for (const message of messages) void this.#handleMessage(message);
+    this.#chunks = bytes.length === 0 ? [] : [bytes];
+    for (const message of messages)
+      if (message instanceof Uint8Array) this.onStoreMessage(message);
+      else void this.#handleMessage(message);
   }
 
   /** Returns a message, or the reason why the bytes are not a message. */
@@ -181,8 +209,6 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
       this.#pending.delete(id);
       return;
     }
-    const result = await this.#methods[method]!(...(values as never[]));
-    const isFull = result instanceof Uint8Array && this.#unsentBytes >= MAX_UNSENT_BYTES;
-    this.#send([id, null, isFull ? null : result]);
+    this.#send([id, null, await this.#methods[method]!(...(values as never[]))]);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Watches one process of a service from its start to its exit, and relays requests to it.
+ * Watches one process of a service from its start to its exit, and connects it to its node.
  *
  * This file is the boundary between a node and its service. A service works on data that clients
  * have chosen, so everything that it sends is validated here. An invalid message ends the service,
@@ -9,11 +9,9 @@
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import type { Readable } from "node:stream";
 import { splitLines } from "../base/lines.ts";
-import { bytes, DecodeError, nodeId, nullable, type Schema } from "../base/schema.ts";
-import type { LogIndex } from "../base/types.ts";
+import { DecodeError, nodeId, type Schema } from "../base/schema.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { processActivity } from "../os/process.ts";
-import { MAX_STORE_BODY_BYTES } from "../protocol/requests.ts";
 import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import { type ServiceStatus, serviceStatus } from "./service.ts";
@@ -23,17 +21,8 @@ import { type ServiceStatus, serviceStatus } from "./service.ts";
  * requests, and `raft stop` waits 2 s for the node to exit.
  */
 const STOP_TIMEOUT_MS = 1_750;
-/** The maximum number of relayed requests without a response, including long polls. */
-export const MAX_PENDING_CALLS = 16_384;
-/**
- * The maximum total size of the requests that a node has relayed to a service and that have no
- * response yet.
- */
-export const MAX_PENDING_BYTES = 32 << 20;
 /** The length at which a line of a service's log is cut off. */
 export const MAX_LOG_LINE_BYTES = 65_536;
-
-const callResponse = nullable(bytes(MAX_STORE_BODY_BYTES));
 
 /** The callbacks of a {@link ServiceProcess}. */
 export interface ProcessListener {
@@ -45,6 +34,15 @@ export interface ProcessListener {
   readonly describeNode: ParentMethods["describeNode"];
   /** The nodes that the service may restart, if any. */
   readonly localCluster?: LocalClusterControl | undefined;
+  /** Connects a store service to its node, as `RunningNode.connectStore` does. */
+  readonly connectStore?: ((send: (message: Uint8Array) => void) => StoreReceiver) | undefined;
+}
+
+/** The node's end of the pipe to a store service. */
+interface StoreReceiver {
+  /** Returns the reason why a message is invalid, or null. */
+  handleMessage(message: Uint8Array): string | null;
+  close(): void;
 }
 
 /** Probes a child process that runs a service, and kills the process if it hangs. */
@@ -61,8 +59,6 @@ export class ServiceProcess {
   #fault: string | null = null;
   #hasExited = false;
   #isProbePending = false;
-  #pendingCalls = 0;
-  #pendingBytes = 0;
 
   constructor(child: ChildProcessWithoutNullStreams, clock: Clock, listener: ProcessListener) {
     this.#child = child;
@@ -94,6 +90,13 @@ export class ServiceProcess {
     this.#pipe = new Pipe(child.stdout, child.stdin, methods, (reason) =>
       this.#handleInvalidMessage(reason),
     );
+    const store = listener.connectStore?.((message) => this.#pipe.sendStoreMessage(message));
+    this.#pipe.onStoreMessage = (message) => {
+      if (this.#fault !== null) return;
+      const defect = store === undefined ? "it has no store" : store.handleMessage(message);
+      if (defect !== null) this.#handleInvalidMessage(defect);
+    };
+    void this.exited.then(() => store?.close());
     this.#probe();
   }
 
@@ -107,26 +110,9 @@ export class ServiceProcess {
     return this.#detector.isUnresponsive;
   }
 
-  /**
-   * Relays a request. Resolves with null if the service cannot take it, or exits before it
-   * responds. `body` is borrowed only until this method returns.
-   */
-  async call(body: Uint8Array, readIndex: LogIndex | null): Promise<Uint8Array | null> {
-    const { length } = body;
-    const isFull =
-      this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES;
-    if (isFull || this.#status === null || this.isUnresponsive) return null;
-    this.#pendingCalls++;
-    this.#pendingBytes += length;
-    const response = await this.#pipe.request("call", body, readIndex);
-    this.#pendingCalls--;
-    this.#pendingBytes -= length;
-    return this.#validate(callResponse, response);
-  }
-
   /** Lets the service respond to its pending requests, and resolves when the process has exited. */
   async stop(): Promise<void> {
-    this.#child.stdin.end();
+    void this.#pipe.request("stop");
     const cancel = this.#clock.after(STOP_TIMEOUT_MS, () => this.#child.kill("SIGKILL"));
     await this.exited;
     cancel();

@@ -1,7 +1,6 @@
 /** Defines the interface that the store, the HTTP gateway and the server of the page implement. */
 
 import { list, rawText, struct, transform, type ValueOf, nullable } from "../base/schema.ts";
-import type { LogIndex } from "../base/types.ts";
 import { serviceStatusFields, storeRequestStats, toReportText } from "../protocol/status-report.ts";
 
 /** The limit on the methods for which a service reports statistics. The store has about 40. */
@@ -21,18 +20,22 @@ export const serviceStatus = struct({
 /** The part of its report that a service knows itself. */
 export type ServiceStatus = ValueOf<typeof serviceStatus>;
 
+/** A store service's end of the pipe, for the messages in protocol/kv/pipe-messages.ts. */
+export interface StorePipe {
+  /** Passes a message to the node, without waiting. The bytes must stay unchanged afterward. */
+  readonly send: (message: Uint8Array) => void;
+  /** Reports whether so much is waiting for the node that further messages should be left out. */
+  readonly isCongested: () => boolean;
+}
+
 /** A running service. `runService` gives it its life cycle. */
 export interface Service {
   /** Settles if the service ends by itself. It rejects if the service has failed. */
   readonly ended: Promise<unknown>;
   /** Returns the current status. It must be cheap, because every probe calls it. */
   status(): ServiceStatus;
-  /**
-   * Handles a request that the node relays. Resolves with null if it cannot be served now.
-   *
-   * @param readIndex - A commit index that a quorum confirmed after the request arrived, or null.
-   */
-  call?(body: Uint8Array, readIndex: LogIndex | null): Promise<Uint8Array | null>;
+  /** Handles a message from the node to its store service. The bytes stay unchanged. */
+  handleMessage?(message: Uint8Array): void;
   /** Stops listening, and gives the pending requests up to 1.25 s to finish. */
   close(): Promise<void>;
 }

@@ -4,7 +4,7 @@ import type { Random } from "../base/random.ts";
 import { RaftClient } from "../client/client.ts";
 import { createEnvironment } from "../client/network.ts";
 import type { ClientOptions } from "../client/options.ts";
-import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../protocol/snapshots.ts";
 import type { SimNetwork } from "./network.ts";
 import { SimProcess } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
@@ -58,7 +58,7 @@ export class SimClient {
 
   /** Kills the client process immediately. Its pending calls never resolve. */
   kill(): void {
-    this.process.alive = false;
+    this.process.exit();
     this.#options.network.closeSocketsOf(this.process);
   }
 }

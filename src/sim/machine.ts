@@ -156,7 +156,7 @@ export class SimMachine {
   /** Kills the process immediately, as SIGKILL does. Data that it has written stays on the disk. */
   kill(): void {
     if (this.process === null) return;
-    this.process.alive = false;
+    this.process.exit();
     this.options.network.closeSocketsOf(this.process);
     this.process = null;
     this.node = null;

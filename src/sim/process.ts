@@ -29,8 +29,6 @@ interface DeferredEvent {
 /** One simulated process, from its start to its exit. A restart creates a new `SimProcess`. */
 export class SimProcess {
   readonly clock: Clock;
-  /** False once the process has exited or been killed. Its remaining events are then discarded. */
-  alive = true;
   /**
    * The wrapper through which every event of this process runs. A node installs its own wrapper.
    */
@@ -40,6 +38,8 @@ export class SimProcess {
   readonly #afterEvent: () => void;
   /** The events that wait for the process to resume, or null if the process is not paused. */
   #deferred: DeferredEvent[] | null = null;
+  /** The callbacks that wait for the exit, or null once the process has exited. */
+  #exitHandlers: (() => void)[] | null = [];
   #rate: number;
   #rateChangedAtMs: MonotonicMs;
   #clockAtRateChangeMs = 0;
@@ -74,6 +74,23 @@ export class SimProcess {
       },
       defer: (run) => void this.at(scheduler.nowMs + LOOP_ITERATION_MS, run),
     };
+  }
+
+  /** False once the process has exited or been killed. Its remaining events are then discarded. */
+  get alive(): boolean {
+    return this.#exitHandlers !== null;
+  }
+
+  /** Ends the process. */
+  exit(): void {
+    const handlers = this.#exitHandlers ?? [];
+    this.#exitHandlers = null;
+    for (const handler of handlers) handler();
+  }
+
+  /** Calls `handler` when the process ends, for example to end a child process. */
+  onExit(handler: () => void): void {
+    this.#exitHandlers?.push(handler);
   }
 
   /** Whether the process has been paused with `pause` and not yet resumed. */

@@ -17,7 +17,7 @@ import type { SimClient } from "../sim/client.ts";
 import { SimCluster, SMALL_CLUSTER_SETTINGS } from "../sim/cluster.ts";
 import type { SimMachine } from "../sim/machine.ts";
 import { HEALTHY_LINK } from "../sim/network.ts";
-import { SimStoreService } from "./store-service.ts";
+import { expectStoreService, SimStoreService } from "./store-service.ts";
 
 /** The options of `withTestCluster`. */
 export interface TestClusterOptions {
@@ -83,7 +83,8 @@ export class TestCluster {
   readonly #sim: SimCluster;
   /** An idle process that is used only to sleep in simulated time. */
   readonly #timer: SimClient;
-  readonly #stores: readonly SimStoreService[];
+  /** The latest store service of each machine. */
+  readonly #stores = new Map<SimMachine, SimStoreService>();
   /** The machine of each node by its ID, and the process of each client. */
   readonly #targets: Map<NodeId | RaftClient, SimMachine | SimClient>;
   /** The group of each host that `partition` has cut off. Only hosts of one group communicate. */
@@ -103,7 +104,7 @@ export class TestCluster {
     this.#sim = sim;
     this.#timer = sim.addClient();
     this.#targets = new Map(sim.machines);
-    this.#stores = [...sim.machines.values()].map((machine) => new SimStoreService(sim, machine));
+    for (const machine of sim.machines.values()) expectStoreService(machine);
   }
 
   /**
@@ -205,7 +206,7 @@ export class TestCluster {
     try {
       while (!isDone()) {
         this.#throwIfFailed(timeLimitMs);
-        for (const store of this.#stores) store.supervise();
+        this.#startStoreServices();
         await sim.run(sim.nowMs + SLICE_MS, isDone);
         // Fake timers replace `setImmediate`, even that of `node:timers`, but not this function.
         await scheduler.yield();
@@ -214,6 +215,13 @@ export class TestCluster {
     } finally {
       sim.shutDown();
     }
+  }
+
+  /** Starts a service beside each running node that has a store and no service. */
+  #startStoreServices(): void {
+    for (const machine of this.#sim.machines.values())
+      if (machine.node?.hasStore() && this.#stores.get(machine)?.program.process.alive !== true)
+        this.#stores.set(machine, new SimStoreService(this.#sim, machine));
   }
 
   #throwIfFailed(timeLimitMs: number): void {

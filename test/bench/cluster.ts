@@ -90,7 +90,7 @@ export class BenchCluster extends ProcessFixture {
     return super.end();
   }
 
-  /** Kills the nodes before the run ends, so that the next measurement has the machine to itself. */
+  /** Kills the nodes before the run ends, so that the next measurement has the whole machine. */
   async killNodes(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
   }

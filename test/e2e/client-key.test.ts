@@ -3,12 +3,12 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createStoreDefinition } from "../../src/kv/store/definition.ts";
 import { parseKeyFile } from "../../src/index.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { connectProposer } from "../support/etcd/raw-appends.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
 
 describe("a client key", () => {
@@ -25,9 +25,7 @@ describe("a client key", () => {
     if (!parsed.ok) throw new Error(parsed.reason);
     const { key } = parsed;
     const client = await fixture.client({ key, timeoutMs: 60_000 });
-    const replica = await client.replicate("kv", createStoreDefinition(), {
-      allowReserved: true,
-    });
+    const replica = await connectProposer(client);
     const member = { ...identityOn("intruder"), id: 7n, clientUrls: ["http://127.0.0.1:1"] };
     for (const [attempt, code] of [
       [() => replica.propose(Uint8Array.of(1)), "REJECTED"],

@@ -2,15 +2,16 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createStoreDefinition } from "../../src/kv/store/definition.ts";
+import { encode } from "../../src/base/schema.ts";
 import { encodeSnapshot } from "../../src/kv/store/snapshot.ts";
-import type { Store } from "../../src/kv/store/store.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
+import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
+import { StoreFixture } from "../support/etcd/store-fixture.ts";
 
 const POLL = { timeout: 60_000, interval: 300 };
-const AS_STORE = { allowReserved: true };
 
 /** Starts a cluster with one key. The fixture's clients have administrative permission. */
 async function start(size: number) {
@@ -34,8 +35,7 @@ async function start(size: number) {
 describe("raft status", () => {
   it("names a command that has stopped the store, and a restore that brings the keys back", async () => {
     const { fixture, client, waitForStatus } = await start(1);
-    const ignoring = { initial: () => ({}), apply: (_state: object, _command: Uint8Array) => null };
-    const replica = await client.replicate("kv", ignoring, AS_STORE);
+    const replica = await connectProposer(client);
     const before = await client.send("before");
     // Both commands enter one record, which a restore cannot split.
     const valid = encodeCommand({ type: "renew", id: 1n });
@@ -59,9 +59,15 @@ describe("raft status", () => {
 
   it("names a snapshot that cannot be loaded, and the command that replaces it", async () => {
     const { fixture, server, client, waitForStatus } = await start(3);
-    const snapshot = (store: Store) => encodeSnapshot({ ...store.contents(), quotaBytes: 2 ** 70 });
-    const forger = { ...createStoreDefinition(), snapshot };
-    await (await client.replicate("kv", forger, AS_STORE)).snapshot();
+    const { id, version } = (await client.stateMachines())[0]!;
+    const { index: lastIncludedIndex } = await client.send("included");
+    const contents = { ...new StoreFixture().store.contents(), quotaBytes: 2 ** 70 };
+    const data = Buffer.concat(Array.from(encodeSnapshot(contents), (part) => Buffer.from(part)));
+    const chunk = encodePrefixed({ id, senderId: 1, version, counter: 0 }, data);
+    const fields = { id, attemptId: 1, lastIncludedIndex, bytes: data.length, version };
+    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    await send(client, appendRequest("chunk", chunk, "c".repeat(32)), POLL.timeout);
+    await send(client, appendRequest("snapshot", record), POLL.timeout);
     const [row] = await client.stateMachines();
     const { recordIndex } = row!.snapshot!;
 

@@ -79,8 +79,6 @@ describe("a hostile holder of the client key", () => {
     await fixture.startServices();
     const { sim, services } = fixture;
     const { cluster } = sim.scenario;
-    const stops: unknown[] = [];
-    for (const { api } of services.values()) api.stopped.catch((error) => stops.push(error));
     await sim.runFor(5_000);
     const before = await describeSettings(fixture);
 
@@ -120,7 +118,7 @@ describe("a hostile holder of the client key", () => {
     expect([...sentTypes].sort()).toEqual([...requests.types].sort());
     expect([...outcomes]).toEqual(
       expect.arrayContaining(
-        ["stateMachineAppend", "store"].flatMap((type) =>
+        ["stateMachineAppend", "storeAppend", "store"].flatMap((type) =>
           ["ok", "PERMISSION_DENIED", "REJECTED"].map((outcome) => `${type} ${outcome}`),
         ),
       ),
@@ -130,6 +128,8 @@ describe("a hostile holder of the client key", () => {
     await sim.runFor(2_000);
     for (const lease of (await sim.wait(services.get(1)!.api.leaseLeases({}, DEFAULT_CALL))).leases)
       await fixture.etcd.outcome(services.get(1)!.api.leaseRevoke(lease, DEFAULT_CALL));
+    const events = [...services.values()].flatMap((service) => service.events);
+    const stops = events.filter(({ type }) => type === "stopped" || type === "internal error");
     expect([stops, sim.scenario.exits]).toEqual([[], []]);
     expect(await describeSettings(fixture)).toEqual(before);
     for (const service of services.values()) {

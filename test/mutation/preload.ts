@@ -5,7 +5,8 @@
  */
 
 import { readFileSync } from "node:fs";
-import { BUGS, editsOf } from "./bugs.ts";
+import { editsOf } from "./bug.ts";
+import { BUGS } from "./bugs.ts";
 
 const name = process.env["RAFT_BUG"];
 const bug = BUGS.find((candidate) => candidate.name === name);

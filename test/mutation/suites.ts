@@ -7,7 +7,7 @@ import { symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Bug, type Edit, editsOf } from "./bugs.ts";
+import { type Bug, type Edit, editsOf } from "./bug.ts";
 
 /** The absolute path of the repository root. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));

@@ -36,6 +36,7 @@ const INVALID: readonly Files[] = [
   { "src/kv/etcd/server/a.ts": 'import { b } from "../transport/b.ts";' },
   { "src/kv/etcd/transport/a.ts": 'import { b } from "../../store/b.ts";' },
   { "src/kv/store/a.ts": 'import { b } from "../../os/b.ts";' },
+  { "src/kv/etcd/server/a.ts": 'import { b } from "../../../index.ts";' },
   { "src/http/a.ts": 'import { b } from "../index.ts";' },
   { "src/ui/a.ts": 'import { b } from "../cli/b.ts";' },
   { "src/ui/a.ts": 'import { b } from "../sim/b.ts";' },
@@ -72,7 +73,6 @@ const VALID: readonly Files[] = [
   { "src/raft/a.ts": 'import { assert } from "../base/assert.ts";' },
   { "src/cli/commands/a.ts": 'import { b } from "../../node/b.ts";' },
   { "src/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
-  { "src/kv/etcd/server/a.ts": 'import { b } from "../../../index.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../store/b.ts";' },
   { "src/kv/a.ts": 'import { b } from "./etcd/transport/b.ts";' },
   {

@@ -65,7 +65,7 @@ describe("the code that a process loads", { timeout: 60_000 }, () => {
     expectParts(loaded, parts);
   });
 
-  it("includes no server for a store service that opens no port", () => {
-    expectParts(listLoadedCode("src/kv/run.ts"), ["wire", "client", "store"]);
+  it("includes no client and no server for a store service that opens no port", () => {
+    expectParts(listLoadedCode("src/kv/run.ts"), ["wire", "store"]);
   });
 });

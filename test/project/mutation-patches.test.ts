@@ -6,7 +6,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
-import { BUGS, editsOf } from "../mutation/bugs.ts";
+import { editsOf } from "../mutation/bug.ts";
+import { BUGS } from "../mutation/bugs.ts";
 import { applyEdit, root, SIMULATOR_FLAGS } from "../mutation/suites.ts";
 
 describe.each(BUGS)("a deliberate bug for mutation testing ($name)", (bug) => {

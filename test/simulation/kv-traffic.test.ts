@@ -7,6 +7,8 @@ import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 
 async function countForCall(call: (kv: KvClient) => Promise<unknown>) {
   const fixture = await SimulatedKvFixture.start();
+  // A client learns the leader from its first write, or from an election.
+  await fixture.sim.wait(fixture.kv.put("a", "1"));
   return countDatagrams(fixture, () => call(fixture.kv));
 }
 
@@ -20,14 +22,12 @@ describe("the datagrams of client.kv", () => {
     });
   });
 
-  it("are an append, its delivery to one service and a request for its result for a put", async () => {
+  it("are those of an append for a put, because the response has the result", async () => {
     expect(await countForCall((kv) => kv.put("a", "2"))).toEqual({
-      "client > leader": 2,
+      "client > leader": 1,
       "leader > follower": 2,
       "follower > leader": 2,
-      "leader > service": 1,
-      "service > leader": 1,
-      "leader > client": 2,
+      "leader > client": 1,
     });
   });
 });

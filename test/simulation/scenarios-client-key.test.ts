@@ -3,9 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
 import { encodeValue } from "../../src/client/state-machine/plain-data.ts";
-import { EtcdServer } from "../../src/kv/etcd/server/server.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import { createStoreDefinition } from "../../src/kv/store/definition.ts";
 import { EMPTY_COMPARE, encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import {
@@ -14,40 +12,22 @@ import {
   RECORD_KIND,
   recordHeadersOf,
 } from "../../src/protocol/record.ts";
-import type { AppendKind, Request } from "../../src/protocol/requests.ts";
+import type { Request } from "../../src/protocol/requests.ts";
 import {
   encodePrefixed,
   readPrefix,
   stateMachineChange,
 } from "../../src/protocol/state-machines.ts";
 import { toClientKey } from "../../src/transport/key.ts";
+import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
+import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { op, putRequest, txnRequest } from "../support/etcd/store-fixture.ts";
 import { INVARIANTS } from "../support/simulator/invariants/index.ts";
-import {
-  JOURNAL,
-  JournalFixture,
-  longLines,
-  type Program,
-} from "../support/simulator/journal-fixture.ts";
+import { JOURNAL, JournalFixture, longLines } from "../support/simulator/journal-fixture.ts";
 
-const AS_STORE = { allowReserved: true };
 const PUT = encodeCommand({ type: "put", request: putRequest("a", "1") });
-
-/** Returns a request that appends one payload as the first entry of the session `clientId`. */
-function appendRequest(kind: AppendKind, payload: Uint8Array, clientId = "e".repeat(32)): Request {
-  const session = { clientId, firstSequence: 1, sessionStartIndex: 0, ifLast: null };
-  const fields = { ...session, count: 1, payloads: encodePayloads([payload]) };
-  return kind === "client"
-    ? { type: "append", ...fields }
-    : { type: "stateMachineAppend", kind, ...fields };
-}
-
-function send({ client }: Program, request: Request): Promise<unknown> {
-  const rpc = client["rpc"];
-  return rpc.request(request, "leader", rpc.clock.monotonicMs() + 2_000);
-}
 
 /** Returns the header and the first payload of the leader's last record. */
 function lastRecord({ scenario }: JournalFixture) {
@@ -63,9 +43,7 @@ describe("a client key", () => {
     const program = await sim.connect({ key: toClientKey(cluster.key) });
     if (node === "a follower") cluster.partition([program.simClient], [sim.scenario.leader()!]);
     const { kv } = program.client;
-    const replica = await sim.wait(
-      program.client.replicate("kv", createStoreDefinition(), AS_STORE),
-    );
+    const replica = await sim.wait(connectProposer(program.client));
     await sim.wait(kv.put("a", "1"));
     await sim.runFor(5_000);
     const { id } = replica;
@@ -81,13 +59,13 @@ describe("a client key", () => {
       "a quota with a padded code": () =>
         replica.propose(Uint8Array.of(setQuota[0]! | 0x80, 0, ...setQuota.subarray(1))),
       "a member": () => replica.propose(encodeCommand({ type: "register", member })),
-      "a chunk": () => send(program, appendRequest("chunk", encodePrefixed(prefix, PUT))),
+      "a chunk": () => send(program.client, appendRequest("chunk", encodePrefixed(prefix, PUT))),
       "a snapshot record": () =>
         send(
-          program,
+          program.client,
           appendRequest("snapshot", encode(stateMachineChange, { type: "snapshot", ...snapshot })),
         ),
-      "a new version": () => send(program, { type: "upgradeStateMachine", id, version: 2 }),
+      "a new version": () => send(program.client, { type: "upgradeStateMachine", id, version: 2 }),
       "a request for a snapshot": () => kv.defragment(),
     };
     const invalid = {
@@ -107,7 +85,7 @@ describe("a client key", () => {
         ),
       "another version in the prefix": () =>
         send(
-          program,
+          program.client,
           appendRequest(
             "command",
             encodePrefixed({ ...prefix, version: 2 }, encodeValue("command", PUT)),
@@ -136,7 +114,7 @@ describe("a client key", () => {
     const payload = encodePrefixed(prefix, encodeValue("command", put));
     const batch = { count: 300, payloads: encodePayloads(Array(300).fill(payload)) };
     const request = { ...appendRequest("command", payload), ...batch };
-    expect((await sim.failure(send(program, request))).code).toBe("REJECTED");
+    expect((await sim.failure(send(program.client, request))).code).toBe("REJECTED");
   });
 
   it("has full use of the other state machines", async () => {
@@ -159,7 +137,7 @@ describe("a client key", () => {
     log.state.summaryAt = () => summary;
     Object.defineProperty(core, "commitIndex", { value: core.commitIndex });
     const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
-    await fixture.startServices([others[0]!.id]);
+    await fixture.startServices([sim.scenario.leader()!.id]);
     const { client, simClient } = await sim.connect({ key: toClientKey(cluster.key) });
     await sim.wait(client.kv.put("a", "1"));
     cluster.partition([simClient], others);
@@ -172,8 +150,8 @@ describe("a client key", () => {
     const attacker = await sim.connect({ key: toClientKey(sim.scenario.cluster.key) });
     const [store] = await sim.wait(sim.admin.stateMachines());
     const chunk = encodePrefixed({ id: store!.id, senderId: 1, version: 1, counter: 0 }, PUT);
-    await sim.wait(send(attacker, appendRequest("client", chunk)));
-    const error = await sim.failure(send(service, appendRequest("chunk", chunk)));
+    await sim.wait(send(attacker.client, appendRequest("client", chunk)));
+    const error = await sim.failure(send(service.client, appendRequest("chunk", chunk)));
     expect(error.summary).toContain("already used for a different entry");
   });
 
@@ -181,10 +159,10 @@ describe("a client key", () => {
     const fixture = await SimulatedKvFixture.start();
     const { sim, etcd } = fixture;
     const attacker = await sim.connect({ key: toClientKey(sim.scenario.cluster.key) });
-    const service = fixture.services.get(1)!;
+    const service = fixture.services.get(sim.scenario.follower().id)!;
     await sim.runFor(5_000);
     await etcd.put(service, "lock", "held");
-    const { payload } = lastRecord(sim);
+    const { header, payload } = lastRecord(sim);
     const prefix = readPrefix(payload, 0, payload.length)!;
     // The service can read the log, but its large request does not reach the leader yet.
     const { network } = sim.scenario.cluster;
@@ -192,14 +170,18 @@ describe("a client key", () => {
       from.host === service.simClient.host && length > 500 ? Infinity : 0;
     const isFree = { ...EMPTY_COMPARE, key: Buffer.from("lock") };
     const request = { ...txnRequest([op.put("lock", "x".repeat(1_000))]), compare: [isFree] };
-    const acquired = service.api.txn(request, DEFAULT_CALL);
+    const acquired = outcomeOf(service.api.txn(request, DEFAULT_CALL));
     const alwaysSucceeds = encodeCommand({ type: "txn", request: txnRequest([]) });
-    const next = { ...prefix, counter: prefix.counter + 1 };
-    const forged = encodePrefixed(next, encodeValue("command", alwaysSucceeds));
-    await sim.wait(send(attacker, appendRequest("command", forged)));
+    const forged = encodePrefixed(prefix, encodeValue("command", alwaysSucceeds));
+    const { clientId, firstSequence } = header;
+    await sim.wait(
+      send(attacker.client, appendRequest("command", forged, clientId, firstSequence + 1)),
+    );
     await sim.runFor(100);
     network.interceptor = null;
-    expect(await sim.wait(acquired)).toMatchObject({ succeeded: false });
+    // The leader takes the service's request for a retry of the forged one, so no result arrives.
+    expect(await sim.wait(acquired)).toContain("timed out");
+    expect(await etcd.list(service)).toEqual(["lock=held"]);
   });
 
   it("cannot corrupt a snapshot by making the leader append a chunk twice", async () => {
@@ -208,37 +190,40 @@ describe("a client key", () => {
     const fixture = await SimulatedKvFixture.withoutStore(
       INVARIANTS.filter(({ name }) => !broken.includes(name)),
     );
-    await fixture.startServices([1]);
+    await fixture.startServices();
     const { sim, etcd } = fixture;
     const { cluster } = sim.scenario;
     const attacker = await sim.connect({ key: toClientKey(cluster.key) });
-    const service = fixture.services.get(1)!;
+    const service = fixture.services.get(sim.scenario.follower().id)!;
     await sim.runFor(5_000);
     const value = "x".repeat(1_500);
     await etcd.put(service, "a", value);
     const snapshot = service.api.defragment({}, DEFAULT_CALL);
-    await sim.until("the second chunk is appended", () => {
-      const { kind, firstSequence } = lastRecord(sim).header;
-      return kind === RECORD_KIND.chunk && firstSequence === 2;
-    });
-    const { clientId } = lastRecord(sim).header;
-    sim.isolate({ ...attacker, simClient: service.simClient });
+    await sim.until("a chunk is appended", () => lastRecord(sim).header.kind === RECORD_KIND.chunk);
+    const { header, payload: chunk } = lastRecord(sim);
+    etcd.isolate(service);
 
-    // Evict the session of the chunks, and create it again with one entry. The service has missed
-    // the response to its second chunk, and the leader takes the retransmission for a new request.
+    // Evict the session of the chunk. The service has missed the response, and sends it again.
     const appendAs = (id: string) => {
       const request = appendRequest("client", PUT, id);
-      return send(attacker, { ...request, sessionStartIndex: Number.MAX_SAFE_INTEGER } as Request);
+      return send(attacker.client, {
+        ...request,
+        sessionStartIndex: Number.MAX_SAFE_INTEGER,
+      } as Request);
     };
     const ids = Array.from({ length: cluster.plan.limits.maxSessions }, (_, at) =>
       (at + 1).toString(16).padStart(32, "0"),
     );
     await sim.wait(Promise.all(ids.map(appendAs)));
-    await sim.wait(appendAs(clientId));
-    sim.isolate({ ...attacker, simClient: service.simClient }, "heal");
+    etcd.isolate(service, "heal");
     await sim.wait(snapshot);
+    const { log } = sim.scenario.replica(sim.scenario.leader()!.id);
+    const isRepeated = Array.from({ length: log.lastIndex - header.firstIndex }, (_, at) =>
+      Buffer.compare(payloadsOf(log.read(log.lastIndex - at, 0)!.bytes, 0)![0] ?? PUT, chunk),
+    ).includes(0);
+    expect(isRepeated).toBe(true);
 
-    await fixture.startServices([1]);
+    await fixture.startServices();
     expect((await sim.wait(fixture.kv.get("a")))?.value).toBe(value);
   });
 
@@ -253,22 +238,5 @@ describe("a client key", () => {
     for (const step of [first!, third!, second!, third!, ...rest]) await step();
     expect(sim.row.snapshot?.attemptId).toBe(7);
     expect(await sim.linesOfNewReplica()).toEqual(lines);
-  });
-});
-
-describe("a server of the store in a cluster without a key", () => {
-  it("starts only on the machine of a member, because it must write snapshots", async () => {
-    const sim = await JournalFixture.start();
-    const startOn = async (host: string) => {
-      const simClient = sim.scenario.cluster.addClient({}, host);
-      const { clock } = simClient.process;
-      return EtcdServer.start({
-        client: await simClient.connect(),
-        clock,
-        identity: identityOn(host),
-      });
-    };
-    await sim.wait(startOn(sim.scenario.follower().host));
-    expect((await sim.failure(startOn("10.0.9.9"))).code).toBe("PERMISSION_DENIED");
   });
 });

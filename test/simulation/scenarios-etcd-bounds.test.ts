@@ -1,9 +1,10 @@
 /** Tests that no request buys unbounded time or memory, by counting keys and bytes. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { runToCompletion, type Steps } from "../../src/base/steps.ts";
 import type { EtcdCall } from "../../src/kv/etcd/api.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { StoreServer } from "../../src/kv/server/server.ts";
 import { TURN_BYTES } from "../../src/kv/server/turn-budget.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
@@ -11,7 +12,11 @@ import { ANY_STORE, type StoreQuery } from "../../src/protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../src/protocol/kv/query-codec.ts";
 import { countExaminedKeys } from "../support/etcd/examined-keys.ts";
 import { createWatch } from "../support/etcd/fake-response-stream.ts";
-import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
+import {
+  outcomeOf,
+  SimulatedEtcdFixture,
+  type SimulatedServer,
+} from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import {
   bytes,
@@ -165,13 +170,23 @@ describe("the queries of client.kv", () => {
     return typeof batch === "string" ? [] : batch.replies.filter((reply) => reply !== null);
   };
 
+  /** Returns a function that passes queries to a server, without the pipe's limits and delays. */
+  function connectTo({ api }: SimulatedServer) {
+    const usage = vi.spyOn(StoreServer.prototype, "usage");
+    api.usage();
+    const server = usage.mock.contexts[0] as StoreServer;
+    usage.mockRestore();
+    return (queries: StoreQuery[]) =>
+      server.handleQueries({ body: encodeQueries(queries), isCurrent: true, leaderTerm: null });
+  }
+
   it("end a batch once they have examined many keys", async () => {
-    const { sim, api } = await startWithKeys();
+    const { sim, server } = await startWithKeys();
     const filtered = op.range("k", "l", { minModRevision: 99 });
     const command = encodeCommand({ type: "txn", request: txnRequest(times(100, filtered)) });
     const queries = times<StoreQuery>(10, { type: "txn", storeId: ANY_STORE, command });
     const examined = countExaminedKeys();
-    const replies = repliesOf(await sim.wait(api.handleNative(encodeQueries(queries))));
+    const replies = repliesOf(await sim.wait(connectTo(server)(queries)));
     expect([replies.length, examined.count]).toEqual([2, 200 * KEYS]);
   });
 
@@ -183,10 +198,11 @@ describe("the queries of client.kv", () => {
       type === "range"
         ? { type, ...target, revision: 0, limit: 1, keysOnly: false }
         : { type, ...target, from: 2, skip: 0 };
+    const send = connectTo(server);
     let turnBytes = 0;
     let maxTurnBytes = 0;
     const ask = async (): Promise<void> => {
-      const { length } = (await server.api.handleNative(encodeQueries([query]), 0))!;
+      const { length } = (await send([query]))!;
       if (turnBytes === 0) server.simClient.process.clock.defer(() => (turnBytes = 0));
       maxTurnBytes = Math.max(maxTurnBytes, (turnBytes += length));
       if (length < 1e6) await ask();

@@ -23,6 +23,8 @@ const wait = <T>(promise: Promise<T>): Promise<T> => etcd.sim.wait(promise);
 // Lease 1 holds the lock, and leases 2 and 3 are unused.
 beforeEach(async () => {
   etcd = await SimulatedEtcdFixture.start();
+  // Neither server is beside the leader, so both outlive it.
+  await etcd.startServer();
   [server, other] = [await etcd.startServer(), await etcd.startServer()];
   for (const id of [1n, 2n, 3n]) await wait(server.api.leaseGrant({ id, ttl: 600 }, DEFAULT_CALL));
   expect((await lock(server, 1n)).outcome).toBe("ok");
@@ -68,10 +70,10 @@ describe("a waiting Lock call", () => {
 
   it("is not granted by a lagging server if its lease has ended after the holder's", async () => {
     const waiter = await lock(other, 2n);
-    etcd.sim.isolate(other);
+    etcd.isolate(other);
     await revoke(1n);
     await revoke(2n);
-    etcd.sim.isolate(other, "heal");
+    etcd.isolate(other, "heal");
     await etcd.sim.runFor(5_000);
     expect(waiter.outcome).toBe("2 mutex: session is expired");
   });
@@ -89,10 +91,10 @@ describe("a waiting Lock call", () => {
 
   it("keeps its position if it fails because its server has no leader", async () => {
     const [second, third] = [await lock(other, 2n, LEADER_CALL), await lock(other, 3n)];
-    etcd.sim.isolate(other);
+    etcd.isolate(other);
     await etcd.sim.runFor(5_000);
     expect(second.outcome).toBe("14 etcdserver: no leader");
-    etcd.sim.isolate(other, "heal");
+    etcd.isolate(other, "heal");
     const repeated = await lock(server, 2n);
     await etcd.sim.runFor(5_000);
     await revoke(1n);
@@ -117,11 +119,11 @@ describe("a Lock call that its client repeats after a deadline", () => {
     "keeps the lock if a cut-off server ends %d earlier calls late",
     async (count) => {
       for (let i = 0; i < count; i++) await lock(other, 2n, { ...DEFAULT_CALL, timeoutMs: 1_200 });
-      etcd.sim.isolate(other);
+      etcd.isolate(other);
       await etcd.sim.runFor(1_000);
       const [repeated, third] = [await lock(server, 2n), await lock(server, 3n)];
       await revoke(1n);
-      etcd.sim.isolate(other, "heal");
+      etcd.isolate(other, "heal");
       await etcd.sim.runFor(5_000);
       expect([repeated.outcome, third.outcome]).toEqual(["ok", "waiting"]);
     },
@@ -142,7 +144,7 @@ describe("an observer", () => {
     for (let i = 0; i <= MAX_UNREAD_CHANGES; i++) await etcd.put(server, "m/1", String(i));
     for (let i = 1; i <= MAX_UNREAD_CHANGES; i++) expect(await next()).toBe(`m/1=${i}`);
     const pending = outcomeOf(changes.next());
-    await wait(server.api.close());
+    server.service.runner.close();
     expect(await pending).toBe("14 etcdserver: server stopped");
   });
 });

@@ -38,10 +38,10 @@ async function renewFor(id: LeaseId, durationMs: number): Promise<void> {
   }
 }
 
-/** Stops two of the three nodes for a while. */
+/** Stops the two nodes that do not have the server for a while. */
 async function loseQuorum(durationMs: number): Promise<void> {
   const { scenario } = etcd.sim;
-  const stopped = scenario.cluster.others(scenario.follower());
+  const stopped = scenario.cluster.others(scenario.machine(server.machine.id));
   for (const machine of stopped) machine.kill();
   await etcd.sim.runFor(durationMs);
   for (const machine of stopped) machine.start();
@@ -50,7 +50,7 @@ async function loseQuorum(durationMs: number): Promise<void> {
 
 /** Stops the only server during `meanwhile`. */
 async function restartServer(meanwhile: () => Promise<void>): Promise<void> {
-  server.simClient.kill();
+  server.service.kill();
   await meanwhile();
   server = await etcd.startServer();
 }
@@ -69,9 +69,9 @@ const OUTAGES: Record<string, (durationMs: number) => Promise<void>> = {
     server.simClient.process.resume();
   },
   async "a partition of the only server"(ms) {
-    etcd.sim.isolate(server);
+    etcd.isolate(server);
     await etcd.sim.runFor(ms);
-    etcd.sim.isolate(server, "heal");
+    etcd.isolate(server, "heal");
   },
 };
 
@@ -101,6 +101,9 @@ describe("the lease of a live holder", () => {
   it.each([0, 500, 1_000, 1_500, 2_000])(
     "survives if the quorum is lost for %i ms just before its TTL ends",
     async (outageMs) => {
+      // The leader must be among the nodes that stop.
+      await etcd.sim.wait(etcd.sim.admin.transferLeadership(etcd.sim.scenario.follower().id));
+      await etcd.sim.runFor(1_000);
       const id = await hold("live", 2);
       await etcd.sim.runFor(1_800);
       await loseQuorum(outageMs);
@@ -153,7 +156,7 @@ describe("the checkpoints of leases", () => {
     for (let count = 0; count < 2; count++) await etcd.startServer();
     const id = await hold("dead", 100);
     await etcd.sim.runFor(40_000);
-    const { api } = await etcd.startServer();
+    const { api } = await etcd.startServer(server.machine);
     const { ttl } = await etcd.sim.wait(api.leaseTimeToLive({ id, keys: false }, DEFAULT_CALL));
     expect(ttl).toBeGreaterThanOrEqual(60);
     expect(ttl).toBeLessThan(90);
@@ -171,7 +174,8 @@ describe("the checkpoints of leases", () => {
 
 describe("a lease that is renewed through a server with a long queue of writes", () => {
   it("is not expired by another server", async () => {
-    const other = await etcd.startServer();
+    const other = server;
+    server = await etcd.startServer();
     const id = await etcd.grant(server, 2);
     await renewFor(id, 5_000);
     const { network } = etcd.sim.scenario.cluster;

@@ -69,7 +69,7 @@ describe("a lease", () => {
       await etcd.sim.wait(server.api.txn(txnRequest(puts), DEFAULT_CALL));
     }
     const { network } = etcd.sim.scenario.cluster;
-    network.quality = { ...network.quality, minDelayMs: 15, maxDelayMs: 15 };
+    network.quality = { ...network.quality, minDelayMs: 60, maxDelayMs: 60 };
     const lease = await holdLease();
     const startedMs = etcd.nowMs;
     let isWritten = false;
@@ -88,11 +88,11 @@ describe("a lease", () => {
       await etcd.list(other);
       const { process } = other.simClient;
       if (fault === "frozen") process.pause();
-      else etcd.sim.isolate(other);
+      else etcd.isolate(other);
       await lease.renewFor(4_000);
       const lifetimeMs = await lease.abandon(() => {
         process.resume();
-        etcd.sim.isolate(other, "heal");
+        etcd.isolate(other, "heal");
       });
       expect(lifetimeMs).toBeGreaterThanOrEqual(2_000);
     },
@@ -103,7 +103,7 @@ describe("a lease", () => {
     await etcd.sim.wait(server.api.defragment({}, DEFAULT_CALL));
     await lease.renewFor(3_000);
     await etcd.sim.wait(server.api.defragment({}, DEFAULT_CALL));
-    server.simClient.kill();
+    server.service.kill();
     const startedMs = etcd.nowMs;
     const { stream } = etcd.watch(await etcd.startServer(), createWatch("lock"));
     await etcd.sim.until("the expiry", () => stream.responses.length > 1);
@@ -111,13 +111,14 @@ describe("a lease", () => {
   });
 
   it("expires although the leader changes every second", async () => {
+    for (let count = 0; count < 2; count++) await etcd.startServer();
     const id = await etcd.grant(server, 4);
     await etcd.put(server, "lock", "", { lease: id });
     const endMs = etcd.nowMs + 10_000;
     let elections = 0;
     for (; etcd.nowMs < endMs; elections++) {
       const nextMs = etcd.nowMs + 1_000;
-      await etcd.sim.scenario.replaceLeader();
+      await etcd.sim.wait(etcd.sim.admin.transferLeadership(etcd.sim.scenario.follower().id));
       await etcd.sim.runFor(Math.max(0, nextMs - etcd.nowMs));
     }
     expect(elections).toBeGreaterThanOrEqual(5);
@@ -127,12 +128,12 @@ describe("a lease", () => {
   it("is reported with its remaining TTL and keys by a server that lagged", async () => {
     const other = await etcd.startServer();
     const late = await etcd.grant(server, 60);
-    etcd.sim.isolate(other);
+    etcd.isolate(other);
     const id = await etcd.grant(server, 10);
     await etcd.put(server, "a", "", { lease: id });
     const timeToLive = (lease: bigint, keys: boolean) =>
       etcd.sim.wait(other.api.leaseTimeToLive({ id: lease, keys }, DEFAULT_CALL));
-    etcd.sim.isolate(other, "heal");
+    etcd.isolate(other, "heal");
     expect(await timeToLive(id, true)).toMatchObject({ grantedTtl: 10, keys: [bytes("a")] });
     await etcd.sim.runFor(3_500);
     expect(await timeToLive(id, false)).toMatchObject({ ttl: 6, keys: [] });
@@ -170,9 +171,9 @@ describe("the expiry of many leases on three servers", () => {
     await grantMany();
     const { lastIndex } = etcd;
     const machines = [...etcd.sim.scenario.cluster.machines.values()];
-    for (const machine of machines) machine.kill();
+    for (const machine of machines) machine.process!.pause();
     await etcd.sim.runFor(30_000);
-    for (const machine of machines) machine.start();
+    for (const machine of machines) machine.process!.resume();
     // The grace period is a little longer than the outage.
     await etcd.sim.runFor(40_000);
     expect(await remainingLeases()).toBe(0);

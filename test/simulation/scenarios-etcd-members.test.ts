@@ -2,7 +2,6 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import { identityOn } from "../support/etcd/server-identity.ts";
 import {
   SimulatedEtcdFixture,
   type SimulatedServer,
@@ -15,6 +14,8 @@ let etcd: SimulatedEtcdFixture;
 
 beforeEach(async () => {
   etcd = await SimulatedEtcdFixture.start();
+  // Only the leader's service can set up a new store. This one has no URL, so it is not listed.
+  await etcd.startServer();
 });
 
 const wait = <T>(promise: Promise<T>): Promise<T> => etcd.sim.wait(promise);
@@ -26,10 +27,8 @@ async function startOnNode(
   urls = [`http://n${id}`],
   loopbackId = `n${id}`,
 ): Promise<SimulatedServer> {
-  const { members } = await wait(etcd.sim.admin.members());
-  const { incarnation } = members.find((node) => node.id === id)!;
-  const identity = { ...identityOn(`n${id}`), incarnation, loopbackId, clientUrls: () => urls };
-  const server = await etcd.startServer(identity);
+  const identity = { name: `n${id}`, loopbackId, clientUrls: () => urls };
+  const server = await etcd.startServer(etcd.sim.scenario.machine(id), identity);
   await etcd.sim.runFor(500);
   return server;
 }
@@ -44,7 +43,7 @@ describe("the member list", () => {
   it("names all servers, also after a snapshot, and creates no revision", async () => {
     const first = await startOnNode(1);
     await wait(first.api.defragment({}, DEFAULT_CALL));
-    await wait(first.api.close());
+    first.service.kill();
     await etcd.trim();
     for (const server of [await startOnNode(2), await startOnNode(3)]) {
       expect(await listOf(server)).toEqual(["n1 http://n1", "n2 http://n2", "n3 http://n3"]);
@@ -68,7 +67,7 @@ describe("the member list", () => {
   it("keeps a node's server and its ID through an outage and a change of its URL", async () => {
     const [first, second] = [await startOnNode(1), await startOnNode(2)];
     const id = await idOf(second);
-    await wait(second.api.close());
+    second.service.kill();
     const { lastIndex } = etcd;
     await etcd.sim.runFor(60_000);
     const urls = ["http://n2"];
@@ -81,7 +80,7 @@ describe("the member list", () => {
 
   it("drops a node that restarts without the port", async () => {
     const [first, second] = [await startOnNode(1), await startOnNode(2)];
-    await wait(second.api.close());
+    second.service.kill();
     await startOnNode(2, []);
     expect(await listOf(first)).toEqual(["n1 http://n1"]);
   });
@@ -98,16 +97,19 @@ describe("the member list", () => {
 
   it("has no server of the previous cluster after a recovery", async () => {
     await startOnNode(2);
-    const old = await startOnNode(3);
+    await startOnNode(3);
     const successor = await etcd.recoverFrom(1);
-    await etcd.sim.failure(old.api.stopped);
-    const { incarnation } = successor.node!.report();
-    const identity = { ...identityOn("new"), incarnation, clientUrls: () => ["http://new"] };
-    expect(await listOf(await etcd.startServer(identity))).toEqual(["new http://new"]);
+    const identity = { name: "new", clientUrls: () => ["http://new"] };
+    expect(await listOf(await etcd.startServer(successor, identity))).toEqual(["new http://new"]);
   });
 });
 
 describe("the leader that the servers name", () => {
+  // A node without a service would hand its leadership on.
+  beforeEach(async () => {
+    for (const id of [2, 3]) await startOnNode(id, []);
+  });
+
   it("is the Raft leader's server, or the first member if that node has none", async () => {
     const servers = [await startOnNode(1), await startOnNode(2)] as const;
     const [first, second] = [await idOf(servers[0]), await idOf(servers[1])];
@@ -125,7 +127,7 @@ describe("the leader that the servers name", () => {
       await wait(etcd.sim.admin.transferLeadership(etcd.sim.scenario.follower().id));
       await etcd.sim.runFor(2_000);
     }
-    etcd.sim.isolate(server);
+    etcd.isolate(server);
     await etcd.sim.runFor(SETTLE_MS);
     expect(await wait(server.api.metrics())).toMatchObject({
       leaderId: 0n,

@@ -38,7 +38,7 @@ const statusOf = ({ api }: SimulatedServer) => wait(api.status({}, DEFAULT_CALL)
 describe("reading keys", () => {
   it("waits for the writes of other servers, unless the read is serializable", async () => {
     const other = await etcd.startServer();
-    etcd.sim.isolate(other);
+    etcd.isolate(other);
     await etcd.put(server, "a", "1");
     const readInTxn = (serializable: boolean) =>
       other.api.txn(txnRequest([op.range("a", "", { serializable })]), DEFAULT_CALL);
@@ -47,7 +47,7 @@ describe("reading keys", () => {
     const reads = Promise.all([readInTxn(false), other.api.range(rangeRequest("a"), DEFAULT_CALL)]);
     const { lastIndex } = etcd;
     await etcd.sim.runFor(500);
-    etcd.sim.isolate(other, "heal");
+    etcd.isolate(other, "heal");
     expect((await wait(reads)).map(({ header }) => header.revision)).toEqual([2, 2]);
     expect(etcd.lastIndex).toBe(lastIndex);
   });
@@ -55,14 +55,14 @@ describe("reading keys", () => {
   it("does not confirm a lost lock to a transaction that has only conditions", async () => {
     const { header } = await etcd.put(server, "lock");
     const other = await etcd.startServer();
-    etcd.sim.isolate(server);
+    etcd.isolate(server);
     await wait(other.api.deleteRange(deleteRequest("lock"), DEFAULT_CALL));
     const isOwner = condition("lock", {
       target: COMPARE_TARGET.create,
       createRevision: header.revision,
     });
     const check = server.api.txn(txnRequest([], [], [isOwner]), DEFAULT_CALL);
-    etcd.sim.isolate(server, "heal");
+    etcd.isolate(server, "heal");
     expect((await wait(check)).succeeded).toBe(false);
   });
 
@@ -116,20 +116,24 @@ describe("the error of a call", () => {
 
   it("is a timeout if a write has taken effect but its response is lost", async () => {
     const { machines, network } = etcd.sim.scenario.cluster;
-    await etcd.put(server, "a", "1");
-    for (const { host } of machines.values()) network.cut(host, server.simClient.host);
-    expect(await etcd.outcome(server.api.put(putRequest("a", "2"), LEADER_CALL))).toBe(TIMEOUT);
-    expect(await etcd.list(await etcd.startServer())).toEqual(["a=2"]);
+    const other = await etcd.startServer();
+    await etcd.put(other, "a", "1");
+    for (const { host } of machines.values()) network.cut(host, other.machine.host);
+    expect(await etcd.outcome(other.api.put(putRequest("a", "2"), LEADER_CALL))).toBe(TIMEOUT);
+    expect(await etcd.list(server)).toEqual(["a=2"]);
   });
 
   it("is a timeout if the server closes while a write is in flight", async () => {
     const write = outcomeOf(server.api.put(putRequest("a"), DEFAULT_CALL));
-    await wait(server.api.close());
+    const { lastIndex } = etcd;
+    await etcd.sim.until("the leader appends the write", () => etcd.lastIndex > lastIndex);
+    server.service.runner.close();
     expect(await write).toBe(TIMEOUT);
   });
 
   it("is a timeout without a quorum, after etcd's time or that of the client", async () => {
-    for (const id of [1, 2]) etcd.sim.scenario.machine(id).kill();
+    const { scenario } = etcd.sim;
+    for (const machine of scenario.cluster.others(scenario.leader()!)) machine.kill();
     await etcd.sim.runFor(5_000);
     const startedMs = etcd.nowMs;
     const write = outcomeOf(server.api.put(putRequest("a"), DEFAULT_CALL));
@@ -143,9 +147,8 @@ describe("the error of a call", () => {
 
   it.each(["store", "disk"])("is etcd's for exceeded space if the %s is full", async (full) => {
     if (full === "store") {
-      await wait(server.api.close());
       etcd.limits = { ...etcd.limits, defaultQuotaBytes: 100_000 };
-      server = await etcd.startServer();
+      server = await etcd.startServer(server.machine);
     } else {
       for (const { disk } of etcd.sim.scenario.cluster.machines.values())
         disk.capacityBytes = 500_000;
@@ -180,7 +183,7 @@ describe("a watch", () => {
     const { stream, handler } = etcd.watch(other, createWatch("a"), LEADER_CALL);
     for (const value of "123") {
       await etcd.sim.runFor(1_900);
-      await etcd.sim.scenario.replaceLeader();
+      await etcd.replaceLeader();
       await etcd.put(server, "a", value);
       await wait(other.api.defragment({}, DEFAULT_CALL));
       await etcd.list(server);
@@ -197,14 +200,14 @@ describe("a watch", () => {
 
   it("on a lagging server misses nothing, even if the events are compacted at once", async () => {
     const other = await etcd.startServer();
-    etcd.sim.isolate(other);
+    etcd.isolate(other);
     const { header } = await etcd.put(server, "a", "1");
     const startRevision = header.revision + 1;
     const { stream, handler } = etcd.watch(other, createWatch("a", "", { startRevision }));
     handler.handleRequest(createWatch("a"));
     for (const value of "23") await etcd.put(server, "a", value);
     await wait(server.api.compact({ revision: 4, physical: false }, DEFAULT_CALL));
-    etcd.sim.isolate(other, "heal");
+    etcd.isolate(other, "heal");
     await etcd.list(other);
     expect(stream.responses.map(formatWatchResponse)).toEqual([
       ...["#0 @1: created", "#1 @1: created", "#1 @2: put a=1"],
@@ -214,20 +217,18 @@ describe("a watch", () => {
 });
 
 describe("a server that is cut off", () => {
-  it.each(["from all nodes", "together with the leader"])(
+  it.each(["beside a follower", "beside the leader"])(
     "%s ends the streams that require a leader, and recovers with a term that has not fallen",
-    async (extent) => {
+    async (place) => {
       const { scenario } = etcd.sim;
+      if (place === "beside a follower") server = await etcd.startServer();
       const { header } = await etcd.put(server, "a");
       const strict = [
         etcd.watch(server, createWatch("a"), LEADER_CALL).stream,
         etcd.keepAlive(server, LEADER_CALL).stream,
       ];
       const patient = etcd.watch(server, createWatch("a")).stream;
-      const leader = scenario.leader()!;
-      const others = scenario.cluster.others(leader);
-      if (extent === "from all nodes") etcd.sim.isolate(server);
-      else scenario.cluster.partition([leader, server.simClient], others);
+      etcd.isolate(server);
       await etcd.sim.runFor(2_900);
       expect(strict.map(({ outcome }) => outcome)).toEqual([null, null]);
       await etcd.sim.runFor(1_300);
@@ -254,10 +255,8 @@ describe("a server that is cut off", () => {
   it("is told apart from one that was frozen", async () => {
     const { stream } = etcd.watch(server, createWatch("a"), LEADER_CALL);
     await etcd.sim.runFor(100);
-    etcd.sim.isolate(server);
     server.simClient.process.pause();
     await etcd.sim.runFor(10_000);
-    etcd.sim.isolate(server, "heal");
     server.simClient.process.resume();
     await etcd.sim.runFor(4_000);
     expect(stream.outcome).toBeNull();
@@ -285,10 +284,7 @@ describe("the identity of a server", () => {
     const survivor = scenario.follower();
     survivor.kill();
     const { header: before } = await etcd.put(server, "a", "lost");
-    await etcd.recoverFrom(survivor.id);
-    expect(await etcd.sim.failure(server.api.stopped)).toMatchObject({ code: "CLUSTER_REPLACED" });
-
-    const next = await etcd.startServer();
+    const next = await etcd.startServer(await etcd.recoverFrom(survivor.id));
     const { header } = await statusOf(next);
     expect(header.clusterId).not.toBe(before.clusterId);
     expect(header.revision).toBeGreaterThan(before.revision + 1);
@@ -302,8 +298,8 @@ describe("the identity of a server", () => {
     const before = await statusOf(server);
     const { stream } = etcd.watch(server, createWatch("a"));
     await wait(etcd.sim.admin.deleteStateMachine("kv", { allowReserved: true }));
-    const reason = await etcd.sim.failure(server.api.stopped);
-    expect(reason.code).toBe("STATE_MACHINE_DELETED");
+    await etcd.sim.until("the server stops", () => server.service.etcd === null);
+    expect(server.events.map(({ type }) => type)).toEqual(["serving", "stopped", "deleted"]);
     expect(stream.outcome).toBe("etcdserver: server stopped");
     expect(await outcomeOf(statusOf(server))).toBe("14 etcdserver: server stopped");
     const after = await statusOf(await etcd.startServer());
@@ -315,6 +311,11 @@ describe("another program that uses the name of the store", () => {
   const FOREIGN = { initial: () => ({}), apply: (_state: object, _command: unknown) => null };
   /** Starts a replica that bypasses the check of the reserved name. */
   const intrude = () => wait(etcd.sim.admin.replicate("kv", FOREIGN, { allowReserved: true }));
+
+  async function problemOf({ service: { runner } }: Pick<SimulatedServer, "service">) {
+    await etcd.sim.until("the service is down", () => runner.status().state === "down");
+    return runner.status().problem;
+  }
 
   it("cannot replicate, upgrade or delete the state machine", async () => {
     const { admin } = etcd.sim;
@@ -330,11 +331,13 @@ describe("another program that uses the name of the store", () => {
 
   it("stops the server with an unknown command, if it has the cluster key", async () => {
     await wait((await intrude()).propose(Uint8Array.of(63)));
-    expect((await etcd.sim.failure(server.api.stopped)).summary).toContain("code 63 is unknown");
+    expect(await problemOf(server)).toContain("code 63 is unknown");
+    expect(server.service.etcd).toBeNull();
   });
 
-  it("is named as the cause if its snapshot is in the log", async () => {
+  it("keeps a server from starting if its snapshot is in the log", async () => {
     await wait((await intrude()).snapshot());
-    await expect(etcd.startServer()).rejects.toThrow("another program has written it");
+    const started = await etcd.spawnService(server.machine);
+    expect(await problemOf(started)).toMatch(/cannot load the snapshot .*its format is unknown/);
   });
 });

@@ -2,6 +2,7 @@
  *  lease. */
 
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { StoreRunner } from "../../src/kv/runner.ts";
 import { KeySpace } from "../../src/kv/store/key-space.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { LARGE_COMMAND_KEYS } from "../../src/kv/server/lease-timers.ts";
@@ -130,19 +131,18 @@ describe("a starting server", () => {
     for (let i = 0; i < KEYS; i++) await etcd.put(server, `k${i}`, VALUE);
   });
 
-  /** Discards the history, starts a server, and returns the size of the datagrams that it gets. */
+  /** Discards the history, starts a server, and returns the size of the messages that it gets. */
   async function countBytesOfStart(): Promise<number> {
     const { revision } = (await etcd.put(server, "last")).header;
     await etcd.sim.wait(server.api.compact({ revision, physical: false }, DEFAULT_CALL));
     await etcd.sim.runFor(1_000);
-    const received = new Map<string, number>();
-    etcd.sim.scenario.cluster.network.interceptor = (_, { host }, { length }) => {
-      received.set(host, (received.get(host) ?? 0) + length);
-      return 0;
-    };
-    const { simClient } = await etcd.startServer();
-    simClient.kill();
-    return received.get(simClient.host)!;
+    const handleMessage = vi.spyOn(StoreRunner.prototype, "handleMessage");
+    const { service } = await etcd.startServer();
+    service.kill();
+    const { calls, contexts } = handleMessage.mock;
+    const received = calls.filter((_, at) => contexts[at] === service.runner);
+    handleMessage.mockRestore();
+    return received.reduce((sum, [{ length }]) => sum + length, 0);
   }
 
   it("reads at most twice the store, however often the keys were overwritten", async () => {

@@ -197,7 +197,7 @@ describe("client.kv in a cluster without a store", () => {
     await fixture.watch("a");
     const outcomes = await sim.wait(callAll());
     expect(await sim.wait(kv.defragment())).toBe(false);
-    expect([etcd.lastIndex, fixture.relayedBy]).toEqual([lastIndex, []]);
+    expect(etcd.lastIndex).toBe(lastIndex);
     await fixture.startServices();
     expect(await sim.wait(callAll())).toEqual(outcomes);
   });
@@ -226,22 +226,28 @@ describe("client.kv in a cluster without a store", () => {
     const impatient = await sim.failure(kv.put("a", "never", { timeoutMs: 1_000 }));
     expect(impatient).toMatchObject({ code: "STORE_UNAVAILABLE", isRetryable: true });
     expect(sim.scenario.machine(1).node!.hasStore()).toBe(true);
-    await fixture.startServices([1]);
+    await fixture.startServices([sim.scenario.leader()!.id]);
     await sim.wait(puts);
     await sim.wait(kv.delete("a"));
     expect(await watch.receive(3)).toEqual(["2 a=1", "3 a=2", "4 a"]);
   });
 });
 
-describe("EtcdServer.handleNative", () => {
+describe("a store service", () => {
   it("refuses bytes that are no queries, and a query that would write", async () => {
-    const { sim, services } = await SimulatedKvFixture.start();
-    const { api } = services.get(1)!;
-    expect(await api.handleNative(Uint8Array.of(0x91, 0x91, 99))).toBeNull();
+    const { sim, program, relayedBy } = await SimulatedKvFixture.start();
+    const rpc = program.client["rpc"];
+    const ask = (body: Uint8Array) => {
+      const request = { type: "store", waitMs: 0, body, consistency: "linearizable" } as const;
+      return rpc.request(request, 1, rpc.clock.monotonicMs() + 500);
+    };
+    relayedBy.length = 0;
+    expect((await sim.failure(ask(Uint8Array.of(0x91, 0x91, 99)))).code).toBe("BUSY");
+    expect(relayedBy).toContain(1);
     const write = toCommand({ type: "txn", request: toTxn({ success: [{ delete: "a" }] }) });
     for (const command of [write, write.subarray(0, 3)]) {
       const body = encodeQueries([{ type: "txn", storeId: 0, command }]);
-      const batch = decodeReplies((await sim.wait(api.handleNative(body)))!);
+      const batch = decodeReplies((await sim.wait(ask(body))).body!);
       if (typeof batch === "string") throw new Error(batch);
       expect(batch.replies[0]).toMatchObject({ name: "invalidQuery" });
     }

@@ -41,17 +41,15 @@ describe("a write of client.kv", () => {
     async (kind) => {
       const fixture = await SimulatedKvFixture.withoutStore();
       const { sim, etcd } = fixture;
-      if (kind === "with") await fixture.startServices([1]);
+      if (kind === "with") await fixture.startServices();
       await sim.runFor(200);
-      fixture.services.get(1)?.simClient.kill();
       const successor = await etcd.recoverFrom(1);
       await sim.runFor(1_000);
-      fixture.attach(successor);
       const { kv } = (await sim.connect()).client;
       const watch = kind === "with" ? null : await fixture.watch("a", {}, kv);
       const put = kv.put("a", "1");
       await sim.runFor(2_000);
-      await fixture.startServices([1]);
+      await fixture.startService(successor);
       const { revision } = await sim.wait(put);
       expect(revision).toBeGreaterThan(1e9);
       if (watch !== null) expect(await watch.receive(1)).toEqual([`${revision} a=1`]);
@@ -60,24 +58,28 @@ describe("a write of client.kv", () => {
 });
 
 describe("a read of client.kv", () => {
-  it("sees a write that the leader's service has missed", async () => {
-    const { sim, kv, services, relayedBy } = await SimulatedKvFixture.start();
+  it("sees a write that the leader's service has not applied yet", async () => {
+    const { sim, kv, etcd, services, relayedBy } = await SimulatedKvFixture.start();
     const leader = sim.scenario.leader()!;
     await sim.wait(kv.put("a", "old"));
-    sim.isolate(services.get(leader.id)!);
-    await sim.wait((await sim.connect()).client.kv.put("a", "new"));
+    const { process } = services.get(leader.id)!.simClient;
+    process.pause();
+    await etcd.put(services.get(sim.scenario.follower().id)!, "a", "new");
     relayedBy.length = 0;
-    expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "new" });
-    expect(relayedBy[0]).toBe(leader.id);
+    const entry = kv.get("a");
+    await sim.until("the read is relayed", () => relayedBy.length > 0);
+    process.resume();
+    expect(await sim.wait(entry)).toMatchObject({ value: "new" });
+    expect(relayedBy).toEqual([leader.id]);
   });
 
   it("is not served by a leader that cannot confirm its leadership", async () => {
-    const { sim, kv, program, services } = await SimulatedKvFixture.start();
+    const { sim, kv, program } = await SimulatedKvFixture.start();
     const { cluster } = sim.scenario;
     const leader = sim.scenario.leader()!;
     await sim.wait(kv.put("a", "1"));
     const others = [...cluster.machines.values()].filter((machine) => machine !== leader);
-    cluster.partition([leader, services.get(leader.id)!.simClient, program.simClient], others);
+    cluster.partition([leader, program.simClient], others);
     expect((await sim.failure(kv.get("a"))).isRetryable).toBe(true);
   });
 
@@ -104,11 +106,13 @@ describe("a read of client.kv", () => {
     const lagging = sim.scenario.follower();
     const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
     cluster.partition([lagging, program.simClient], others);
-    await fixture.startServices([lagging.id]);
-    await etcd.put(fixture.services.get(lagging.id)!, "a", "1");
+    const { id } = sim.scenario.leader()!;
+    await fixture.startServices([id]);
+    await etcd.put(fixture.services.get(id)!, "a", "1");
     await expect(sim.wait(kv.get("a"))).rejects.toMatchObject({ code: "NO_LEADER" });
     // The client still reaches only this follower, which is enough.
     cluster.partition([lagging], others, "heal");
+    await fixture.startServices([lagging.id]);
     expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "1" });
     expect(await sim.wait(kv.put("a", "2"))).toEqual({ revision: 3 });
   });
@@ -125,10 +129,8 @@ describe("a watch of client.kv", () => {
       await sim.runFor(1_500);
       const service = fixture.services.get(fixture.servingId)!;
       if (fault === "frozen") service.simClient.process.pause();
-      else if (fault === "cut off") sim.isolate(service);
-      else
-        for (const each of [service.simClient, sim.scenario.machine(fixture.servingId)])
-          each.kill();
+      else if (fault === "cut off") fixture.etcd.isolate(service);
+      else service.machine.kill();
       const other = (await sim.connect()).client.kv;
       await sim.wait(Promise.all([other.put("a", "2"), other.put("b", ""), other.delete("a")]));
       await sim.runFor(4_000);
@@ -144,6 +146,7 @@ describe("a watch of client.kv", () => {
     for (const id of [1, 2]) sim.scenario.machine(id).kill();
     await sim.until("the watch reports the outage", () => watch.notices.length > 0);
     sim.scenario.machine(1).start();
+    await fixture.startServices([1]);
     await sim.wait(kv.put("a", "1"));
     expect(await watch.receive(1)).toEqual(["2 a=1"]);
     expect(watch.notices).toEqual(["NO_LEADER", "resumed"]);
@@ -220,10 +223,13 @@ describe("a watch of client.kv whose revision is compacted during a restart", ()
     const { sim, etcd, services } = fixture;
     const [quiet, changed] = [await fixture.watch("quiet"), await fixture.watch("changed")];
     for (const { simClient } of services.values()) simClient.kill();
+    // The client must not reach the service that makes the changes.
+    sim.isolate(fixture.program);
     const other = await etcd.startServer();
     for (const key of ["changed", "other", "quiet"]) await etcd.put(other, key, "1");
     await sim.wait(other.api.compact({ revision: 3, physical: false }, DEFAULT_CALL));
     await fixture.startServices();
+    sim.isolate(fixture.program, "heal");
     expect(await quiet.receive(1)).toEqual(["4 quiet=1"]);
     expect((await sim.failure(changed.ended)).code).toBe("COMPACTED");
   });

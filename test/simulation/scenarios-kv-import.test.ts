@@ -128,7 +128,9 @@ describe("an import", () => {
       await sim.runFor(200);
       await sim.wait((await etcd.startServer()).api.defragment({}, DEFAULT_CALL));
       await fixture.startServices();
-      sim.scenario.leader()!.kill();
+      const leader = sim.scenario.leader()!;
+      leader.kill();
+      services.delete(leader.id);
       expect(await sim.wait(imported)).toEqual({ revision: 3, compactRevision: -1 });
       // No server knew the result of the first attempt.
       expect(attempts).toBeGreaterThan(1);
@@ -169,18 +171,18 @@ describe("the download of a snapshot file", () => {
   it("includes a write that another server has acknowledged", async () => {
     const { etcd, sim, server, begin } = await start();
     const other = await etcd.startServer();
-    sim.isolate(server);
+    etcd.isolate(server);
     await etcd.put(other, "a", "2");
     expect(await etcd.list(server, true)).not.toEqual(["a=2"]);
     const begun = begin();
     await sim.runFor(200);
-    sim.isolate(server, "heal");
+    etcd.isolate(server, "heal");
     expect(await sim.wait((await sim.wait(begun))())).toEqual(["a=2"]);
   });
 
   it("works without a quorum, as in etcd", async () => {
-    const { sim, server, begin } = await start();
-    sim.isolate(server);
+    const { etcd, sim, server, begin } = await start();
+    etcd.isolate(server);
     await sim.until("the server has no leader", () => !server.api.hasLeader);
     expect(await sim.wait((await sim.wait(begin()))())).toEqual(["a=1"]);
   });

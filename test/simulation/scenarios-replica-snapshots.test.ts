@@ -2,7 +2,7 @@
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftError } from "../../src/client/errors.ts";
-import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../../src/protocol/snapshots.ts";
 import type { StateMachine } from "../../src/client/state-machine/types.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import { lastIncludedIndexOf } from "../../src/protocol/state-machines.ts";

@@ -3,7 +3,7 @@
 
 import { getEventListeners } from "node:events";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../../src/protocol/snapshots.ts";
 import type { ApplyContext, StateMachine } from "../../src/client/state-machine/types.ts";
 import { encodePrefixed } from "../../src/protocol/state-machines.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { RaftError } from "../../src/client/errors.ts";
-import { SNAPSHOT_LIMITS } from "../../src/client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../../src/protocol/snapshots.ts";
 import { diagnoseCluster } from "../../src/client/status-diagnostics.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 

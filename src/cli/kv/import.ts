@@ -3,7 +3,7 @@
 import { basename, dirname } from "node:path";
 import { printableJson, shellQuote } from "../../base/text.ts";
 import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
-import { randomSenderId } from "../../client/state-machine/sender-id.ts";
+import { randomSenderId } from "../../os/entropy.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
 import type { ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";

@@ -4,24 +4,19 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { RaftError } from "../../client/errors.ts";
-import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { PortSharing } from "../../kv/etcd/port.ts";
-import type { EtcdEvent } from "../../kv/run.ts";
+import type { StoreEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
 import { FileLock } from "../../os/file-lock.ts";
 import { loopbackId } from "../../os/loopback-id.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
-import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import { pickFlags } from "../args/options.ts";
 import { parseEtcdAddress } from "../args/values.ts";
-import { explainClientError } from "../cluster/client-failure.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, ListedCommand } from "../command.ts";
 import { EXIT } from "../exit-codes.ts";
-import { formatErrorSummary } from "../output/client-errors.ts";
-import type { EventName } from "../output/log-events.ts";
 import type { Logger } from "../output/logger.ts";
 import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
 import { prepareService } from "../up/service-command.ts";
@@ -43,7 +38,6 @@ export const serveCommand: ListedCommand = {
       "log-format",
     ),
     ...CLIENT_FLAGS,
-    timeout: SEND_TIMEOUT_FLAG,
   },
   examples: [],
   exitCodes: [8, 130],
@@ -54,8 +48,7 @@ export const serveCommand: ListedCommand = {
     assert(parent !== null && parent.incarnation !== null, "the store service has no node");
     const etcd = args.readPositional(args.positionals[0], parseEtcdAddress);
     const port = readPorts(args, { etcd, http: null }, context).etcd;
-    const defaultTimeoutMs = DEFAULT_SEND_TIMEOUT_MS;
-    const { target, connect } = readClientSettings(args, context, { defaultTimeoutMs });
+    const { target } = readClientSettings(args, context, {});
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
     const lockPath = args.text("port-lock");
@@ -72,19 +65,12 @@ export const serveCommand: ListedCommand = {
         loopbackId: loopbackId(),
         incarnation: parent.incarnation,
       },
-      connect: (isReplacement) =>
-        connect(isReplacement ? undefined : (parent.clusterId ?? undefined)),
-      async clusterIdOfNode() {
-        const node = (await parent.describeNode(false)) as ParentStatus | null;
-        return node?.report.clusterId ?? null;
-      },
+      pipe: parent.storePipe,
       clock: context.clock,
       onEvent: (event) => reporter.handleEvent(event),
       onProgress: () => parent.reportProgress(),
     });
-    await runService(service, parent, context.signal).catch((error: unknown) => {
-      throw explainClientError(error, context, target, null, false);
-    });
+    await runService(service, parent, context.signal);
     return EXIT.success;
   },
 };
@@ -121,7 +107,7 @@ class EventReporter {
     this.#context = context;
   }
 
-  handleEvent(event: EtcdEvent): void {
+  handleEvent(event: StoreEvent): void {
     this.#parent.reportStatus();
     switch (event.type) {
       case "listening":
@@ -142,17 +128,27 @@ class EventReporter {
       }
       case "deleted":
         return this.#handleDeletion();
-      case "waiting":
-        return this.#handleWaiting(event.error, event.isTemporary);
-      case "replica stopped": {
-        const reason = formatErrorSummary(event.error, this.#target.suggestions);
-        const message = `the store service has closed its connections and will load the store again: ${reason}`;
-        return this.#logFailure("kv.replica_stopped", message, event.error);
+      case "stopped":
+        return;
+      case "blocked": {
+        const message = `the store service cannot serve the store, and keeps trying: ${event.problem}`;
+        return this.#log({ event: "kv.start_blocked", message });
+      }
+      case "reloading": {
+        const reason =
+          event.cause === "trimmed"
+            ? "it has fallen so far behind that the log was trimmed"
+            : "the store was deleted and created again";
+        const message = `the store service has closed its connections and loads the store again, because ${reason}`;
+        return this.#log({ event: "kv.replica_stopped", message, fields: { cause: event.cause } });
       }
       case "snapshot failed": {
-        const reason = formatErrorSummary(event.error, this.#target.suggestions);
-        const message = `the store service could not write a snapshot, and will try again: ${reason}`;
-        return this.#logFailure("kv.snapshot_failed", message, event.error);
+        const message = `the store service could not write a snapshot, and will try again: ${event.error.message}`;
+        return this.#log({
+          event: "kv.snapshot_failed",
+          message,
+          fields: { cause: event.error.code },
+        });
       }
       case "overload": {
         const { message, ...fields } = event.overload;
@@ -185,14 +181,6 @@ class EventReporter {
       });
   }
 
-  #handleWaiting(error: RaftError, isTemporary: boolean): void {
-    // A node reports by itself that its cluster has no leader.
-    if (isTemporary) return;
-    const failure = explainClientError(error, this.#context, this.#target, null, true);
-    const message = `the store service cannot load the store yet, and keeps trying: ${(failure as Error).message}`;
-    this.#logFailure("kv.start_blocked", message, error);
-  }
-
   #handleDeletion(): void {
     const { suggestions } = this.#target;
     const message = advice(
@@ -200,9 +188,5 @@ class EventReporter {
       suggestions.command("kv put KEY VALUE"),
     );
     this.#log({ event: "kv.deleted", message });
-  }
-
-  #logFailure(event: EventName, message: string, { code }: RaftError): void {
-    this.#log({ event, message, fields: { code } });
   }
 }

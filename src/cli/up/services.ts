@@ -5,7 +5,6 @@
  */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
-import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
@@ -84,6 +83,7 @@ export class Services implements NodeServices {
         isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
         clusterKey: () => (inherited.key === null ? "" : formatKeyFile(inherited.key)),
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
+        connectStore: kind === "store" ? (send) => node!.connectStore(send) : undefined,
         localCluster: kind === "ui" ? localCluster : undefined,
         ...relayLog(service, this.#log),
       };
@@ -97,12 +97,8 @@ export class Services implements NodeServices {
     return [...own, ...this.shared];
   }
 
-  callStore(
-    body: Uint8Array,
-    readIndex: LogIndex | null,
-    respond: (body: Uint8Array | null) => void,
-  ): void {
-    void Promise.resolve(this.#hosts.get("store")?.call(body, readIndex) ?? null).then(respond);
+  handleStoreChange(): void {
+    this.#hosts.get("store")?.checkDemand();
   }
 
   /** Lets the services respond to their pending requests, and resolves when they have exited. */

@@ -103,12 +103,12 @@ export class QueryBatcher {
     for (const call of batch) call.abandon = abandon;
     const deadlineMs = Math.max(...batch.map(({ limits }) => limits.deadlineMs));
     const queries = batch.map(({ query }) => query);
-    const needsReadIndex = queries.some(isLinearizableRead);
+    const consistency = queries.some(isLinearizableRead) ? "linearizable" : "stale";
     const request = {
       type: "store",
       waitMs,
       body: encodeQueries(queries),
-      needsReadIndex,
+      consistency,
     } as const;
     try {
       const { signal } = abandoned;

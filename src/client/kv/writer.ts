@@ -2,20 +2,21 @@
  * Applies commands to the store exactly once (thesis §6.3).
  *
  * The client appends each command in a session of its own, as `send` does, so the leader recognizes
- * a retry. It then asks any store service for the result at the command's index.
+ * a retry. The leader's response has the result. If it lacks the result or has only its first page,
+ * the client asks any store service for the rest, by the command's index.
  */
 
 import type { LogIndex } from "../../base/types.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
-import { encodePrefixed, FIRST_VERSION, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { decodeReplies } from "../../protocol/kv/query-codec.ts";
+import { encodeStorePayload, RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { isRaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
-import { encodeValue } from "../state-machine/plain-data.ts";
-import { randomSenderId } from "../state-machine/sender-id.ts";
 import { findOrCreate } from "../state-machine/table.ts";
+import type { AppendResult } from "../types.ts";
 import { QUOTA_QUERY } from "./conversions.ts";
-import { appendFailedError, resultFailedError, unavailableError } from "./errors.ts";
+import { appendFailedError, replyError, resultFailedError, unavailableError } from "./errors.ts";
 import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 
@@ -45,9 +46,12 @@ export class StoreWriter {
   readonly #reads: QueryBatcher;
   readonly #ordinary: WriteQueues;
   readonly #urgent: WriteQueues;
-  readonly #senderId: number;
   readonly #waiting: PendingCalls<WaitingWrite>;
-  #nextCounter = 0;
+  /** The results in the latest response, which all commands of its record share. */
+  #decoded: { body: Uint8Array | null; replies: readonly (StoreReply | null)[] } = {
+    body: null,
+    replies: [],
+  };
   #store: LogIndex | "unknown" | "searching" = "unknown";
 
   constructor(group: SessionGroup, reads: QueryBatcher) {
@@ -55,7 +59,6 @@ export class StoreWriter {
     this.#reads = reads;
     this.#ordinary = createQueues(group);
     this.#urgent = createQueues(group);
-    this.#senderId = randomSenderId(group.entropy);
     this.#waiting = new PendingCalls(group.rpc);
   }
 
@@ -129,14 +132,16 @@ export class StoreWriter {
     replyType: "result" | "lease",
     limits: CallLimits,
   ): Promise<StoreReply> {
-    const counter = this.#nextCounter++;
-    const prefix = { id: storeId, senderId: this.#senderId, version: FIRST_VERSION, counter };
-    const payload = encodePrefixed(prefix, encodeValue("command", command));
     let index: LogIndex | null = null;
     try {
-      ({ index } = await session.send(payload, this.#remaining(limits)));
+      const payload = encodeStorePayload(storeId, command);
+      const appended = await session.send(payload, this.#remaining(limits));
+      ({ index } = appended);
       const query = { type: "result", storeId, index, skip: 0 } as const;
-      const { reply } = (await results.send(query, replyType, limits))!;
+      const sent = this.#replyIn(appended);
+      if (sent?.type === "error") throw replyError(sent);
+      const reply =
+        sent?.type === replyType ? sent : (await results.send(query, replyType, limits))!.reply;
       if (reply.type === "lease" || isComplete(reply)) return reply;
       const whole = { ...reply, kvs: [...reply.kvs] };
       while (!isComplete(whole)) {
@@ -151,13 +156,26 @@ export class StoreWriter {
     }
   }
 
+  /** Returns the reply that the leader has sent for a command, or null if it has sent none. */
+  #replyIn({ index, response }: AppendResult): StoreReply | null {
+    const { index: firstIndex, results: body } = response!;
+    if (body !== this.#decoded.body) {
+      const batch = body === null ? "" : decodeReplies(body);
+      this.#decoded = { body, replies: typeof batch === "string" ? [] : batch.replies };
+    }
+    return this.#decoded.replies[index - firstIndex] ?? null;
+  }
+
   #remaining({ deadlineMs, signal }: CallLimits) {
     return { timeoutMs: Math.max(0, deadlineMs - this.#group.rpc.clock.monotonicMs()), signal };
   }
 }
 
 function createQueues(group: SessionGroup): WriteQueues {
-  return { session: new Session(group, "command"), results: new QueryBatcher(group.rpc) };
+  return {
+    session: new Session(group, "command with result"),
+    results: new QueryBatcher(group.rpc),
+  };
 }
 
 /** Reports whether a result has the keys of all its operations, and not only the first page. */

@@ -12,7 +12,6 @@
 
 import { assert } from "../../base/assert.ts";
 import { isPromise } from "../../base/realm.ts";
-import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
 import {
@@ -42,7 +41,7 @@ import {
 } from "./errors.ts";
 import { decodeValue } from "./plain-data.ts";
 import { SnapshotReader } from "./snapshot-format.ts";
-import { type StateMachine, type UnusableEntry, versionOf } from "./types.ts";
+import { type StateMachine, versionOf } from "./types.ts";
 
 /** The callbacks through which an `Applier` reports its progress. */
 export interface ApplierListener<Result> {
@@ -52,8 +51,6 @@ export interface ApplierListener<Result> {
   readonly onFailed: (command: EncodedCommand, error: Error) => void;
   /** Called for each chunk of this state machine that follows the loaded snapshot. */
   readonly onChunk: (attemptId: number) => void;
-  /** Called before `handleRecord` throws an error for a command or a snapshot. */
-  readonly onUnusableEntry?: ((entry: UnusableEntry) => void) | undefined;
 }
 
 /** A committed command, whose content lies in `bytes` between the offsets `start` and `end`. */
@@ -63,8 +60,6 @@ export interface EncodedCommand {
   readonly start: number;
   readonly end: number;
   readonly index: LogIndex;
-  /** The index of the first entry in the command's record. */
-  readonly recordIndex: LogIndex;
   readonly timeMs: WallMs;
 }
 
@@ -76,10 +71,7 @@ export class Applier<State extends object, Command, Result> {
   appliedIndex: LogIndex;
   /** The term of that entry, or 0 if no entry has been processed. */
   appliedTerm: Term = 0;
-  /**
-   * The size of the records after the latest snapshot record, not counting chunks, plus the extra
-   * work of their commands.
-   */
+  /** The size of the records after the latest snapshot record, not counting chunks. */
   bytesSinceSnapshot = 0;
   /** The size of all records that this replica has read, not counting chunks. */
   #readBytes = 0;
@@ -155,14 +147,14 @@ export class Applier<State extends object, Command, Result> {
   }
 
   #handlePayloads(header: RecordHeader, bytes: Uint8Array, offset: number): void {
-    const { kind, timeMs, firstIndex: recordIndex } = header;
+    const { kind, timeMs } = header;
     let index = header.firstIndex - 1;
     forEachPayload(bytes, offset, (from, end) => {
       const prefix = readPrefix(bytes, from, end);
       if (++index <= this.appliedIndex || prefix?.id !== this.row.id) return;
       const start = from + PREFIX_BYTES;
       if (kind === RECORD_KIND.chunk) return this.#handleChunk(prefix, bytes.subarray(start, end));
-      const command = { prefix, bytes, start, end, index, recordIndex, timeMs };
+      const command = { prefix, bytes, start, end, index, timeMs };
       if (this.#state !== null) this.#apply(command);
       else this.#deferred.push(withOwnBytes(command));
     });
@@ -221,22 +213,13 @@ export class Applier<State extends object, Command, Result> {
       );
     const reader = this.#reader ?? new SnapshotReader(this.#definition, change.version);
     this.#reader = null;
-    const reportUnusable = (reason: string): void =>
-      this.#listener.onUnusableEntry?.({
-        kind: "snapshot",
-        index: firstIndex,
-        restoreIndex: firstIndex - 1,
-        reason,
-      });
     if (reader.bytes !== snapshot.bytes) {
       const reason = `the log has ${reader.bytes} of the snapshot's ${snapshot.bytes} bytes`;
-      reportUnusable(reason);
       throw incompleteError(name, reason);
     }
     try {
       this.#state = this.#decodeState(reader, change.version);
     } catch (error) {
-      reportUnusable(messageOf(error));
       throw restoreFailedError(name, error);
     }
     this.#version = change.version;
@@ -250,14 +233,12 @@ export class Applier<State extends object, Command, Result> {
   #decodeState(reader: SnapshotReader<State>, version: number): State {
     const definition = this.#definition;
     const state = checkState("restore()", reader.finish());
-    if (definition.isState?.(state) === false)
-      throw new TypeError("another program has written it");
     if (definition.migrate === undefined || version === versionOf(definition)) return state;
     return checkState("migrate()", definition.migrate(state, version));
   }
 
   #apply(encoded: EncodedCommand): void {
-    const { prefix, bytes, start, end, index, recordIndex, timeMs } = encoded;
+    const { prefix, bytes, start, end, index, timeMs } = encoded;
     // The proposer of such a command stops at the upgrade record, and reports it as not applied.
     if (prefix.version < this.#version) return;
     let result: Result;
@@ -277,16 +258,9 @@ export class Applier<State extends object, Command, Result> {
       const error = isDecoded
         ? applyFailedError(this.row.name, index, decodeValue(bytes, start, end), cause)
         : decodeFailedError(this.row.name, index, cause);
-      this.#listener.onUnusableEntry?.({
-        kind: "command",
-        index,
-        restoreIndex: recordIndex - 1,
-        reason: messageOf(cause),
-      });
       this.#listener.onFailed(encoded, error);
       throw error;
     }
-    this.bytesSinceSnapshot += this.#definition.extraWorkBytes?.(this.state) ?? 0;
     this.#listener.onApplied(encoded, result);
   }
 }

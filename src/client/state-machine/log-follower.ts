@@ -7,7 +7,6 @@ import { RaftError } from "../errors.ts";
 import type { RecordPage, RecordsResponse } from "../read-cursor.ts";
 import { followRecords } from "../reader.ts";
 import type { RpcClient } from "../rpc.ts";
-import type { PollPacer } from "./poll-pacer.ts";
 
 /** The pause after a failed request. Some errors occur immediately, without any network delay. */
 const RETRY_DELAY_MS = 100;
@@ -20,8 +19,6 @@ export interface FollowLogOptions {
   readonly signal: AbortSignal;
   /** Reports whether to retry after a transient error, such as a timeout, or to end the read. */
   readonly shouldRetry: () => boolean;
-  /** Decides when each request for new entries is sent. */
-  readonly pacer: Pick<PollPacer, "pace">;
 }
 
 /**
@@ -32,7 +29,7 @@ export interface FollowLogOptions {
 export function followLog(
   rpc: RpcClient,
   from: LogIndex,
-  { timeoutMs, signal, shouldRetry, pacer }: FollowLogOptions,
+  { timeoutMs, signal, shouldRetry }: FollowLogOptions,
 ): AsyncGenerator<RecordPage, void> {
   const { clock } = rpc;
   let isIdle = false;
@@ -57,7 +54,7 @@ export function followLog(
   // Without `waitMs`, the reader asks for entries that it knows to be committed. Any node can serve
   // those, and the reader handles a failure itself.
   const fetchPage = (request: ReadRequest): Promise<RecordsResponse> =>
-    request.waitMs === 0 ? send(request, "any") : pacer.pace(() => poll(request));
+    request.waitMs === 0 ? send(request, "any") : poll(request);
   return followRecords(fetchPage, from);
 }
 

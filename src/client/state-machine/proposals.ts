@@ -16,14 +16,14 @@ import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import type { Clock } from "../../os/clock.ts";
 import { encodePrefixed, PREFIX_BYTES } from "../../protocol/state-machines.ts";
-import { CallTimer } from "../call-timer.ts";
+import { CallTimer } from "../../os/call-timer.ts";
 import { RaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { EncodedCommand } from "./applier.ts";
 import { unknownProposalError } from "./errors.ts";
 import { encodeValue } from "./plain-data.ts";
-import { randomSenderId } from "./sender-id.ts";
+import { randomSenderId } from "../../os/entropy.ts";
 import type { ProposeOptions } from "./types.ts";
 
 /** The maximum size of an encoded command, in bytes. */
@@ -51,10 +51,7 @@ export class Proposals<Result> {
   readonly #replicaId: number;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #group: SessionGroup;
   readonly #session: Session;
-  /** The session of the commands that overtake the others, or null before the first of them. */
-  #urgentSession: Session | null = null;
   readonly #timer: CallTimer;
   /** The pending proposals by counter. */
   readonly #pending = new Map<number, Proposal<Result>>();
@@ -66,20 +63,13 @@ export class Proposals<Result> {
     this.#replicaId = randomSenderId(group.entropy);
     this.#clock = group.rpc.clock;
     this.#timeoutMs = group.timeoutMs;
-    this.#group = group;
     this.#session = new Session(group, "command");
     this.#timer = new CallTimer(this.#clock, (nowMs) => this.#expire(nowMs));
-  }
-
-  /** Whether any proposal still has no result. */
-  get hasPending(): boolean {
-    return this.#pending.size > 0;
   }
 
   /**
    * Appends a command, and calls `resolve` or `reject` later.
    *
-   * @param isUrgent - Whether the command overtakes those that are still queued.
    * @throws {RaftError} `INVALID_ARGUMENT` if the command is not plain data or is too large.
    */
   add(
@@ -87,7 +77,6 @@ export class Proposals<Result> {
     options: ProposeOptions | undefined,
     resolve: (result: Result) => void,
     reject: (error: Error) => void,
-    isUrgent = false,
   ): void {
     const content = encodeCommand(command);
     const counter = this.#nextCounter++;
@@ -110,10 +99,7 @@ export class Proposals<Result> {
     };
     this.#pending.set(counter, proposal);
     if (options?.signal !== undefined) this.#watchAbortSignal(options.signal, proposal);
-    const session = isUrgent
-      ? (this.#urgentSession ??= new Session(this.#group, "command"))
-      : this.#session;
-    session.send(proposal.payload, options).then(
+    this.#session.send(proposal.payload, options).then(
       ({ index }) => this.#awaitResult(proposal, index),
       (error: RaftError) => this.#take(counter)?.reject(appendFailedError(error)),
     );
@@ -140,7 +126,6 @@ export class Proposals<Result> {
     for (const counter of this.#pending.keys())
       this.#take(counter)?.reject(isKnown ? reason : unknownProposalError(summary, reason));
     this.#session.close();
-    this.#urgentSession?.close();
     this.#timer.cancel();
   }
 

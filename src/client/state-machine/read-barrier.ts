@@ -6,7 +6,7 @@
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { CallTimer } from "../call-timer.ts";
+import { CallTimer } from "../../os/call-timer.ts";
 import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import { timeoutError } from "../failures.ts";
 import type { RpcClient } from "../rpc.ts";
@@ -48,11 +48,6 @@ export class ReadBarrier {
     this.#rpc = rpc;
     this.#appliedIndex = appliedIndex;
     this.#timer = new CallTimer(rpc.clock, (nowMs) => this.#expire(nowMs));
-  }
-
-  /** Whether any read is waiting. */
-  get hasPending(): boolean {
-    return this.#pending.size > 0;
   }
 
   /** Calls exactly one of the waiter's callbacks, after this method has returned. */

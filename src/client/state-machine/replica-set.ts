@@ -9,7 +9,7 @@ import { checkState } from "./applier.ts";
 import { incompleteError, replicaClosedError, upgradedError } from "./errors.ts";
 import { decodeValue, encodeValue } from "./plain-data.ts";
 import { StateMachineReplica } from "./replica.ts";
-import type { SnapshotLimits } from "./snapshot-limits.ts";
+import type { SnapshotLimits } from "../../protocol/snapshots.ts";
 import { checkNotReserved, findOrCreate, upgradeStateMachine } from "./table.ts";
 import {
   REPLICATE_OPTION_RULES,
@@ -91,15 +91,8 @@ export class ReplicaSet {
     for (;;) {
       // Call `initial` first, so that a faulty definition does not create a state machine.
       const initialState = createInitialState(definition);
-      const { row, commitIndex, isSnapshotNeeded } = await findOrCreate(
-        access,
-        name,
-        options.mustExist,
-      );
+      const { row, commitIndex, isSnapshotNeeded } = await findOrCreate(access, name);
       if (row.version > version) throw upgradedError(row, version);
-      // An upgrade to the current version appends nothing, but needs the permission.
-      if (options.mustHaveFullAccess === true)
-        await upgradeStateMachine(access, row.id, row.version);
       // Entries that were missing stay missing, unless a newer snapshot has replaced them.
       if (failed?.row.id === row.id && loadedIndexOf(failed.row) === loadedIndexOf(row))
         throw failed.error;

@@ -17,10 +17,9 @@ import { Applier } from "./applier.ts";
 import { ChangeNotifier } from "./change-notifier.ts";
 import { invalidCommandError, readFailedError, replicaClosedError } from "./errors.ts";
 import { followLog } from "./log-follower.ts";
-import { PollPacer } from "./poll-pacer.ts";
 import { Proposals } from "./proposals.ts";
 import { ReadBarrier } from "./read-barrier.ts";
-import type { SnapshotLimits } from "./snapshot-limits.ts";
+import type { SnapshotLimits } from "../../protocol/snapshots.ts";
 import { SnapshotWriter } from "./snapshot-writer.ts";
 import {
   PROPOSE_OPTION_RULES,
@@ -91,7 +90,6 @@ export class StateMachineReplica<State extends object, Command, Result> {
   readonly #proposals: Proposals<Result>;
   readonly #barrier: ReadBarrier;
   readonly #changes = new ChangeNotifier();
-  readonly #pacer: PollPacer;
   readonly #snapshots: SnapshotWriter<State>;
   /** Aborted when the replica stops, with a `RaftError` as the reason. */
   readonly #stopped = new AbortController();
@@ -125,12 +123,10 @@ export class StateMachineReplica<State extends object, Command, Result> {
       },
       onFailed: (command, error) => proposals.handleFailed(command, error),
       onChunk: (attemptId) => this.#snapshots.handleChunk(attemptId),
-      onUnusableEntry: options.onUnusableEntry,
     });
     this.#proposals = proposals;
     this.#applier = applier;
     this.#barrier = new ReadBarrier(group.rpc, () => applier.appliedIndex);
-    this.#pacer = new PollPacer(group, options.canLag ?? (() => false));
     this.#snapshots = new SnapshotWriter({
       definition,
       applier,
@@ -173,15 +169,6 @@ export class StateMachineReplica<State extends object, Command, Result> {
   }
 
   /**
-   * Whether the replica may be behind because of `canLag`. A linearizable read makes it catch up.
-   *
-   * @internal
-   */
-  get isLagging(): boolean {
-    return this.#pacer.isLagging;
-  }
-
-  /**
    * Appends a command to the log, and resolves with the result of `apply` once this replica has
    * applied the command. The client retries after packet loss or a leader change, and the command
    * is still applied only once.
@@ -204,50 +191,11 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
    */
   propose(command: Command, options?: ProposeOptions): Promise<Result> {
-    return this.#propose(command, options, false, (result) => result);
-  }
-
-  /**
-   * Works like `propose`, but overtakes the commands that are still queued in this process.
-   *
-   * @internal
-   */
-  proposeUrgently(command: Command, options?: ProposeOptions): Promise<Result> {
-    return this.#propose(command, options, true, (result) => result);
-  }
-
-  /**
-   * Works like `propose`, but passes the result to `onResult` before the next command is applied,
-   * and resolves with the value that it returns. `onResult` must not throw.
-   *
-   * @internal
-   */
-  proposeAndThen<Mapped>(
-    command: Command,
-    options: ProposeOptions,
-    onResult: (result: Result) => Mapped | Promise<Mapped>,
-  ): Promise<Mapped> {
-    return this.#propose(command, options, false, onResult);
-  }
-
-  #propose<Mapped>(
-    command: Command,
-    options: ProposeOptions | undefined,
-    isUrgent: boolean,
-    onResult: (result: Result) => Mapped | Promise<Mapped>,
-  ): Promise<Mapped> {
     return new Promise((resolve, reject) => {
       if (options !== undefined) checkOptions(options, PROPOSE_OPTION_RULES);
       this.#throwIfRefusing();
       this.#validate(command);
-      this.#proposals.add(
-        command,
-        options,
-        (result) => resolve(onResult(result)),
-        reject,
-        isUrgent,
-      );
-      this.#pacer.release();
+      this.#proposals.add(command, options, resolve, reject);
     });
   }
 
@@ -396,7 +344,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     const { signal } = this.#stopped;
     const isReady = (): boolean => applier.appliedIndex >= readyIndex;
     if (isReady()) onReady();
-    const options = { timeoutMs, signal, shouldRetry: isReady, pacer: this.#pacer };
+    const options = { timeoutMs, signal, shouldRetry: isReady };
     for await (const page of followLog(this.#group.rpc, applier.appliedIndex + 1, options)) {
       if (signal.aborted) return;
       this.#lastContactMs = this.#group.rpc.clock.monotonicMs();
@@ -412,7 +360,6 @@ export class StateMachineReplica<State extends object, Command, Result> {
       if (!isReady()) continue;
       if (!wasReady) onReady();
       this.#barrier.handleProgress();
-      if (this.#proposals.hasPending || this.#barrier.hasPending) this.#pacer.release();
       this.#snapshots.maybeSchedule();
     }
   }
@@ -429,7 +376,6 @@ export class StateMachineReplica<State extends object, Command, Result> {
       };
       const { timeoutMs = this.#group.timeoutMs, signal } = options;
       this.#barrier.add({ onReached, onFailed: reject, timeoutMs, signal });
-      this.#pacer.release();
     });
   }
 

@@ -8,6 +8,7 @@
  */
 
 import { readU32, writeU32 } from "../../protocol/bytes.ts";
+import { cutIntoChunks } from "../../protocol/snapshots.ts";
 import { decodeValue, encodeValue } from "./plain-data.ts";
 import type { SnapshotLoader, StateMachine } from "./types.ts";
 
@@ -32,19 +33,17 @@ export function captureSnapshot<State extends object>(
   state: State,
   chunkBytes: number,
 ): Iterable<Uint8Array> {
+  const cut = (encoded: Iterable<Uint8Array>) => cutIntoChunks(withLengths(encoded), chunkBytes);
   if (definition.snapshot === undefined)
-    return cutIntoChunks(
-      [encodeValue("layout", WHOLE_STATE), encodeValue("state", state)],
-      chunkBytes,
-    );
+    return cut([encodeValue("layout", WHOLE_STATE), encodeValue("state", state)]);
   const values: unknown = definition.snapshot(state);
   // Reject other iterators, such as `map.entries()`, because they would show later commands.
   if (Object.prototype.toString.call(values) === "[object Generator]")
-    return cutIntoChunks(encodeEach(values as Generator), chunkBytes);
+    return cut(encodeEach(values as Generator));
   if (!Array.isArray(values))
     throw new TypeError("snapshot() did not return an array or a generator");
   // Copy the array, because it may be a part of the state to which later commands append.
-  return cutIntoChunks(encodeEach([...values]), chunkBytes);
+  return cut(encodeEach([...values]));
 }
 
 /**
@@ -141,23 +140,11 @@ function* encodeEach(values: Iterable<unknown>): Iterable<Uint8Array> {
   for (const value of values) yield encodeValue(`snapshot()[${position++}]`, value);
 }
 
-function* cutIntoChunks(values: Iterable<Uint8Array>, chunkBytes: number): Iterable<Uint8Array> {
-  const chunk = new Uint8Array(chunkBytes);
+function* withLengths(values: Iterable<Uint8Array>): Iterable<Uint8Array> {
   const length = new Uint8Array(LENGTH_BYTES);
-  let filled = 0;
   for (const value of values) {
     writeU32(length, 0, value.length);
-    for (const part of [length, value]) {
-      for (let offset = 0; offset < part.length;) {
-        const piece = part.subarray(offset, offset + chunkBytes - filled);
-        chunk.set(piece, filled);
-        offset += piece.length;
-        filled += piece.length;
-        if (filled < chunkBytes) continue;
-        yield chunk;
-        filled = 0;
-      }
-    }
+    yield length;
+    yield value;
   }
-  if (filled > 0) yield chunk.subarray(0, filled);
 }

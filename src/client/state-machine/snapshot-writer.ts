@@ -25,9 +25,9 @@ import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { Applier } from "./applier.ts";
 import { captureFailedError } from "./errors.ts";
-import { randomSenderId } from "./sender-id.ts";
+import { randomSenderId } from "../../os/entropy.ts";
 import { captureSnapshot } from "./snapshot-format.ts";
-import type { SnapshotLimits } from "./snapshot-limits.ts";
+import { hasOutgrownSnapshot, type SnapshotLimits } from "../../protocol/snapshots.ts";
 import { type StateMachine, versionOf } from "./types.ts";
 
 /** The interval at which a replica checks whether the leader needs a snapshot. */
@@ -37,11 +37,6 @@ const POLL_INTERVAL_MS = 5_000;
  * `close`, which waits for the snapshot, from waiting for the end of an outage.
  */
 const MAX_REQUEST_TIMEOUT_MS = 15_000;
-/**
- * The multiple of a state's estimated size that a new replica may have to read before a snapshot is
- * due. It is below 2, because the log continues to grow until the snapshot is complete.
- */
-const MAX_STARTUP_FACTOR = 1.75;
 /**
  * The number of chunks at the start of a snapshot that are sent one at a time. A replica thus
  * wastes little if it abandons its snapshot because another replica has begun one first.
@@ -105,20 +100,16 @@ export class SnapshotWriter<State extends object> {
     this.#timeoutMs = Math.min(deps.group.timeoutMs, MAX_REQUEST_TIMEOUT_MS);
   }
 
-  /**
-   * Whether the leader needs a snapshot, or the log has grown enough to justify one. Chunks do not
-   * count, because the snapshots of idle state machines would otherwise trigger each other forever.
-   */
+  /** Whether the leader needs a snapshot, or the log has grown enough to justify one. */
   get #isDue(): boolean {
     const { applier, limits } = this.#deps;
     if (this.#demandedIndex === lastIncludedIndexOf(applier.row)) return true;
-    const thresholdBytes = limits.growthFactor * (applier.row.snapshot?.bytes ?? 0);
-    if (applier.bytesSinceSnapshot > Math.max(limits.minLogBytes, thresholdBytes)) return true;
-    const stateBytes = this.#estimateBytes() + this.#underestimateBytes;
-    return (
-      applier.startupBytes >
-      Math.max(MAX_STARTUP_FACTOR * stateBytes, stateBytes + limits.minLogBytes)
-    );
+    return hasOutgrownSnapshot(limits, {
+      snapshotBytes: applier.row.snapshot?.bytes ?? 0,
+      logBytes: applier.bytesSinceSnapshot,
+      startupBytes: applier.startupBytes,
+      stateBytes: this.#estimateBytes() + this.#underestimateBytes,
+    });
   }
 
   /** Returns the definition's estimate of a new snapshot, or Infinity if it has none. */

@@ -51,14 +51,9 @@ export interface FoundRow {
 /**
  * Returns the row of a state machine, which it creates if necessary.
  *
- * @param mustExist - True to fail with `STATE_MACHINE_NOT_FOUND` instead of creating it.
  * @throws {RaftError} `TOO_MANY_STATE_MACHINES`.
  */
-export async function findOrCreate(
-  access: TableAccess,
-  name: string,
-  mustExist = false,
-): Promise<FoundRow> {
+export async function findOrCreate(access: TableAccess, name: string): Promise<FoundRow> {
   for (;;) {
     const { rows, commitIndex, snapshotNeededId } = await request(access, {
       type: "listStateMachines",
@@ -66,7 +61,6 @@ export async function findOrCreate(
     const row = rows.find((each) => each.name === name);
     if (row !== undefined)
       return { row, commitIndex, isSnapshotNeeded: snapshotNeededId === row.id };
-    if (mustExist) throw notFoundError(name);
     const names = rows.map((each) => each.name);
     if (rows.length >= MAX_STATE_MACHINES) throw tooManyError(name, names);
     await request(access, { type: "createStateMachine", name });

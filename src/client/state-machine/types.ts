@@ -122,34 +122,6 @@ export interface StateMachine<State extends object, Command, Result> {
    * });
    */
   migrate?(state: object, version: number): State;
-  /**
-   * Reports whether a loaded snapshot is a state of this definition. The key-value store defines
-   * it, because the snapshot of a whole state does not pass through `createLoader`.
-   *
-   * @internal
-   */
-  isState?(value: object): boolean;
-  /**
-   * Returns the work of the latest command beyond what its size suggests, as the bytes of ordinary
-   * commands that take as long. It counts toward the next snapshot, because each start repeats it.
-   *
-   * @internal
-   */
-  extraWorkBytes?(state: State): number;
-}
-
-/**
- * A committed command or snapshot that no replica of a definition can use.
- *
- * @internal
- */
-export interface UnusableEntry {
-  readonly kind: "command" | "snapshot";
-  /** The index of the command, or of the snapshot record. */
-  readonly index: LogIndex;
-  /** The last index before the entry's record. `raft restore --to` cannot split a record. */
-  readonly restoreIndex: LogIndex;
-  readonly reason: string;
 }
 
 /** Builds a state from the values of a snapshot. Both methods must be synchronous. */
@@ -198,35 +170,6 @@ export interface ReplicateOptions {
    * @internal
    */
   readonly allowReserved?: boolean;
-  /**
-   * Fails with `STATE_MACHINE_NOT_FOUND` instead of creating the state machine. A node's store
-   * service sets this option, so that it cannot undo a deletion.
-   *
-   * @internal
-   */
-  readonly mustExist?: boolean;
-  /**
-   * Fails with `PERMISSION_DENIED` unless the client may write all records of the state machine. A
-   * server of the store sets this option, because it must write snapshots and expire leases.
-   *
-   * @internal
-   */
-  readonly mustHaveFullAccess?: boolean;
-  /**
-   * Reports whether the replica may currently apply the commands of other replicas up to 20 ms
-   * late, to save polls. Proposals and linearizable reads are not delayed. By default it may not,
-   * because a program may be watching the state. The key-value store knows its watches, and sets
-   * this option.
-   *
-   * @internal
-   */
-  readonly canLag?: () => boolean;
-  /**
-   * Called before the replica stops, or fails to start, because of an entry in the log.
-   *
-   * @internal
-   */
-  readonly onUnusableEntry?: (entry: UnusableEntry) => void;
 }
 
 /** The options of `StateMachineReplica.propose`. */
@@ -282,8 +225,6 @@ export const STATE_MACHINE_RULES: Rules<StateMachine<object, unknown, unknown>> 
   createLoader: SYNCHRONOUS_FUNCTION,
   estimateBytes: SYNCHRONOUS_FUNCTION,
   migrate: SYNCHRONOUS_FUNCTION,
-  isState: SYNCHRONOUS_FUNCTION,
-  extraWorkBytes: SYNCHRONOUS_FUNCTION,
 };
 
 /** The validation rules for `ProposeOptions`. */
@@ -297,10 +238,6 @@ export const REPLICATE_OPTION_RULES: Rules<ReplicateOptions> = {
   ...PROPOSE_OPTION_RULES,
   onSnapshotError: RULES.function,
   allowReserved: RULES.boolean,
-  mustExist: RULES.boolean,
-  mustHaveFullAccess: RULES.boolean,
-  canLag: RULES.function,
-  onUnusableEntry: RULES.function,
 };
 
 /** The validation rules for `StateReadOptions`. */

@@ -1,13 +1,18 @@
 /** Detects that a server has lost contact with the leader, or that the cluster has none. */
 
-import { isRaftError } from "../../index.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
-import { catchUp, type StoreReplica } from "./replica.ts";
+import { ignoreReplicaError } from "../replica/errors.ts";
+import type { StoreReplica } from "../replica/replica.ts";
 
-/** The silence after which the monitor probes. An idle replica has contact once a second. */
+/**
+ * The silence after which the monitor asks for a read index. The node's own view is not enough,
+ * because a follower can get heartbeats and still lack entries, for example on a full disk.
+ */
+const PROBE_INTERVAL_MS = 1_000;
+/** The silence from which the replica may be out of date. */
 export const SUSPICION_MS = 1_500;
 /** The time for which a probe waits. The leader is therefore lost after 3 s of silence. */
-const PROBE_TIMEOUT_MS = 1_500;
+const PROBE_TIMEOUT_MS = 2_000;
 /** The shortest pause before a probe. Some errors occur immediately, without any network delay. */
 const MIN_PAUSE_MS = 100;
 
@@ -16,7 +21,7 @@ const MIN_PAUSE_MS = 100;
  * process may have been frozen, so the monitor reports a loss only after a read has failed.
  */
 export class LeaderMonitor {
-  readonly #replica: Pick<StoreReplica, "read" | "msSinceContact" | "appliedTerm">;
+  readonly #replica: Pick<StoreReplica, "catchUp" | "msSinceContact" | "appliedTerm">;
   readonly #closed = new AbortController();
   #hasProbeFailed = false;
   #seenTerm = 0;
@@ -24,7 +29,7 @@ export class LeaderMonitor {
 
   /** @param onLost - Called after each failed probe while the silence lasts. */
   constructor(
-    replica: Pick<StoreReplica, "read" | "msSinceContact" | "appliedTerm">,
+    replica: Pick<StoreReplica, "catchUp" | "msSinceContact" | "appliedTerm">,
     clock: Clock,
     onLost: () => void,
   ) {
@@ -60,21 +65,17 @@ export class LeaderMonitor {
     const { signal } = this.#closed;
     for (;;) {
       this.countLeaderChanges();
-      const delayMs = Math.max(MIN_PAUSE_MS, SUSPICION_MS - this.#replica.msSinceContact);
+      const delayMs = Math.max(MIN_PAUSE_MS, PROBE_INTERVAL_MS - this.#replica.msSinceContact);
       await sleep(clock, delayMs, signal);
       if (signal.aborted) return;
-      this.#hasProbeFailed = this.#isSilent() && !(await this.#probe()) && this.#isSilent();
+      const isDue = this.#replica.msSinceContact >= PROBE_INTERVAL_MS;
+      this.#hasProbeFailed = isDue && !(await this.#probe()) && this.#isSilent();
+      if (signal.aborted) return;
       if (this.#hasProbeFailed) onLost();
     }
   }
 
   async #probe(): Promise<boolean> {
-    try {
-      await catchUp(this.#replica, PROBE_TIMEOUT_MS);
-      return true;
-    } catch (error) {
-      if (!isRaftError(error)) throw error;
-      return false;
-    }
+    return (await this.#replica.catchUp(PROBE_TIMEOUT_MS).catch(ignoreReplicaError)) !== null;
   }
 }

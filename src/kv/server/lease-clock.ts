@@ -3,7 +3,7 @@
 import type { MonotonicMs, Term } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
-import type { StoreReplica } from "./replica.ts";
+import type { StoreReplica } from "../replica/replica.ts";
 
 /**
  * A monotonic clock that stops during an outage, and never runs faster than the real one.

@@ -17,7 +17,10 @@ import type { LeaseId } from "../../protocol/kv/messages.ts";
 import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";
 import type { Store } from "../store/store.ts";
 import { LeaseClock } from "./lease-clock.ts";
-import { type StoreReplica, tryPropose } from "./replica.ts";
+import type { StoreReplica } from "../replica/replica.ts";
+
+/** The timeout of a checkpoint or an expiry. It must allow for several syncs of a slow disk. */
+const WRITE_TIMEOUT_MS = 30_000;
 
 /**
  * The interval at which the timers are checked. Servers start at different times, so their ticks do
@@ -206,7 +209,10 @@ export class LeaseTimers {
     this.#writeState = "writing";
     const { index: sinceIndex, timeMs } = this.#unrecordedSince;
     const elapsedMs = Math.floor(nowMs - timeMs);
-    let write = tryPropose(this.#replica, [{ type: "checkpoint", sinceIndex, elapsedMs }]);
+    let write = this.#replica.tryPropose(
+      [{ type: "checkpoint", sinceIndex, elapsedMs }],
+      WRITE_TIMEOUT_MS,
+    );
     while ((await this.#leaseClock.observeWrite(write)) && !this.#isClosed) {
       this.#advance();
       if (this.#ended.size === 0 || !this.#leaseClock.isRunning) {
@@ -215,9 +221,9 @@ export class LeaseTimers {
       }
       const batch: StoreLease[] = [];
       for (const { lease } of this.#ended) if (batch.push(lease) === MAX_EXPIRY_BATCH) break;
-      write = tryPropose(
-        this.#replica,
+      write = this.#replica.tryPropose(
         batch.map(({ id, renewalIndex }) => ({ type: "expire", id, renewalIndex })),
+        WRITE_TIMEOUT_MS,
       );
     }
     this.#writeState = "failed";

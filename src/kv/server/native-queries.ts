@@ -1,7 +1,6 @@
 /** Replies to the queries of `client.kv`, from the same store that serves etcd's API. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { isRaftError } from "../../index.ts";
 import { EMPTY_RANGE, tryDecodeCommand } from "../../protocol/kv/commands.ts";
 import {
   etcdError,
@@ -11,6 +10,7 @@ import {
 } from "../../protocol/kv/errors.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type { KeyValue, TxnRequest } from "../../protocol/kv/messages.ts";
+import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
@@ -20,13 +20,14 @@ import {
 } from "../../protocol/kv/queries.ts";
 import { decodeQueries, encodeReplies } from "../../protocol/kv/query-codec.ts";
 import { isReadOnlyTxn, validateRange, validateTxn } from "../../protocol/kv/validation.ts";
+import { ReplicaError } from "../replica/errors.ts";
+import type { StoreReplica } from "../replica/replica.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { sizeOf } from "../store/key-space.ts";
 import type { Store } from "../store/store.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
 import type { LeaseTimers } from "./lease-timers.ts";
 import { type RecentResult, type RecentResults, toRecentResult } from "./recent-results.ts";
-import type { StoreReplica } from "./replica.ts";
 import type { TurnBudget } from "./turn-budget.ts";
 import type { WatchPolls } from "./watch-polls.ts";
 
@@ -70,21 +71,18 @@ export class NativeQueries {
     this.#deps = deps;
   }
 
-  /**
-   * Returns the body of the response to the untrusted body of a request.
-   *
-   * @param readIndex - A commit index that a quorum confirmed after the request arrived, or null.
-   */
-  async handleBatch(
-    body: Uint8Array,
-    readIndex: LogIndex | null = null,
-  ): Promise<Uint8Array | null> {
+  /** Returns the body of the response to the untrusted body of a request. */
+  async handleBatch({
+    body,
+    isCurrent,
+  }: Pick<NodeMessage<"queries">, "body" | "isCurrent">): Promise<Uint8Array | null> {
     const queries = decodeQueries(body);
     if (typeof queries === "string") return null;
+    if (!isCurrent && queries.some(isLinearizableRead)) return null;
     const record = this.#startTiming(queries);
     try {
       const own = queries.filter((query) => this.#isForThisStore(query));
-      const evaluate = await this.#prepare(own, readIndex);
+      const evaluate = await this.#prepare(own);
       const { budget, replica } = this.#deps;
       // A poll has paid for its page when it read it.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
@@ -103,10 +101,30 @@ export class NativeQueries {
       if (!isPoll) budget.spend(0, replies?.length);
       return replies;
     } catch (error) {
-      if (!isRaftError(error)) throw error;
+      if (!(error instanceof ReplicaError)) throw error;
       for (const query of queries) record(query, GRPC_STATUS.unavailable);
       return null;
     }
+  }
+
+  /**
+   * Returns the body with the first page of the results of `count` commands from `index` on, which
+   * the replica has applied. The client sends a query for each result that the body lacks.
+   */
+  encodeResults(index: LogIndex, count: number): Uint8Array | null {
+    const { replica, meter, results, budget } = this.#deps;
+    const record = meter.start("native", METHOD_LABELS.result);
+    const onEvaluate = (keys: number): void => budget.spend(keys);
+    const indexes = Array.from({ length: count }, (_, offset) => index + offset);
+    const body = encodeReplies(replica.id, indexes, (next) => {
+      const result = budget.nextTurn === null ? results.get(next, onEvaluate) : undefined;
+      if (result === undefined) return null;
+      const reply = this.#toReply(result, 0);
+      record(failureOf(reply));
+      return reply;
+    });
+    budget.spend(0, body?.length);
+    return body;
   }
 
   /** Starts to time a batch, and returns the function that records the end of each query. */
@@ -130,7 +148,6 @@ export class NativeQueries {
   /** Does all the waiting for a batch, and returns the function that replies to its queries. */
   async #prepare(
     queries: readonly StoreQuery[],
-    readIndex: LogIndex | null,
   ): Promise<(query: StoreQuery) => StoreReply | null> {
     const { replica, results } = this.#deps;
     const only = queries.length === 1 ? queries[0] : undefined;
@@ -139,20 +156,8 @@ export class NativeQueries {
       return () => reply;
     }
     const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
-    if (queries.some(isLinearizableRead)) await this.#catchUp(readIndex);
-    else if (lastIndex > replica.appliedIndex)
-      await (replica.isLagging
-        ? this.#catchUp(null)
-        : results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS));
+    if (lastIndex > replica.appliedIndex) await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
     return (query) => this.#evaluate(query);
-  }
-
-  /** Resolves once the replica has every command that was committed before the batch arrived. */
-  #catchUp(readIndex: LogIndex | null): Promise<void> {
-    const { replica } = this.#deps;
-    const isCurrent = readIndex !== null && readIndex <= replica.appliedIndex;
-    // A stale read sends nothing, but still fails if the replica has stopped.
-    return replica.read(() => {}, { stale: isCurrent, timeoutMs: CATCH_UP_TIMEOUT_MS });
   }
 
   #evaluate(query: StoreQuery): StoreReply | null {
@@ -221,7 +226,7 @@ export class NativeQueries {
       await this.#deps.replica.snapshot();
       return this.#toReply(this.#deps.store.revision, 0);
     } catch (error) {
-      if (!isRaftError(error, "DISK_FULL")) throw error;
+      if (!(error instanceof ReplicaError) || error.code !== "disk full") throw error;
       return this.#error("diskFull");
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Remembers the results of recent commands, because `client.kv` appends a command itself and then
- * asks any server for its result. Every server computes the same results, but it evaluates a
- * deferred result only when a client asks for it.
+ * Remembers the results of recent commands for `client.kv`. The leader's node fetches them for its
+ * response, also to a retry, and a client may ask any server for a result or its further pages.
+ * Every server computes the same results, but it evaluates a deferred result only on demand.
  */
 
 import { partitionPoint } from "../../base/lists.ts";

@@ -2,8 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
-import type { LogIndex } from "../../base/types.ts";
-import type { ApplyContext } from "../../index.ts";
+import type { LogIndex, WallMs } from "../../base/types.ts";
 import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type {
   DeleteRangeRequest,
@@ -88,6 +87,13 @@ export interface LoadedContents {
   readonly imports: ImportTracker;
 }
 
+/** The facts about a command that are the same on every replica. */
+export interface CommandOrigin {
+  readonly index: LogIndex;
+  /** The leader's time when it appended the command. It can decrease. */
+  readonly timeMs: WallMs;
+}
+
 /** The result of a command. One that reads many keys evaluates them only on demand. */
 export type AppliedResult = StoreResult | DeferredResult;
 
@@ -109,7 +115,7 @@ export interface StoreChange {
 }
 
 /**
- * The state of the state machine `kv`. Only `apply` changes it. Later commands do not change
+ * The state of the key-value store. Only `apply` changes it. Later commands do not change
  * anything that a method has returned, and the caller must not change it either. A compaction can
  * however prevent the evaluation of a `DeferredResult`.
  *
@@ -338,7 +344,7 @@ export class Store {
    */
   apply(
     command: StoreCommand,
-    context: ApplyContext,
+    context: CommandOrigin,
     onCompacting?: (revision: Revision) => void,
   ): { readonly result: AppliedResult; readonly change: StoreChange } {
     // An import leaves this object unchanged, so it counts as a command without events.
@@ -372,7 +378,7 @@ export class Store {
    * revision is never compacted, even if it is a huge deletion. A watch that was up to date
    * therefore misses nothing.
    */
-  #compactAfterWrite(revision: Revision, historyBytes: number, { timeMs }: ApplyContext): void {
+  #compactAfterWrite(revision: Revision, historyBytes: number, { timeMs }: CommandOrigin): void {
     this.#history.handleWrite(revision, timeMs);
     const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
     if (target !== null) this.#compactAt(target);
@@ -383,7 +389,7 @@ export class Store {
     this.#keys.compact(revision);
   }
 
-  #execute(command: StoreCommand, context: ApplyContext): AppliedResult {
+  #execute(command: StoreCommand, context: CommandOrigin): AppliedResult {
     switch (command.type) {
       case "put": {
         const { request } = command;
@@ -544,7 +550,7 @@ export class Store {
     return { header: this.#header(0), succeeded, responses };
   }
 
-  #import(request: ImportRequest, context: ApplyContext): StoreResult<"import"> {
+  #import(request: ImportRequest, context: CommandOrigin): StoreResult<"import"> {
     const outcome = this.#imports.apply(request, this.#keys, this.#freeBytes, context.index);
     if (typeof outcome === "boolean") return { header: this.#header(), succeeded: outcome };
     this.#keys = outcome.keys;
@@ -561,7 +567,7 @@ export class Store {
     return { header: this.#header() };
   }
 
-  #grant(id: LeaseId, ttl: number, context: ApplyContext): StoreResult<"grant"> {
+  #grant(id: LeaseId, ttl: number, context: CommandOrigin): StoreResult<"grant"> {
     if (ttl > MAX_LEASE_TTL_SECONDS) return "leaseTtlTooLarge";
     if (this.lease(id) !== null) return "leaseExists";
     if (this.#freeBytes < OVERHEAD_BYTES) return "noSpace";
@@ -573,13 +579,13 @@ export class Store {
    * Returns a positive ID that no lease has. It includes the time, so that a client that outlives a
    * cluster does not renew another client's lease in the next cluster.
    */
-  #chooseLeaseId({ index, timeMs }: ApplyContext): LeaseId {
+  #chooseLeaseId({ index, timeMs }: CommandOrigin): LeaseId {
     let id = (BigInt.asUintN(42, BigInt(Math.trunc(timeMs))) << 20n) + BigInt(index % 2 ** 20);
     while (id === 0n || this.lease(id) !== null) id++;
     return id;
   }
 
-  #setLease(id: LeaseId, ttl: number, { index, timeMs }: ApplyContext): StoreResult<"grant"> {
+  #setLease(id: LeaseId, ttl: number, { index, timeMs }: CommandOrigin): StoreResult<"grant"> {
     const lease = { id, ttl, renewalIndex: index };
     this.#leases.set(lease, { ageMs: 0, outageMs: 0, recordedAtMs: timeMs });
     this.#renewedLease = lease;

@@ -78,7 +78,7 @@ export class WriteLog {
     this.load(address);
   }
 
-  /** Adds a write of a snapshot, in any order. No other method may be called before `sortLoaded`. */
+  /** Adds a write of a snapshot, in any order. Call no other method before `sortLoaded`. */
   load(address: RecordAddress): void {
     if (this.#end - this.#base === this.#addresses.length) this.#resize();
     this.#addresses[this.#end++ - this.#base] = address;

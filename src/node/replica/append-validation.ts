@@ -3,15 +3,15 @@
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
 import { checkPayloads, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
-import type { AppendRequest } from "../../protocol/requests.ts";
+import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
 
 /** Returns the reason why the leader must not append a request, or null if the request is valid. */
 export function validateAppend(request: AppendRequest): string | null {
   const count = checkPayloads(request.payloads, MAX_ENTRY_BYTES);
   if (typeof count === "string") return count;
   if (count !== request.count) return "wrong entry count";
-  if (request.type !== "stateMachineAppend") return null;
-  const kind = RECORD_KIND[request.kind];
+  const kind = RECORD_KIND[appendKindOf(request)];
+  if (kind === RECORD_KIND.client) return null;
   if (request.ifLast !== null) return "only user entries can have a condition";
   if (!hasControlCommand(kind)) return null;
   const isSnapshot =

@@ -1,11 +1,13 @@
 /**
  * Transfers leadership (thesis §3.10) if the leader cannot do its job, although a quorum still
- * responds to it. There are three such cases:
+ * responds to it. There are four such cases:
  *
  * - The leader's disk is full, so it cannot accept entries. It tries the voters with free space in
  *   rotation. Its own disk counts as full only when half of the reserve is used, so that leadership
  *   does not keep moving between disks that are close to their limits.
  * - The leader's snapshot is corrupt, so it cannot help a follower that needs trimmed entries.
+ * - The leader's store service is down or loading, and that of another voter is ready. If none is,
+ *   the leader stays, because no other would do better.
  * - The leader commits nothing, although another voter has synced uncommitted entries. Too few of
  *   the voters that it reaches can write, and another leader may reach more. If no other voter has
  *   synced anything new, the leader stays, because the disks are slow and would delay an election
@@ -57,8 +59,8 @@ export class LeadershipTransfer {
    * Starts a leadership transfer if one is needed and the backoff has passed. Call this method in
    * every iteration of the event loop.
    *
-   * @param transferees - The voters with free space, if this node's disk is full or its snapshot is
-   *   corrupt. Otherwise null, in which case only a stuck leader transfers leadership.
+   * @param transferees - The voters to try, if this node's disk is full, its snapshot is corrupt or
+   *   its store service is not ready. Otherwise null, in which case only a stuck leader transfers.
    */
   maybeTransfer(core: Leader, transferees: readonly NodeId[] | null, nowMs: MonotonicMs): void {
     if (transferees === null && !this.#isStuck(core, nowMs)) {

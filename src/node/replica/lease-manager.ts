@@ -101,7 +101,7 @@ export class LeaseManager {
   #renewedMs = new Map<LogIndex, MonotonicMs>();
   /** The ages that the log had at this leader's election, by fencing token. */
   readonly #inheritedAgesMs = new Map<LogIndex, number>();
-  /** The index of the entry with which this leader has reset the age of a lease, by fencing token. */
+  /** The index of the entry with which this leader has reset a lease's age, by fencing token. */
   readonly #resetIndexes = new Map<LogIndex, LogIndex>();
   #nextCheckpointMs: MonotonicMs = Infinity;
   #nextCheckMs: MonotonicMs = Infinity;
@@ -357,7 +357,8 @@ export class LeaseManager {
    *
    * @returns Null if the log has an uncommitted release for `token`. The leader can then confirm
    *   neither outcome, because the next leader may keep or discard that release. Also null if a
-   *   reset of the lease's age is uncommitted, because the next leader may have only the checkpoint.
+   *   reset of the lease's age is uncommitted, because the next leader may have only the
+   *   checkpoint.
    */
   #readCommitted(name: string | null, token: LogIndex): Response | null {
     const { core, log } = this.#deps;

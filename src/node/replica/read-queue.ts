@@ -16,12 +16,16 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
-import { forEachPayload, readRecordHeader, RECORD_KIND } from "../../protocol/record.ts";
+import {
+  committedPrefix,
+  forEachPayload,
+  readRecordHeader,
+  RECORD_KIND,
+} from "../../protocol/record.ts";
 import type { ReadRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import type { LogRead } from "../../storage/types.ts";
 import type { Connection } from "../../transport/types.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
@@ -59,7 +63,7 @@ const RETRY_DELAY_MS = 1;
  * the client's connection, or for a lease renewal the lease's fencing token. All other requests
  * that need a read index share the value null.
  */
-type Reader = Connection | LogIndex | null;
+export type Reader = Connection | LogIndex | null;
 
 /** A read that this node has accepted and not yet responded to. */
 interface PendingRead {
@@ -214,6 +218,25 @@ export class ReadQueue {
       nowMs,
       reader,
     );
+  }
+
+  /** Works like `respondWhenCurrent`, and responds with this node's commit index at that time. */
+  awaitCurrent(respond: Respond, nowMs: MonotonicMs, reader: Reader = null): void {
+    const { core } = this.#deps;
+    const read = (): Response => ({ type: "readIndex", index: core.commitIndex, term: core.term });
+    this.respondWhenCurrent(read, respond, nowMs, reader);
+  }
+
+  /** Responds with a read index if a quorum confirms that this node leads in its current term. */
+  confirmLeadership(respond: Respond, nowMs: MonotonicMs, reader: Reader = null): void {
+    const { term } = this.#deps.core;
+    const onResponse: Respond = (response) =>
+      respond(
+        response.type === "readIndex" && response.term !== term
+          ? rejection("not leader")
+          : response,
+      );
+    this.handleRequest(null, onResponse, nowMs, reader);
   }
 
   /**
@@ -405,22 +428,4 @@ function userPayloadsAt(record: Uint8Array, indexes: readonly LogIndex[]): (Uint
     if (index++ === indexes[payloads.length]) payloads.push(record.subarray(from, to));
   });
   return payloads.length > 0 ? payloads : [null];
-}
-
-/** Removes the records that are not fully committed from the end of a log read. */
-function committedPrefix(
-  read: LogRead,
-  commitIndex: LogIndex,
-): Pick<LogRead, "bytes" | "lastIndex"> {
-  if (read.lastIndex <= commitIndex) return read;
-  const { bytes } = read;
-  let offset = 0;
-  let lastIndex = read.firstIndex - 1;
-  while (offset < bytes.length) {
-    const header = readRecordHeader(bytes, offset);
-    if (typeof header === "string" || header.lastIndex > commitIndex) break;
-    lastIndex = header.lastIndex;
-    offset += header.bytes;
-  }
-  return { bytes: bytes.subarray(0, offset), lastIndex };
 }

@@ -100,6 +100,11 @@ export interface ReplicaDependencies {
   readonly outgoing: Pick<OutgoingRequests, "send">;
   readonly directory: Pick<DataDirectory, "identity" | "availableBytes">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
+  /** The state of this node's store service. See `StoreLink`. */
+  readonly storeLink: {
+    isResponsive(nowMs: MonotonicMs): boolean;
+    isUnavailable(nowMs: MonotonicMs): boolean;
+  };
   readonly emit: Emit;
   readonly traceListener: TraceListener | undefined;
 }
@@ -141,6 +146,10 @@ export class Replica {
   /** The sends to lagging followers that are postponed to the end of the event loop's iteration. */
   #catchUpActions: SendAction[] = [];
   readonly #leadershipTransfer: LeadershipTransfer;
+  /** The other nodes that could serve the store as the leader, according to their last reports. */
+  readonly #storeServers = new Set<NodeId>();
+  /** What this node reports to the others about its own store service. */
+  #canServeStore = false;
   #nextPeriodicTasksMs: MonotonicMs = 0;
   /** True if the last leader that this node knew was this node itself. */
   #wasLastLeader = false;
@@ -351,6 +360,8 @@ export class Replica {
       case "resourceReport":
         this.core.reportPeerAlive(peer, nowMs);
         this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
+        if (frame.canServeStore) this.#storeServers.add(peer.id);
+        else this.#storeServers.delete(peer.id);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
       case "repairRequest":
         return this.#corruptionTracker.handleRepairRequest(from, frame);
@@ -433,14 +444,25 @@ export class Replica {
     this.#corruptionTracker.tick(nowMs);
     if (nowMs >= this.scrubber.nextDeadlineMs()) this.scrubber.tick();
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
-    const shouldTransfer =
-      !this.log.acceptsEntries || this.log.isSnapshotCorrupt || buggify("needless transfer");
-    this.#leadershipTransfer.maybeTransfer(
-      this.core,
-      shouldTransfer ? this.#diskQuorum.votersWithSpace(nowMs) : null,
-      nowMs,
-    );
+    this.#updateStoreReport(nowMs);
+    this.#leadershipTransfer.maybeTransfer(this.core, this.#findTransferees(nowMs), nowMs);
     if (nowMs >= this.#nextPeriodicTasksMs) this.#runPeriodicTasks(nowMs);
+  }
+
+  /** Whether this node's log would let it do all the work of a leader. */
+  get #isLogFit(): boolean {
+    return this.log.acceptsEntries && !this.log.isSnapshotCorrupt;
+  }
+
+  /** Returns the voters that would lead better than this node, or null if it may keep leading. */
+  #findTransferees(nowMs: MonotonicMs): readonly NodeId[] | null {
+    if (!this.#isLogFit || buggify("needless transfer"))
+      return this.#diskQuorum.votersWithSpace(nowMs);
+    if (this.core.role !== "leader" || !this.#deps.storeLink.isUnavailable(nowMs)) return null;
+    const ready = this.#diskQuorum
+      .votersWithSpace(nowMs)
+      .filter((id) => this.#storeServers.has(id));
+    return ready.length > 0 ? ready : null;
   }
 
   /**
@@ -462,6 +484,18 @@ export class Replica {
       this.#send(this.#connectionTo(to), frame);
   }
 
+  /**
+   * Reports a change at once. If all services fail together, the leader then knows that before it
+   * gives up on its own.
+   */
+  #updateStoreReport(nowMs: MonotonicMs): void {
+    // A node that would pass leadership on must not ask for it, or it would move in a circle.
+    const canServeStore = this.#deps.storeLink.isResponsive(nowMs) && this.#isLogFit;
+    if (canServeStore === this.#canServeStore) return;
+    this.#canServeStore = canServeStore;
+    this.#broadcastResourceReport();
+  }
+
   #broadcastResourceReport(): void {
     for (const { id } of this.core.configuration.members)
       this.#send(this.#connectionTo(id), this.#resourceReport());
@@ -470,7 +504,12 @@ export class Replica {
   /** Returns the frame that reports this node's wall clock and disk limit to another member. */
   #resourceReport(): Frame {
     const fullAtBytes = this.#diskQuorum.localLimitBytes();
-    return { type: "resourceReport", wallMs: this.#deps.clock.wallMs(), fullAtBytes };
+    return {
+      type: "resourceReport",
+      wallMs: this.#deps.clock.wallMs(),
+      fullAtBytes,
+      canServeStore: this.#canServeStore,
+    };
   }
 
   /**
@@ -499,8 +538,8 @@ export class Replica {
     return [...diagnostics, ...this.#corruptionTracker.diagnostics];
   }
 
-  /** The retention policy in effect, and the default size limit if that is what applies. */
-  get retention(): Pick<LogTrimmer, "policy" | "defaultLimitBytes"> {
+  /** The retention policy in effect, any default size limit, and the snapshot that it waits for. */
+  get retention(): Pick<LogTrimmer, "policy" | "defaultLimitBytes" | "snapshotNeededId"> {
     return this.#trimmer;
   }
 

@@ -1,5 +1,5 @@
 /**
- * Defines the commands of the state machine `kv`, and their encoding.
+ * Defines the commands of the key-value store, and their encoding.
  *
  * Commands stay in users' logs, so the codes and the order of the fields in this file must never
  * change. kv/store/README.md describes the format.

@@ -68,7 +68,7 @@ export interface SizeLimits {
   readonly historyShare: number;
 }
 
-/** The limits of the state machine `kv`. Only tests use other values. */
+/** The limits of the key-value store. Only tests use other values. */
 export const SIZE_LIMITS: SizeLimits = {
   defaultQuotaBytes: 512_000_000,
   maxHistoryBytes: 16_000_000,

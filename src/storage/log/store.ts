@@ -307,6 +307,14 @@ export class LogStore {
   }
 
   /**
+   * Keeps the entries from `index` on available to `read`, until this method is called with null. A
+   * trim still hides them from clients. A restart or an installed snapshot deletes them regardless.
+   */
+  pin(index: LogIndex | null): void {
+    this.writer.pin(index ?? Infinity);
+  }
+
+  /**
    * Starts to write and sync all entries that have been appended so far.
    *
    * @param onStart - Called synchronously, before the write, to obtain an ID for this flush.

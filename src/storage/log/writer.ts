@@ -130,6 +130,8 @@ export class LogWriter {
    * Whether a new segment must be started to record a trim, even if there are no records to write.
    */
   private isLogStartPending = false;
+  /** The first index that stays on disk even if it is trimmed, or Infinity. */
+  private pinnedIndex: LogIndex = Infinity;
   private job: FlushJob | null = null;
   private inflight: InflightWrite | null = null;
   private isStepping = false;
@@ -223,6 +225,13 @@ export class LogWriter {
     if (firstReadableIndex <= this.firstReadableIndex) return;
     this.firstReadableIndex = firstReadableIndex;
     this.persistLogStart();
+  }
+
+  /** Keeps the entries from `index` on stored, and deletes any that only an earlier pin kept. */
+  pin(index: LogIndex): void {
+    const hasKeptEntries = this.pinnedIndex < Math.min(index, this.firstReadableIndex);
+    this.pinnedIndex = index;
+    if (hasKeptEntries) this.persistLogStart();
   }
 
   /**
@@ -346,8 +355,9 @@ export class LogWriter {
       : this.segments.all.filter((old) => old.firstIndex < firstIndex);
     // The header of the first segment serves as the snapshot, so it must describe only committed
     // entries. That holds for any segment that starts at or before `firstReadableIndex`.
+    const firstNeeded = Math.min(this.firstReadableIndex, this.pinnedIndex);
     const oldestRetained = earlier.findLast(
-      ({ header }) => header.snapshot !== null && header.firstIndex <= this.firstReadableIndex,
+      ({ header }) => header.snapshot !== null && header.firstIndex <= firstNeeded,
     );
     const fields = {
       segmentBytes: 0,

@@ -33,7 +33,7 @@ const ROWS: readonly StoreRow[] = [
   ["CPU time that an idle store adds to log appends", "kv-idle", "CPU added", "", ""],
 ];
 
-/** Returns the cells of the table, with the header first. A row combines the runs of all reports. */
+/** Returns the cells of the table, header first. A row combines the runs of all reports. */
 export function storeTable(reports: readonly BenchReport[]): readonly (readonly string[])[] {
   const allRuns = reports.flatMap(({ runs }) => runs);
   const lines = ROWS.map(([title, scenario, ...names]) => {

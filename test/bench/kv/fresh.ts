@@ -1,5 +1,5 @@
 /**
- * Puts new keys into fresh clusters, through `client.kv`, through our etcd API and into a real etcd.
+ * Puts new keys into fresh clusters, through `client.kv`, our etcd API and a real etcd's.
  * Nothing is warmed up, so the result includes the time that the runtime spends compiling.
  */
 import { noGoClientReason } from "../../support/etcd/go-build.ts";
@@ -22,8 +22,8 @@ export const FRESH_SETTINGS = {
 } as const;
 
 /**
- * The aims, by the number of puts in flight. With one, the aim is the highest ratio to etcd's median
- * latency. Otherwise, it is the lowest ratio to etcd's rate.
+ * The aims, by the number of puts in flight. With one, the aim is the highest ratio to etcd's
+ * median latency. Otherwise, it is the lowest ratio to etcd's rate.
  */
 export const FRESH_AIMS = {
   1_000: { kv: 6, etcd: 1.1 },

@@ -1,6 +1,6 @@
 /** Measures how long it takes to write a large snapshot, and to start a new replica from it. */
 import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/protocol/snapshots.ts";
 import { payloadBytes } from "../../../src/protocol/record.ts";
 import { PREFIX_BYTES } from "../../../src/protocol/state-machines.ts";
 import { processUse } from "../process-use.ts";

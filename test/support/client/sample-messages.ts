@@ -1,10 +1,9 @@
 /** Builds the status reports, beacons and rejections that fake nodes send to a client. */
 
 import type { Address } from "../../../src/base/hosts.ts";
-import type { Rejection } from "../../../src/client/call.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import type { RejectionCode } from "../../../src/protocol/responses.ts";
+import type { Rejection, RejectionCode } from "../../../src/protocol/responses.ts";
 import type { NodeReport, PeerReport } from "../../../src/protocol/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";

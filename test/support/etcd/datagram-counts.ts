@@ -7,7 +7,7 @@ const CALLS = 100;
 
 /** Returns the rounded number of datagrams on each link for one of many consecutive calls. */
 export async function countDatagrams(
-  { sim, program, services }: SimulatedKvFixture,
+  { sim, program }: SimulatedKvFixture,
   call: () => Promise<unknown>,
 ): Promise<Record<string, number>> {
   for (let i = 0; i < CALLS; i++) await sim.wait(call());
@@ -15,7 +15,6 @@ export async function countDatagrams(
     [program.simClient.host, "client"],
     [sim.scenario.leader()!.host, "leader"],
   ]);
-  for (const { simClient } of services.values()) roles.set(simClient.host, "service");
   const totals = new Map<string, number>();
   sim.scenario.cluster.network.recorder = (from, to) => {
     const link = [from, to].map(({ host }) => roles.get(host) ?? "follower").join(" > ");

@@ -12,23 +12,31 @@ import type {
 } from "../../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL } from "../../../src/kv/etcd/server/failures.ts";
 import type { ServerIdentity } from "../../../src/kv/etcd/server/membership.ts";
-import { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
+import type { RunnerEvent } from "../../../src/kv/runner.ts";
+import type { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/protocol/snapshots.ts";
+import type { SimClient } from "../../../src/sim/client.ts";
+import { SimStoreService } from "../../../src/testing/store-service.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
 import type { Invariant } from "../simulator/invariants/invariant.ts";
 import { recoverOn } from "../simulator/recovery-commands.ts";
-import { JournalFixture, type Program } from "../simulator/journal-fixture.ts";
+import { JournalFixture } from "../simulator/journal-fixture.ts";
 import { FakeResponseStream } from "./fake-response-stream.ts";
-import { identityOn } from "./server-identity.ts";
 import { formatKvs, putRequest, rangeRequest } from "./store-fixture.ts";
 
 /** A call of a client that wants to fail while there is no leader. */
 export const LEADER_CALL: EtcdCall = { ...DEFAULT_CALL, requiresLeader: true };
 
-/** A server, together with the simulated process in which it runs. */
-export interface SimulatedServer extends Program {
+/** A store service that has started to serve, beside the node of `machine`. */
+export interface SimulatedServer {
   readonly api: EtcdServer;
+  readonly service: SimStoreService;
+  /** The service's process. It shares its host with the node. */
+  readonly simClient: SimClient;
+  readonly machine: SimMachine;
+  /** The events of the service so far. */
+  readonly events: readonly RunnerEvent[];
 }
 
 /** Both ends of a streaming call. */
@@ -44,6 +52,8 @@ export class SimulatedEtcdFixture {
   /** The limits of the servers that start from now on. */
   limits: SizeLimits = SIZE_LIMITS;
   snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: 1_000 };
+  /** The latest service of each machine. It may have been killed, or may be loading. */
+  readonly services = new Map<SimMachine, SimStoreService>();
 
   private constructor(sim: JournalFixture) {
     this.sim = sim;
@@ -65,17 +75,63 @@ export class SimulatedEtcdFixture {
     return scenario.replica(scenario.leader()!.id).log.lastIndex;
   }
 
-  /** Starts a server in a new process on a machine of its own. */
-  async startServer(identity?: ServerIdentity): Promise<SimulatedServer> {
-    const { snapshotLimits } = this;
-    const program = await this.sim.connect({ snapshotLimits });
-    const { client, simClient } = program;
-    // A starting server compares its wall clock with the leader's times in the log.
-    const wallMs = this.sim.scenario.machine(1).wallClockOffsetMs + this.nowMs;
-    simClient.process.jumpWallClock(wallMs - simClient.process.clock.wallMs());
-    identity ??= identityOn(simClient.host);
-    const options = { client, clock: simClient.process.clock, limits: this.limits, identity };
-    return { ...program, api: await this.sim.wait(EtcdServer.start(options)) };
+  /**
+   * Starts a service that creates the store if necessary, and waits until it serves.
+   *
+   * @param machine - Its machine, whose earlier service is killed. By default, the first running
+   *   one without a service, starting with the leader.
+   */
+  async startServer(
+    machine = this.#findFreeMachine(),
+    identity: Partial<ServerIdentity> = {},
+  ): Promise<SimulatedServer> {
+    const { service, events } = await this.spawnService(machine, identity);
+    await this.sim.until("the service serves", () => service.etcd !== null);
+    return { api: service.etcd!, service, simClient: service.program, machine, events };
+  }
+
+  /** Works like `startServer`, but waits only until the node runs. */
+  async spawnService(
+    machine: SimMachine,
+    identity: Partial<ServerIdentity> = {},
+  ): Promise<Pick<SimulatedServer, "service" | "events">> {
+    await this.sim.until("the node runs", () => machine.node !== null);
+    const { limits, snapshotLimits } = this;
+    const events: RunnerEvent[] = [];
+    const onEvent = (event: RunnerEvent): void => void events.push(event);
+    const options = { createsStore: true, limits, snapshotLimits, identity, onEvent };
+    this.services.get(machine)?.kill();
+    const service = new SimStoreService(this.sim.scenario.cluster, machine, options);
+    this.services.set(machine, service);
+    return { service, events };
+  }
+
+  /** Cuts or heals all links of a server's machine to the other nodes. */
+  isolate({ machine }: SimulatedServer, change: "cut" | "heal" = "cut"): void {
+    const { cluster } = this.sim.scenario;
+    const others = [...cluster.machines.values()].filter((other) => other !== machine);
+    cluster.partition([machine], others, change);
+  }
+
+  /** Cuts the leader off until the others have elected a new one. Its service keeps running. */
+  async replaceLeader(): Promise<void> {
+    const { cluster } = this.sim.scenario;
+    await this.sim.until("a leader", () => this.sim.scenario.leader() !== null);
+    const leader = this.sim.scenario.leader()!;
+    const others = cluster.others(leader);
+    cluster.partition([leader], others);
+    await this.sim.until("a new leader", () => cluster.leaders().some((each) => each !== leader));
+    cluster.partition([leader], others, "heal");
+    await this.sim.until("the old leader steps down", () => !cluster.leaders().includes(leader));
+  }
+
+  #findFreeMachine(): SimMachine {
+    const { cluster } = this.sim.scenario;
+    const machine = [...cluster.leaders(), ...cluster.machines.values()].find(
+      (each) => each.process !== null && this.services.get(each)?.program.process.alive !== true,
+    );
+    if (machine === undefined) throw new Error("every running node has a service");
+    return machine;
   }
 
   /** Writes a key. */

@@ -1,14 +1,15 @@
 /** Provides a simulated cluster whose nodes have store services, for scripted tests of
  *  `client.kv`. */
 
+import { decode } from "../../../src/base/schema.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftError } from "../../../src/client/errors.ts";
 import type { KvClient, KvSelector, KvWatchOptions } from "../../../src/client/kv/types.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
+import { nodeMessages } from "../../../src/protocol/kv/pipe-messages.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
 import type { Invariant } from "../simulator/invariants/invariant.ts";
 import type { JournalFixture, Program } from "../simulator/journal-fixture.ts";
-import { attachStoreService } from "../../../src/testing/store-pipe.ts";
 import { SimulatedEtcdFixture, type SimulatedServer } from "./simulated-etcd-fixture.ts";
 
 /** Three nodes and a client. The test decides when the services start. */
@@ -18,7 +19,7 @@ export class SimulatedKvFixture {
   readonly program: Program;
   readonly kv: KvClient;
   readonly services = new Map<NodeId, SimulatedServer>();
-  /** For each request that a node has relayed, the ID of that node. */
+  /** For each request for replies or results that a node has sent to its service, the node's ID. */
   readonly relayedBy: NodeId[] = [];
 
   private constructor(etcd: SimulatedEtcdFixture, program: Program) {
@@ -32,7 +33,6 @@ export class SimulatedKvFixture {
   static async withoutStore(invariants?: readonly Invariant[]): Promise<SimulatedKvFixture> {
     const etcd = await SimulatedEtcdFixture.start(invariants);
     const fixture = new SimulatedKvFixture(etcd, await etcd.sim.connect());
-    for (const machine of etcd.sim.scenario.cluster.machines.values()) fixture.attach(machine);
     await fixture.sim.wait(fixture.program.client.status());
     await fixture.sim.runFor(2_000);
     return fixture;
@@ -51,23 +51,30 @@ export class SimulatedKvFixture {
     return this.relayedBy.at(-1)!;
   }
 
-  /** Restarts the node of a machine with a pipe to its entry in `services`. */
-  attach(machine: SimMachine): void {
-    attachStoreService(machine, () => {
-      this.relayedBy.push(machine.id);
-      const server = this.services.get(machine.id);
-      return server && { api: server.api, process: server.simClient.process };
-    });
-    machine.kill();
-    machine.start();
-  }
-
   /** Starts or replaces the services of some nodes, which creates the store if necessary. */
   async startServices(ids: readonly NodeId[] = [1, 2, 3]): Promise<void> {
-    for (const id of ids) {
-      this.services.get(id)?.simClient.kill();
-      this.services.set(id, await this.etcd.startServer());
-    }
+    const machines = ids.map((id) => this.sim.scenario.machine(id));
+    // The leader's service comes first, because it records the cluster's ID in a new store.
+    const leader = this.sim.scenario.leader();
+    machines.sort((a, b) => Number(b === leader) - Number(a === leader));
+    for (const machine of machines) await this.startService(machine);
+  }
+
+  /** Starts or replaces the service of a machine, and waits until it serves. */
+  async startService(machine: SimMachine): Promise<void> {
+    await this.sim.until("the node runs", () => machine.node !== null);
+    const node = machine.node!;
+    const connectStore = node.connectStore.bind(node);
+    const observed: typeof connectStore = (send) =>
+      connectStore((bytes) => {
+        const message = decode(nodeMessages, bytes);
+        if (typeof message === "string") throw new Error(message);
+        if (["queries", "results"].includes(message.type)) this.relayedBy.push(machine.id);
+        send(bytes);
+      });
+    Object.assign(node, { connectStore: observed });
+    this.services.set(machine.id, await this.etcd.startServer(machine));
+    Object.assign(node, { connectStore });
   }
 
   /** Starts a watch, and collects its events as "revision key=value" and its notices as codes. */

@@ -9,24 +9,23 @@ import type {
   RequestOp,
   TxnRequest,
 } from "../../../src/protocol/kv/messages.ts";
-import { decodeValue, encodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import {
+  decodeCommand,
   encodeCommand,
   type StoreCommand,
   type StoreResponses,
   type StoreResult,
 } from "../../../src/protocol/kv/commands.ts";
 import { DeferredResult } from "../../../src/kv/store/deferred-result.ts";
-import { createStoreDefinition, type StoreDefinition } from "../../../src/kv/store/definition.ts";
 import { DEFAULT_LAYOUT, type Layout } from "../../../src/kv/store/layout.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
+import { encodeSnapshot, StoreLoader } from "../../../src/kv/store/snapshot.ts";
 import {
   BlockReader,
   type SnapshotBlock,
   writeBlocks,
 } from "../../../src/kv/store/snapshot-blocks.ts";
-import type { AppliedResult, Store, StoreChange } from "../../../src/kv/store/store.ts";
+import { type AppliedResult, Store, type StoreChange } from "../../../src/kv/store/store.ts";
 
 /** A layout in which a few keys fill several buffers and leaves. */
 export const TINY_LAYOUT: Layout = { bufferBytes: 512, leafEntries: 4, maxSortedLeaseKeys: 2 };
@@ -101,9 +100,10 @@ export function succeeded<Response extends object>(result: Response | string): R
   return result;
 }
 
-/** A store whose commands and snapshots pass through the encoding of the client library. */
+/** A store whose commands and snapshots pass through their encodings. */
 export class StoreFixture {
-  readonly definition: StoreDefinition;
+  readonly #limits: SizeLimits;
+  readonly #layout: Layout;
   store: Store;
   /** The log index of the latest command. */
   index = 10;
@@ -113,12 +113,9 @@ export class StoreFixture {
   change!: StoreChange;
 
   constructor(limits: Partial<SizeLimits> = {}, layout = DEFAULT_LAYOUT) {
-    this.definition = createStoreDefinition({
-      limits: { ...SIZE_LIMITS, ...limits },
-      layout,
-      onApplied: (change) => (this.change = change),
-    });
-    this.store = this.definition.initial();
+    this.#limits = { ...SIZE_LIMITS, ...limits };
+    this.#layout = layout;
+    this.store = new Store(this.#limits, layout);
   }
 
   /** Applies a command at the next index, and evaluates its result at once. */
@@ -130,11 +127,12 @@ export class StoreFixture {
 
   /** Applies a command at the next index, as a replica does for which no client waits. */
   applyOnly(command: StoreCommand): AppliedResult {
-    const decoded = decodeValue(encodeValue("command", encodeCommand(command))) as Uint8Array;
     const context = { index: ++this.index, timeMs: this.timeMs };
-    const result = this.definition.apply(this.store, decoded, context);
+    const bytes = new Uint8Array(encodeCommand(command));
+    const { result, change } = this.store.apply(decodeCommand(bytes), context);
     // The store only borrows the bytes of a command.
-    decoded.fill(0xee);
+    bytes.fill(0xee);
+    this.change = change;
     return result;
   }
 
@@ -175,7 +173,7 @@ export class StoreFixture {
 
   /** Replaces the store with the one in the bytes of a snapshot. */
   load(parts: Iterable<Uint8Array>): void {
-    const loader = this.definition.createLoader();
+    const loader = new StoreLoader(this.#limits, this.#layout);
     for (const part of parts) loader.add(part);
     this.store = loader.finish();
   }

@@ -65,7 +65,7 @@ export class HostileRequests {
   /** Returns a request of any type. Most requests concern the store. */
   next(): Request {
     this.#seen = this.#observe();
-    const type = this.#pick(["stateMachineAppend", "stateMachineAppend", "store", null] as const);
+    const type = this.#pick(["stateMachineAppend", "storeAppend", "store", null] as const);
     if (type === null) return this.#generate<Request>(this.#requests);
     return { type, ...this.#requests[type]() } as Request;
   }
@@ -78,6 +78,7 @@ export class HostileRequests {
       const payload = () => (kind === "snapshot" ? this.#snapshotRecord() : this.#prefixed());
       return { ...this.#appendFields(payload), ifLast: null, kind };
     },
+    storeAppend: () => ({ ...this.#appendFields(() => this.#prefixed()), ifLast: null }),
     read: () => ({
       ...{ from: this.#index(), maxBytes: this.#unsigned(), waitMs: this.#unsigned() },
       consistency: this.#pick(["linearizable", "stale"] as const),
@@ -96,7 +97,7 @@ export class HostileRequests {
     store: () => ({
       waitMs: this.#unsigned(),
       body: this.#maybeCorrupt(encodeQueries(this.#list(() => this.#query()))),
-      needsReadIndex: this.#boolean(),
+      consistency: this.#pick(["stale", "linearizable", "leader"] as const),
     }),
     members: () => ({
       configurationIndex: this.#seen.configurationIndex,

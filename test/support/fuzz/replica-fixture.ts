@@ -164,6 +164,7 @@ export class ReplicaFixture {
       outgoing: { send: (to, _, onResponse) => this.#requestReadIndex(id, to, onResponse) },
       directory: { identity: { bootstrapRecord: BOOTSTRAP_RECORD }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
+      storeLink: { isResponsive: () => false, isUnavailable: () => false },
       emit: ignore,
     });
     const replica: Replica = new Replica(deps, store);
@@ -227,6 +228,7 @@ function createEventLoop(
     scheduler: { schedule: ignore, scheduleBy: ignore },
     pauses: { recordIteration: () => null },
     maintenance: { tick: (nowMs) => void watch.check(nowMs), nextDeadlineMs: never },
+    storeLink: { tick: ignore },
     announcer: { tick: ignore },
     replica: () => replica,
     onCoreEvent: (event, nowMs) => watch.handleCoreEvent(event, nowMs),

@@ -137,7 +137,7 @@ export const frames: readonly WireFrame[] = [
   { type: "repairRequest", from: 5, to: index },
   { type: "repairResponse", firstIndex: index, bytes },
   { type: "shutdown", reason: "stopped by zoë" },
-  { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index },
+  { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index, canServeStore: true },
   { type: "trimNotice", firstEntry: index },
   { type: "peerInfo", sequence: 5, peerInfo: peerInfoOf(hello) },
   {
@@ -265,7 +265,21 @@ export const requests: readonly Request[] = [
   { type: "readEntries", indexes: [5, index] },
   { type: "resume", successors: [hex16(0xdd)] },
   ...stateMachineRequests,
-  { type: "store", waitMs: 1_000, body: Uint8Array.of(0x91, 0x92, 5, 9), needsReadIndex: true },
+  {
+    type: "store",
+    waitMs: 1_000,
+    body: Uint8Array.of(0x91, 0x92, 5, 9),
+    consistency: "linearizable",
+  },
+  {
+    type: "storeAppend",
+    clientId: hex16(0xc1),
+    firstSequence: 5,
+    count: 1,
+    sessionStartIndex: 3,
+    ifLast: null,
+    payloads: bytes,
+  },
   { type: "trace", bootId: null, fromSequence: 0 },
   { type: "trace", bootId: hex16(0xbb), fromSequence: index },
 ];
@@ -325,6 +339,17 @@ export const responses: readonly Response[] = [
   stateMachineResponse,
   { type: "store", body: null },
   { type: "store", body: bytes },
+  ...[null, bytes].map((results) => ({
+    type: "applied" as const,
+    index,
+    count: 300,
+    term: 4,
+    timeMs: 1_700_000_000_000,
+    duplicate: true,
+    persistedOn: [1, 999],
+    commitIndex: 5,
+    results,
+  })),
 ];
 
 /** The beacon of a follower in a cluster that has a key. */

@@ -1,8 +1,7 @@
-/** A program that runs a service which returns each request, or misbehaves as the request says. */
+/** A program that runs a service which returns each message, or misbehaves as the message says. */
 
 import { serialize } from "node:v8";
 import { systemClock } from "../../../src/os/clock.ts";
-import { MAX_STORE_BODY_BYTES } from "../../../src/protocol/requests.ts";
 import { ParentLink, runService } from "../../../src/service/child.ts";
 import { servingAt } from "../../../src/service/service.ts";
 
@@ -12,9 +11,9 @@ let status = servingAt("echo");
 /** Writes a message to the pipe, without the checks of the type system. */
 function sendRaw(message: unknown): void {
   const body = serialize(message);
-  const length = Buffer.alloc(4);
-  length.writeUInt32LE(body.length);
-  process.stdout.write(Buffer.concat([length, body]));
+  const header = Buffer.alloc(5);
+  header.writeUInt32LE(body.length);
+  process.stdout.write(Buffer.concat([header, body]));
 }
 
 const USAGE = {
@@ -23,7 +22,7 @@ const USAGE = {
 };
 const reportStatus = (fields: object): void => sendRaw([0, "status", { ...status, ...fields }]);
 
-/** The ways in which the service can break the rules of the pipe, by the request that causes it. */
+/** The ways in which the service can break the rules of the pipe, by the message that causes it. */
 const MISBEHAVIORS: Readonly<Record<string, () => unknown>> = {
   "a quota that is a bigint": () => reportStatus({ store: { ...USAGE, quotaBytes: 2n ** 70n } }),
   "a negative size": () => reportStatus({ store: { ...USAGE, dataBytes: -1 } }),
@@ -34,34 +33,29 @@ const MISBEHAVIORS: Readonly<Record<string, () => unknown>> = {
   "a node ID that is text": () => sendRaw([0, "restartNode", "1"]),
   "an unknown method": () => sendRaw([0, "constructor"]),
   "a message that is not a list": () => sendRaw(7),
-  "a message that cannot be decoded": () => process.stdout.write(Uint8Array.of(1, 0, 0, 0, 255)),
+  "a message that cannot be decoded": () => process.stdout.write(Uint8Array.of(1, 0, 0, 0, 0, 255)),
   "stray text": () => process.stdout.write("debugging output\n"),
-  "a response that is text": () => "text",
-  "a response that no frame can hold": () => new Uint8Array(MAX_STORE_BODY_BYTES + 1),
+  "a store message that its node rejects": () => parent.storePipe.send(Buffer.from("invalid")),
 };
 
-async function call(body: Uint8Array): Promise<Uint8Array> {
-  const text = Buffer.from(body).toString("latin1");
-  if (Object.hasOwn(MISBEHAVIORS, text)) {
-    const response = MISBEHAVIORS[text]!();
-    return text.startsWith("a response") ? (response as Uint8Array) : new Promise(() => {});
-  }
+function handleMessage(message: Uint8Array): void {
+  const text = Buffer.from(message).toString("latin1");
+  if (Object.hasOwn(MISBEHAVIORS, text)) return void MISBEHAVIORS[text]!();
   if (text === "long problem") {
     status = { ...status, problem: "\u001b".repeat(1e6) };
     parent.reportStatus();
   }
   if (text === "long line") process.stderr.write(`${"x".repeat(1e6)}\nnext\n`);
   if (text === "exit") process.exit(3);
-  if (text === "hold") await new Promise(() => {});
   if (text === "work") for (;;) parent.reportProgress();
   if (text === "waiting" || text === "loading") status = { ...status, state: text };
-  return body;
+  parent.storePipe.send(message);
 }
 
 const service = {
   ended: new Promise(() => {}),
   status: () => status,
-  call,
+  handleMessage,
   close: async () => {},
 };
 await runService(service, parent, new AbortController().signal);

@@ -4,6 +4,7 @@ import type { NodeId, Term } from "../../../src/base/types.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { SimCluster, type ClusterObserver } from "../../../src/sim/cluster.ts";
 import type { MachineOptions, ProcessExit } from "../../../src/sim/machine.ts";
+import { expectStoreService } from "../../../src/testing/store-service.ts";
 import type { ClusterKey } from "../../../src/transport/key.ts";
 import { FaultyMachine } from "./faulty-machine.ts";
 import type { RunPlan } from "./plan.ts";
@@ -163,6 +164,7 @@ export class FaultyCluster extends SimCluster {
       },
     );
     machine.diskQuality = plan.disk;
+    if (plan.store) expectStoreService(machine);
     return machine;
   }
 }

@@ -119,7 +119,7 @@ export class FaultyMachine extends SimMachine {
     if (this.operationsUntilCrash > 0) return true;
     this.operationsUntilCrash = Infinity;
     this.onCrashPoint();
-    process.alive = false;
+    process.exit();
     return false;
   }
 }

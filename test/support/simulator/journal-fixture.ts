@@ -13,7 +13,7 @@ import { Session } from "../../../src/client/session.ts";
 import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import type { StateMachineReplica } from "../../../src/client/state-machine/replica.ts";
 import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/client/state-machine/snapshot-limits.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/protocol/snapshots.ts";
 import type { StateMachine } from "../../../src/client/state-machine/types.ts";
 import type { AppendKind } from "../../../src/protocol/requests.ts";
 import {

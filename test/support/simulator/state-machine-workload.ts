@@ -9,7 +9,7 @@ import { encode } from "../../../src/base/schema.ts";
 import type { MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
-import type { SnapshotLimits } from "../../../src/client/state-machine/snapshot-limits.ts";
+import type { SnapshotLimits } from "../../../src/protocol/snapshots.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import { stateMachineChange, type StateMachineRow } from "../../../src/protocol/state-machines.ts";
 import type { SimClient } from "../../../src/sim/client.ts";

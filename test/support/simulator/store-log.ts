@@ -2,9 +2,10 @@
 
 import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import type { KeyValue } from "../../../src/protocol/kv/messages.ts";
-import { createStoreDefinition, type StoreDefinition } from "../../../src/kv/store/definition.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import type { Store } from "../../../src/kv/store/store.ts";
+import { decodeCommand } from "../../../src/protocol/kv/commands.ts";
+import { DEFAULT_LAYOUT } from "../../../src/kv/store/layout.ts";
+import { Store } from "../../../src/kv/store/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";
 import type { DurableRecord } from "./record-tree.ts";
@@ -20,15 +21,10 @@ export class StoreLog {
   /** The IDs of the sessions that have appended commands, chunks or snapshot records. */
   readonly sessions = new Set<string>();
   hasSnapshot = false;
-  readonly #definition: StoreDefinition;
   #tip: DurableRecord | null = null;
 
   constructor(limits: SizeLimits) {
-    this.#definition = createStoreDefinition({
-      limits,
-      onApplied: ({ events }) => this.changes.push(...[...events].map(({ kv }) => toVersion(kv))),
-    });
-    this.store = this.#definition.initial();
+    this.store = new Store(limits, DEFAULT_LAYOUT);
   }
 
   /** Processes the records up to `tip`, which must descend from the previous tip. */
@@ -41,8 +37,11 @@ export class StoreLog {
       if (prefixedPayloads.length > 0 || kind === RECORD_KIND.snapshot) this.sessions.add(clientId);
       this.hasSnapshot ||= kind === RECORD_KIND.snapshot;
       if (kind !== RECORD_KIND.command) continue;
-      for (const { content, index } of prefixedPayloads)
-        this.#definition.apply(this.store, decodeValue(content) as Uint8Array, { index, timeMs });
+      for (const { content, index } of prefixedPayloads) {
+        const command = decodeCommand(decodeValue(content) as Uint8Array);
+        const { events } = this.store.apply(command, { index, timeMs }).change;
+        this.changes.push(...[...events].map(({ kv }) => toVersion(kv)));
+      }
     }
     return this;
   }

@@ -1,17 +1,16 @@
-/** Runs etcd servers in simulated processes, which are paused, cut off, killed and restarted. */
+/** Runs a store service beside each simulated node, and pauses, kills and restarts the services. */
 
 import type { Random } from "../../../src/base/random.ts";
-import { isRaftError } from "../../../src/client/errors.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../../src/protocol/kv/errors.ts";
-import { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
+import type { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { pick } from "../../../src/sim/random-streams.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import type { StoreLog } from "./store-log.ts";
-import { attachStoreService } from "../../../src/testing/store-pipe.ts";
-import { identityOn } from "../etcd/server-identity.ts";
+import type { SimMachine } from "../../../src/sim/machine.ts";
+import { SimStoreService } from "../../../src/testing/store-service.ts";
 
 /** The events that show whether runs have reached the interesting cases. */
 export const STORE_EVENTS = [
@@ -60,22 +59,25 @@ export interface RunningServer {
 /** The result of a call that a fault has interrupted. A refused call must have had no effect. */
 export type Outage = "unknown outcome" | "refused call";
 
-const SERVER_COUNT = 3;
+/** The number of services that can have a fault at the same time. */
+const CONCURRENT_FAULTS = 2;
 /** The longest time between two faults of one server, in election timeouts. */
 const MAX_FAULT_INTERVAL_ELECTIONS = 20;
-/** The longest time for which a server is paused or cut off, in election timeouts. */
+/** The longest time for which a server is paused or down, in election timeouts. */
 const MAX_FAULT_ELECTIONS = 12;
 
-/** The servers of one store. They are also the store services of the initial nodes. */
+/** The services of one store. Each member that runs gets one, also after the faults have ended. */
 export class StoreServers {
-  readonly running = new Set<RunningServer>();
   readonly #cluster: FaultyCluster;
   readonly #random: Random;
   readonly #limits: SizeLimits;
   readonly #observer: StoreObserver;
   /** An idle client process that is used only to sleep in simulated time. */
   readonly #timer: SimClient;
-  readonly #programs: SimClient[] = [];
+  readonly #services = new Map<SimMachine, SimStoreService>();
+  readonly #servers = new Map<SimStoreService, RunningServer>();
+  /** The machines whose service a fault keeps from starting again. */
+  readonly #down = new Set<SimMachine>();
 
   constructor(cluster: FaultyCluster, limits: SizeLimits, observer: StoreObserver) {
     this.#cluster = cluster;
@@ -83,26 +85,34 @@ export class StoreServers {
     this.#limits = limits;
     this.#observer = observer;
     this.#timer = cluster.addClient();
-    for (const machine of cluster.machines.values())
-      attachStoreService(machine, () => {
-        const server = [...this.running][machine.id % SERVER_COUNT];
-        return server && { api: server.api, process: server.program.process };
-      });
   }
 
-  /** Whether every process has a server that has started. */
-  get areAllRunning(): boolean {
-    return this.running.size === SERVER_COUNT;
+  /** The servers that have started and not stopped. Their nodes may have left the cluster. */
+  get running(): RunningServer[] {
+    return [...this.#servers.values()];
   }
 
-  /** Starts the servers, and injects faults until the end of the fault phase. */
+  /** The server of each member, or undefined for a member whose service does not serve. */
+  get ofMembers(): (RunningServer | undefined)[] {
+    const cluster = this.#cluster;
+    const members = cluster.leaders()[0]?.node?.replica?.core.configuration.members;
+    const serverOf = (id: number) => {
+      const service = this.#services.get(cluster.machines.get(id)!);
+      return service && this.#servers.get(service);
+    };
+    return members?.map(({ id }) => serverOf(id)) ?? [undefined];
+  }
+
+  /** Starts the services, and injects faults until the end of the fault phase. */
   start(): void {
-    for (let at = 0; at < SERVER_COUNT; at++) this.#observer.spawn(this.#supervise());
+    this.#observer.spawn(this.#supervise());
+    for (let at = 0; at < CONCURRENT_FAULTS; at++) this.#observer.spawn(this.#injectFaults());
   }
 
-  /** Kills all servers, and starts no new ones. */
+  /** Kills all services, and starts no new ones. */
   stop(): void {
-    for (const program of [this.#timer, ...this.#programs]) program.kill();
+    this.#timer.kill();
+    for (const service of this.#services.values()) service.kill();
   }
 
   /**
@@ -112,7 +122,7 @@ export class StoreServers {
    */
   async call<T>(
     action: (server: RunningServer) => Promise<T>,
-    server = this.running.size === 0 ? null : pick(this.#random, [...this.running]),
+    server = this.#servers.size === 0 ? null : pick(this.#random, this.running),
   ): Promise<T | Outage> {
     if (server === null) return "refused call";
     try {
@@ -127,34 +137,44 @@ export class StoreServers {
     }
   }
 
+  /** Starts a service beside each running node that has none, as `ServiceHost` does. */
   async #supervise(): Promise<void> {
+    for (;;) {
+      for (const machine of this.#cluster.machines.values()) {
+        const isRunning = this.#services.get(machine)?.program.process.alive === true;
+        if (!isRunning && machine.node !== null && !this.#down.has(machine))
+          this.#services.set(machine, this.#startService(machine));
+      }
+      await this.#timer.sleep(this.#cluster.plan.timings.heartbeatMs);
+    }
+  }
+
+  async #injectFaults(): Promise<void> {
     const cluster = this.#cluster;
     const sleepUpTo = (elections: number) =>
       this.#timer.sleep(this.#random() * elections * cluster.electionTimeoutMs);
-    const outlastTrim = async (): Promise<void> => {
+    for (;;) {
+      await sleepUpTo(MAX_FAULT_INTERVAL_ELECTIONS);
+      if (cluster.nowMs >= cluster.plan.faultPhaseMs) return;
+      // The leader's service matters most, so it gets more than its share of the faults.
+      const machine = pick(this.#random, [...cluster.machines.values(), ...cluster.leaders()]);
+      const service = this.#services.get(machine);
+      if (service?.program.process.alive !== true || this.#down.has(machine)) continue;
+      const fault = pick(this.#random, ["paused", "restarted", "killed", "cut off"] as const);
+      cluster.recordFault(`store service ${fault}`);
+      cluster.log(`the store service of node ${machine.id} is ${fault}`);
+      const { process } = service.program;
+      if (fault === "paused") process.pause();
+      // If only the pipe is lost, the node keeps sending into it.
+      else if (fault === "cut off") service.program.kill();
+      else service.kill();
+      if (fault === "restarted") continue;
+      this.#down.add(machine);
       await sleepUpTo(MAX_FAULT_ELECTIONS - 1);
       this.#trimLog();
       await sleepUpTo(1);
-    };
-    for (let { program, kill } = this.#startProcess(); ;) {
-      await sleepUpTo(MAX_FAULT_INTERVAL_ELECTIONS);
-      if (cluster.nowMs >= cluster.plan.faultPhaseMs) return;
-      const fault = pick(this.#random, ["paused", "cut off", "killed"] as const);
-      cluster.recordFault(`etcd server ${fault}`);
-      cluster.log(`the etcd server on ${program.host} is ${fault}`);
-      if (fault === "killed") {
-        kill();
-        ({ program, kill } = this.#startProcess());
-      } else if (fault === "paused") {
-        program.process.pause();
-        await outlastTrim();
-        program.process.resume(pick(this.#random, ["arrival order", "sockets first"] as const));
-      } else {
-        const machines = [...cluster.machines.values()];
-        cluster.partition([program], machines);
-        await outlastTrim();
-        cluster.partition([program], machines, "heal");
-      }
+      this.#down.delete(machine);
+      process.resume();
     }
   }
 
@@ -168,58 +188,35 @@ export class StoreServers {
     if (limit > replica.log.firstReadableIndex) appendTrim(replica, limit);
   }
 
-  #startProcess(): { readonly program: SimClient; readonly kill: () => void } {
+  #startService(machine: SimMachine): SimStoreService {
     const { electionTimeoutMs } = this.#cluster;
-    const program = this.#cluster.addClient({
-      timeoutMs: electionTimeoutMs * 8,
+    const { log, count } = this.#observer;
+    const { hasSnapshot } = log();
+    const service: SimStoreService = new SimStoreService(this.#cluster, machine, {
+      createsStore: true,
+      limits: this.#limits,
       snapshotLimits: {
         minLogBytes: pick(this.#random, [2_000, 16_000]),
         growthFactor: 1,
         quietMs: electionTimeoutMs * 2,
-        maxJitterMs: electionTimeoutMs,
+        maxJitterMs: 0,
         chunkBytes: 1_000,
       },
+      onEvent: (event) => {
+        if (event.type === "serving") {
+          if (hasSnapshot) count("server started from a snapshot");
+          this.#servers.set(service, { api: event.etcd, program: service.program, killed });
+        } else if (event.type === "stopped") this.#servers.delete(service);
+        else if (event.type === "reloading") count("server overtaken by a trim");
+        else if (event.type === "internal error") throw event.error;
+        else if (event.type !== "snapshot failed") throw new Error(event.problem);
+      },
     });
-    this.#programs.push(program);
-    let onKilled: () => void;
-    this.#observer.spawn(this.#serve(program, new Promise((resolve) => (onKilled = resolve))));
-    const kill = (): void => {
-      program.kill();
-      for (const server of this.running)
-        if (server.program === program) this.running.delete(server);
-      onKilled();
-    };
-    return { program, kill };
+    const { process } = service.program;
+    const killed = new Promise<void>((resolve) => process.onExit(resolve));
+    process.onExit(() => this.#servers.delete(service));
+    return service;
   }
-
-  /** Starts a new server whenever the previous one has stopped, as `StoreService` does. */
-  async #serve(program: SimClient, killed: Promise<void>): Promise<void> {
-    const client = await program.connect();
-    const identity = identityOn(program.host);
-    const options = { client, clock: program.process.clock, limits: this.#limits, identity };
-    for (;;) {
-      const { hasSnapshot } = this.#observer.log();
-      const api = await EtcdServer.start(options).catch(ignoreFailedStart);
-      if (api !== null && program.process.alive) {
-        if (hasSnapshot) this.#observer.count("server started from a snapshot");
-        const server = { api, program, killed };
-        this.running.add(server);
-        await api.stopped.catch((error: unknown) => {
-          if (!isRaftError(error, "TRIMMED")) throw error;
-          this.#observer.count("server overtaken by a trim");
-        });
-        this.running.delete(server);
-      }
-      await program.sleep(this.#cluster.plan.timings.heartbeatMs);
-    }
-  }
-}
-
-/** Returns null if a fault explains why a server did not start, and throws the error otherwise. */
-function ignoreFailedStart(error: unknown): null {
-  const codes = ["OUTCOME_UNKNOWN", "TRIMMED", "CORRUPT_LOG", "AMBIGUOUS_CLUSTER"];
-  if (isRaftError(error) && (error.isRetryable || codes.includes(error.code))) return null;
-  throw error;
 }
 
 /** Returns what a client may conclude from an error, or throws it if no fault explains it. */

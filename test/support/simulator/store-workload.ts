@@ -139,17 +139,14 @@ export class StoreWorkload {
       await Promise.all(this.#tasks);
       await until("abandoned leases expire with their keys", () => !this.#hasLeases());
       await until("every server responds", async () => {
-        for (const server of [...this.#servers.running])
-          if (!(await this.#send(READ_ALL, 0n, server))) return false;
-        return this.#servers.areAllRunning;
+        for (const server of this.#servers.ofMembers)
+          if (server === undefined || !(await this.#send(READ_ALL, 0n, server))) return false;
+        return true;
       });
       await until("every watch catches up", () =>
         this.#watchers.every((watcher) => watcher.hasReached(Infinity)),
       );
-      // Operators may have replaced every node that has a service.
-      const members = () => cluster.leaders()[0]?.node?.replica?.core.configuration.members;
-      const lacksServices = () => members()?.every(({ id }) => id > cluster.plan.nodes) === true;
-      await until("the native watch catches up", () => this.#native.hasCaughtUp || lacksServices());
+      await until("the native watch catches up", () => this.#native.hasCaughtUp);
       waitingFor = null;
     };
     this.#observer.spawn(this.#timer.sleep(0).then(settle));

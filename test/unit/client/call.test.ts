@@ -1,8 +1,9 @@
 /** Tests when a failed call counts as not applied, and when its outcome is unknown. */
 
 import { describe, expect, it } from "vitest";
-import { Call, type Rejection } from "../../../src/client/call.ts";
+import { Call } from "../../../src/client/call.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
+import type { Rejection } from "../../../src/protocol/responses.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 
 describe("Call.outcome", () => {

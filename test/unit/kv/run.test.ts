@@ -1,104 +1,153 @@
-/** Tests how `StoreService` replaces a server whose replica has stopped, and what it reports. */
+/** Tests how `StoreService` acts on the messages of its node, and what it reports. */
 
 import { once } from "node:events";
 import { connect } from "node:net";
-import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { type EtcdEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
-import { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
-import { type RaftClient, RaftError } from "../../../src/index.ts";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { decode, encode } from "../../../src/base/schema.ts";
+import { type StoreEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
 import { systemClock } from "../../../src/os/clock.ts";
+import { encodeCommand } from "../../../src/protocol/kv/commands.ts";
+import {
+  type NodeMessage,
+  nodeMessages,
+  type ServiceMessage,
+  serviceMessages,
+} from "../../../src/protocol/kv/pipe-messages.ts";
+import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
+import { encodePrefixed, encodeStorePayload } from "../../../src/protocol/state-machines.ts";
 import { until } from "../../support/e2e/wait.ts";
-import { stub } from "../../support/stub.ts";
 
-const TRIMMED = new RaftError("TRIMMED", "fell behind", {
-  details: { requestedIndex: 2, firstIndex: 9 },
-});
+const ROW = { name: "kv", id: 2, snapshot: null, version: 1 };
+const [CLUSTER_ID, OTHER_CLUSTER_ID] = ["1".repeat(32), "2".repeat(32)];
+const STATE: NodeMessage<"state"> = {
+  type: "state",
+  ...{ clusterId: CLUSTER_ID, isSuccessor: false, term: 1, leaderId: 2, isLeader: false },
+  ...{ members: [], isSnapshotNeeded: false, isTableFull: false },
+};
+const setClusterId = (clusterId: string): Uint8Array =>
+  encodeStorePayload(ROW.id, encodeCommand({ type: "setClusterId", clusterId }));
 
-/** Runs a `StoreService` on a real port, with fake servers that the test can stop. */
+/** Runs a `StoreService` on a real port. The test plays its node, which is a follower. */
 async function start(options: Partial<StoreServiceOptions> = {}) {
-  const replicas: PromiseWithResolvers<void>[] = [];
-  const spy = vi.spyOn(EtcdServer, "start").mockImplementation(async () => {
-    replicas.push(Promise.withResolvers());
-    return stub<EtcdServer>({
-      stopped: replicas.at(-1)!.promise,
-      close: async () => {},
-      usage: () => stub({}),
-      hasLeader: true,
-      concurrency: stub({ interrupt: () => {} }),
-      handleNative: async (body) => body,
-    });
-  });
-  const rows = [{ name: "kv", id: 2, snapshot: null, retainedBytes: 0, version: 1 }];
-  const client = { stateMachines: async () => rows, close: async () => {} };
-  const events: EtcdEvent[] = [];
+  const events: StoreEvent[] = [];
+  const sent: ServiceMessage[] = [];
+  const send = (bytes: Uint8Array): void =>
+    void sent.push(decode(serviceMessages, bytes) as ServiceMessage);
   const service = await StoreService.start({
     port: { endpoint: { host: "127.0.0.1", port: 0, advertised: [] }, tls: null, sharing: null },
     ...{ clock: systemClock, onProgress: () => {} },
-    connect: async (isReplacement) =>
-      stub<RaftClient>({ ...client, clusterId: isReplacement ? "second" : "first" }),
+    pipe: { send, isCongested: () => false },
     identity: { name: "host", version: "2.0.0", loopbackId: "host", incarnation: "1" },
-    clusterIdOfNode: async () => null,
     onEvent: (event) => void events.push(event),
     ...options,
   });
-  onTestFinished(async () => {
-    await service.close();
-    spy.mockRestore();
-  });
-  await until("a server runs", () => events.at(-1)?.type === "serving");
-  const port = events.find((event) => event.type === "listening")?.port ?? 0;
-  return { replicas, rows, events, service, port, spy };
+  onTestFinished(() => service.close());
+  const receive = (message: NodeMessage): void =>
+    service.handleMessage(encode(nodeMessages, message));
+  const commit = (index: number, payload: Uint8Array): void => {
+    const session = { clientId: "c".repeat(32), firstSequence: index };
+    const fields = { firstIndex: index, term: 1, kind: RECORD_KIND.command, timeMs: 0, ...session };
+    const runs = [encodeRecord(fields, encodePayloads([payload]), 0)];
+    receive({
+      type: "records",
+      runs,
+      lastIndex: index,
+      lastTerm: 1,
+      otherBytes: 0,
+      hasChunk: false,
+    });
+  };
+  /** Feeds a store with one command from the beginning. */
+  const load = (payload = setClusterId(CLUSTER_ID)): void => {
+    receive({ type: "load", row: ROW, firstIndex: 1 });
+    commit(3, payload);
+    receive({ type: "loaded" });
+  };
+  const serving = () => until("a server runs", () => events.at(-1)?.type === "serving");
+  const hasTriedToCreate = (): boolean =>
+    sent.some((it) => it.type === "request" && it.request.type === "createStateMachine");
+  receive(STATE);
+  return { service, events, sent, receive, commit, load, serving, hasTriedToCreate };
 }
 
 describe("StoreService", () => {
   it("closes all connections and starts a new server if a trim overtakes the replica", async () => {
-    const { replicas, events, port } = await start();
-    const socket = connect(port, "127.0.0.1");
+    const { events, load, serving } = await start();
+    load();
+    await serving();
+    const socket = connect(events.find((event) => event.type === "listening")!.port, "127.0.0.1");
     socket.write("GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n");
     await once(socket, "data");
-    replicas[0]!.reject(TRIMMED);
+    load();
     await once(socket, "close");
-    await until("a second server runs", () => events.length === 4);
-    expect(events.slice(2).map(({ type }) => type)).toEqual(["replica stopped", "serving"]);
+    await serving();
+    expect(events.slice(2)).toMatchObject([
+      { type: "stopped" },
+      { type: "reloading", cause: "trimmed" },
+      { type: "serving" },
+    ]);
   });
 
-  it("does not create the state machine again if the replica has missed its deletion", async () => {
-    const { replicas, rows, events, service } = await start();
-    rows.pop();
-    replicas[0]!.reject(TRIMMED);
-    await until("the deletion is reported", () => events.at(-1)?.type === "deleted");
+  it("does not create the store again after its deletion", async () => {
+    const { service, events, receive, load, serving, hasTriedToCreate } = await start();
+    load();
+    await serving();
+    receive({ type: "load", row: null, firstIndex: 1 });
+    receive(STATE);
+    expect(events.at(-1)?.type).toBe("deleted");
     expect(service.status().state).toBe("down");
-    expect(replicas).toHaveLength(1);
+    expect(hasTriedToCreate()).toBe(false);
   });
 
-  it.each(["first", "second"])(
-    "serves a node of the %s cluster only while it has that cluster's store",
-    async (clusterId) => {
-      const { service, replicas, events } = await start({ clusterIdOfNode: async () => clusterId });
-      const isServed = async () => (await service.call(Uint8Array.of(1))) !== null;
-      const first = await isServed();
-      replicas[0]!.reject(new RaftError("CLUSTER_REPLACED", "the cluster has been replaced"));
-      await until("a second server runs", () => events.length === 4);
-      const served = { first, second: await isServed() };
-      expect(served).toEqual({ first: false, second: false, [clusterId]: true });
-    },
-  );
+  it("serves the store only once it has the ID of the node's cluster", async () => {
+    const { sent, receive, commit, load, serving } = await start();
+    const isServed = async (id: number): Promise<boolean> => {
+      const body = encodeQueries([{ type: "lease", storeId: ROW.id, id: 1n }]);
+      receive({ type: "queries", id, body, isCurrent: true, leaderTerm: 1 });
+      const find = () => sent.filter((it) => it.type === "replies").find((it) => it.id === id);
+      await until("the service replies", find);
+      return find()!.body !== null;
+    };
+    load(setClusterId(OTHER_CLUSTER_ID));
+    expect(await isServed(1)).toBe(false);
+    commit(4, setClusterId(CLUSTER_ID));
+    await serving();
+    expect(await isServed(2)).toBe(true);
+  });
 
-  it("opens no port and may not create the store if it has no port", async () => {
-    const { service, events, spy } = await start({ port: null });
-    expect(events).toEqual([{ type: "serving" }]);
+  it("creates a missing store if it has a port", async () => {
+    const { receive, hasTriedToCreate } = await start();
+    receive({ type: "load", row: null, firstIndex: 1 });
+    expect(hasTriedToCreate()).toBe(true);
+  });
+
+  it("opens no port and does not create the store if it has no port", async () => {
+    const { service, events, receive, load, serving, hasTriedToCreate } = await start({
+      port: null,
+    });
+    receive({ type: "load", row: null, firstIndex: 1 });
+    expect(hasTriedToCreate()).toBe(false);
+    load();
+    await serving();
+    expect(events.map(({ type }) => type)).toEqual(["serving"]);
     expect(service.status()).toMatchObject({ address: null, state: "serving" });
-    expect(spy.mock.calls).toMatchObject([[{ mustExist: true }]]);
   });
 
-  it.each([
-    ["waiting", new RaftError("BUSY", "the leader is busy")],
-    ["down", new RaftError("CORRUPT_RESPONSE", "the entries are corrupt")],
-  ])("reports the state %s after a start has failed with %s", async (state, error) => {
-    const { service, replicas, spy } = await start();
-    spy.mockRejectedValue(error);
-    replicas[0]!.reject(TRIMMED);
-    await until("the start has failed", () => service.status().state === state);
-    expect(service.status().problem).toBe(state === "down" ? error.message : null);
+  it("reports that it is waiting if it cannot start without a leader", async () => {
+    const { service, receive } = await start();
+    receive({ ...STATE, leaderId: null });
+    expect(service.status()).toMatchObject({ state: "waiting", problem: null });
+  });
+
+  it("is down after a command that is not a byte array, and asks for the feed again", async () => {
+    const { service, sent, load } = await start();
+    load(encodePrefixed({ id: ROW.id, senderId: 0, version: 1, counter: 0 }, Uint8Array.of(5)));
+    expect(service.status()).toMatchObject({
+      state: "down",
+      problem: expect.stringContaining("not a byte array"),
+      stoppedAt: { index: 3 },
+    });
+    await until("it asks again", () => sent.filter(({ type }) => type === "subscribe").length > 1);
   });
 });

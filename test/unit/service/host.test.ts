@@ -14,11 +14,7 @@ import {
   UNRESPONSIVE_PROBES,
 } from "../../../src/service/hang-detector.ts";
 import { type HostOptions, ServiceHost } from "../../../src/service/host.ts";
-import {
-  MAX_LOG_LINE_BYTES,
-  MAX_PENDING_BYTES,
-  MAX_PENDING_CALLS,
-} from "../../../src/service/process.ts";
+import { MAX_LOG_LINE_BYTES } from "../../../src/service/process.ts";
 import { noProcReason } from "../../bench/process-use.ts";
 import { until } from "../../support/e2e/wait.ts";
 
@@ -41,11 +37,29 @@ async function start(options: Partial<HostOptions> = {}) {
     }
   };
   const children: ChildProcessWithoutNullStreams[] = [];
+  let exchange: (message: Uint8Array) => Promise<Uint8Array | null> = async () => null;
+  /** Stands in for the node. Each message gets its echo, or null if the process exits. */
+  const connectStore: HostOptions["connectStore"] = (send) => {
+    const waiting: ((echo: Uint8Array | null) => void)[] = [];
+    exchange = (message) => new Promise((resolve) => (waiting.push(resolve), send(message)));
+    return {
+      handleMessage(message) {
+        if (Buffer.from("invalid").equals(message)) return "it is not allowed";
+        waiting.shift()!(message);
+        return null;
+      },
+      close() {
+        exchange = async () => null;
+        for (const resolve of waiting) resolve(null);
+      },
+    };
+  };
   const host = new ServiceHost(
     {
       kind: "store",
       address: null,
       spawn: () => (children.push(spawn(process.execPath, [PROGRAM])), children.at(-1)!),
+      connectStore,
       clusterKey: () => "",
       explainExit: (outcome) => outcome,
       ...{ onLogLine: console.error, onStarted: () => {}, describeNode: () => null },
@@ -54,7 +68,7 @@ async function start(options: Partial<HostOptions> = {}) {
     clock,
   );
   onTestFinished(() => children.forEach((child) => child.kill("SIGKILL")));
-  const call = (text: string) => host.call(Buffer.from(text));
+  const call = (message: string | Uint8Array) => exchange(Buffer.from(message));
   const serving = () => until("the service responds", () => call("hello"));
   const suspend = async (): Promise<void> => {
     await serving();
@@ -66,33 +80,24 @@ async function start(options: Partial<HostOptions> = {}) {
 }
 
 describe.skipIf(noProcReason())("ServiceHost", () => {
-  it("relays concurrent requests of any size, while another one is pending", async () => {
-    const { host, call } = await start();
-    void call("hold");
+  it("carries store messages of any size in order", async () => {
+    const { call } = await start();
     const bodies = [0, 1, 4 << 20, 70_000, 5].map((length) => randomBytes(length));
-    const responses = await Promise.all(bodies.map((body) => host.call(body)));
+    const responses = await Promise.all(bodies.map((body) => call(body)));
     expect(bodies.every((body, index) => body.equals(responses[index]!))).toBe(true);
   });
 
-  it.each([
-    ["number", MAX_PENDING_CALLS, 1],
-    ["size", 32, MAX_PENDING_BYTES / 32],
-  ])(
-    "limits the %s of the requests to a frozen process, without blocking",
-    async (_, count, size) => {
-      const { host, children, call, suspend } = await start();
-      await suspend();
-      const pending = Array.from({ length: count }, () => host.call(new Uint8Array(size)));
-      expect(await call("one more")).toBeNull();
-      children[0]!.kill("SIGCONT");
-      expect((await Promise.all(pending)).every((body) => body?.length === size)).toBe(true);
-      expect(await call("one more")).not.toBeNull();
-    },
-  );
+  it("keeps the messages for a frozen process, without blocking", async () => {
+    const { children, call, suspend } = await start();
+    await suspend();
+    const pending = Array.from({ length: 32 }, () => call(new Uint8Array(1 << 20)));
+    children[0]!.kill("SIGCONT");
+    expect((await Promise.all(pending)).every((body) => body?.length === 1 << 20)).toBe(true);
+  });
 
-  it("fails the pending requests after an exit, and reports it until a new process runs", async () => {
+  it("disconnects the node after an exit, and reports it until a new process runs", async () => {
     const { host, call, tick, serving } = await start();
-    expect(await Promise.all([call("hold"), call("exit")])).toEqual([null, null]);
+    expect(await Promise.all([call("exit"), call("hello")])).toEqual([null, null]);
     await until("the exit is reported", () => host.report()?.state === "down");
     tick();
     expect(host.report()).toMatchObject({ state: "down", problem: "exited with code 3" });
@@ -101,13 +106,12 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
   });
 
   it("reports a suspended process first, and restarts it later", async () => {
-    const { host, call, tick, suspend, serving } = await start();
+    const { host, tick, suspend, serving } = await start();
     await suspend();
     tick(UNRESPONSIVE_PROBES);
     expect(host.report()?.state).toBe("serving");
     tick();
     expect(host.report()).toMatchObject({ state: "down", restarts: 0 });
-    expect(await call("hello")).toBeNull();
     tick(MAX_IDLE_PROBES);
     await until("the process was killed", () => host.report()?.restarts === 1);
     expect(host.report()?.problem).toContain("suspended or blocked for 10 s");
@@ -141,11 +145,13 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
     tick();
     expect([host.report(), children]).toEqual([null, []]);
     isNeeded = true;
+    host.checkDemand();
     await serving();
     isNeeded = false;
-    tick();
+    host.checkDemand();
     await until("the process has exited", () => children[0]!.exitCode === 0);
     isNeeded = true;
+    host.checkDemand();
     await serving();
     expect(host.report()).toMatchObject({ state: "serving", restarts: 0 });
   });
@@ -162,8 +168,7 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
     "a message that is not a list",
     "a message that cannot be decoded",
     "stray text",
-    "a response that is text",
-    "a response that no frame can hold",
+    "a store message that its node rejects",
   ])("restarts a service that sends %s, and passes nothing of it on", async (misbehavior) => {
     const { host, call, tick, serving } = await start();
     const response = call(misbehavior);

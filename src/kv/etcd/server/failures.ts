@@ -1,13 +1,12 @@
-/** Decides how long a call may wait, and translates the library's errors into those of etcd. */
+/** Decides how long a call may wait, and translates the replica's errors into those of etcd. */
 
-import { isRaftError, type RaftErrorCode } from "../../../index.ts";
+import { ReplicaError, type ReplicaErrorCode } from "../../replica/errors.ts";
 import type { EtcdCall } from "../api.ts";
 import {
   deadlineError,
   EtcdError,
   etcdError,
   type EtcdErrorName,
-  GRPC_STATUS,
 } from "../../../protocol/kv/errors.ts";
 
 /** The longest time for which a call waits for the cluster. It equals etcd's default. */
@@ -17,28 +16,15 @@ export const MAX_CLUSTER_WAIT_MS = 7_000;
 export const DEFAULT_CALL: EtcdCall = { requiresLeader: false, timeoutMs: null };
 
 /**
- * The error of etcd for each code of the library. Clients may conclude from any error except
- * "timeout" that a write had no effect, so every code with an unknown outcome maps to "timeout".
+ * The error of etcd for each code of the replica. Clients may conclude from any error except
+ * "timeout" that a write had no effect.
  */
-const ERROR_NAMES: Partial<Readonly<Record<RaftErrorCode, EtcdErrorName>>> = {
-  OUTCOME_UNKNOWN: "timeout",
-  APPLY_FAILED: "timeout",
-  NO_RESPONSE: "timeout",
-  OUT_OF_ORDER: "timeout",
-  NO_LEADER: "noLeader",
-  UNREACHABLE: "noLeader",
-  NOT_BOOTSTRAPPED: "noLeader",
-  AMBIGUOUS_CLUSTER: "noLeader",
-  BUSY: "tooManyRequests",
-  QUEUE_FULL: "tooManyRequests",
-  DISK_FULL: "noSpace",
-  CLOSED: "stopped",
-  TRIMMED: "stopped",
-  CLUSTER_REPLACED: "stopped",
-  STATE_MACHINE_DELETED: "stopped",
-  STATE_MACHINE_UPGRADED: "stopped",
-  CORRUPT_RESPONSE: "stopped",
-  CLIENT_TOO_OLD: "stopped",
+const ERROR_NAMES: Readonly<Record<ReplicaErrorCode, EtcdErrorName>> = {
+  "unknown outcome": "timeout",
+  "no leader": "noLeader",
+  busy: "tooManyRequests",
+  "disk full": "noSpace",
+  stopped: "stopped",
 };
 
 /** Returns the time for which a call may wait for the cluster, in milliseconds. */
@@ -47,19 +33,14 @@ export function timeoutOf({ timeoutMs }: EtcdCall): number {
 }
 
 /**
- * Returns the error that the client receives for a failure of the library.
+ * Returns the error that the client receives for a failure of the replica.
  *
- * @throws `error` itself if it is neither a `RaftError` nor an `EtcdError`, which indicates a bug.
+ * @throws `error` itself if it is neither a `ReplicaError` nor an `EtcdError`, and thus a bug.
  */
 export function toEtcdError(error: unknown, call: EtcdCall): EtcdError {
   if (error instanceof EtcdError) return error;
-  if (!isRaftError(error)) throw error;
+  if (!(error instanceof ReplicaError)) throw error;
   const name = ERROR_NAMES[error.code];
-  if (name === undefined) {
-    const isDenied = error.code === "PERMISSION_DENIED";
-    const status = isDenied ? GRPC_STATUS.permissionDenied : GRPC_STATUS.unknown;
-    return new EtcdError(status, error.summary);
-  }
   // etcd reports a missing leader only to a client that has asked for this. Other calls time out.
   const isTimeout = name === "timeout" || (name === "noLeader" && !call.requiresLeader);
   if (!isTimeout) return etcdError(name);

@@ -8,20 +8,18 @@
 
 import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import type { Incarnation } from "../../../base/types.ts";
-import { isRaftError, type RaftClient } from "../../../index.ts";
 import { type Clock, sleep } from "../../../os/clock.ts";
 import type { StoreCommand } from "../../../protocol/kv/commands.ts";
 import { MAX_MEMBERS, type MemberRegistration } from "../../../protocol/kv/members.ts";
 import type { EtcdMember } from "../../../protocol/kv/messages.ts";
 import type { StoreMember } from "../../store/member-registry.ts";
 import type { Store } from "../../store/store.ts";
-import { type StoreReplica, tryPropose } from "../../server/replica.ts";
+import type { StoreReplica } from "../../replica/replica.ts";
 
 /** The interval at which a server checks whether the member list is up to date. */
 const CHECK_INTERVAL_MS = 2_000;
-/** The time for which a server waits for the nodes to name their leader or their configuration. */
-const QUERY_TIMEOUT_MS = 2_000;
+/** The timeout of a change to the list. It must allow for several syncs of a slow disk. */
+const WRITE_TIMEOUT_MS = 30_000;
 /**
  * The longest time for which a starting server waits for its registration. The wait is limited
  * because a cluster with full disks accepts no command, but must still serve reads.
@@ -43,27 +41,16 @@ export class Membership {
   /** Resolves when the server has registered itself, has failed to, or has tried for a second. */
   readonly started: Promise<void>;
   readonly #identity: ServerIdentity;
-  readonly #client: Pick<RaftClient, "leader" | "members">;
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #closed = new AbortController();
-  /** The node that led the cluster at the last query. */
-  #raftLeader: { readonly term: number; readonly incarnation: Incarnation | undefined } | null =
-    null;
 
-  /** Registers the server in the background. `store` must be the state of `replica`. */
-  constructor(
-    identity: ServerIdentity,
-    client: Pick<RaftClient, "leader" | "members">,
-    replica: StoreReplica,
-    store: Store,
-    clock: Clock,
-  ) {
+  /** Registers the server in the background. */
+  constructor(identity: ServerIdentity, replica: StoreReplica, clock: Clock) {
     this.id = hashToId(identity.incarnation);
     this.#identity = identity;
-    this.#client = client;
     this.#replica = replica;
-    this.#store = store;
+    this.#store = replica.store;
     const firstUpdate = this.#update();
     this.started = Promise.race([firstUpdate, sleep(clock, START_WAIT_MS, this.#closed.signal)]);
     void firstUpdate.then(() => this.#run(clock));
@@ -83,20 +70,13 @@ export class Membership {
   }
 
   /**
-   * Returns the ID of the server on the Raft leader's node, or 0 if no node names a leader. If that
+   * Returns the ID of the server on the Raft leader's node, or 0 if this node knows none. If that
    * node has no etcd port, the first member stands in, because clients look the ID up in the list.
    */
-  async leaderId(): Promise<bigint> {
-    // A term has at most one leader, so one query per term suffices.
-    if (this.#raftLeader === null || this.#raftLeader.term < this.#replica.appliedTerm) {
-      const options = { timeoutMs: QUERY_TIMEOUT_MS };
-      const queries = Promise.all([this.#client.leader(options), this.#client.members(options)]);
-      const responses = await queries.catch(ignoreRaftError);
-      if (responses === null) return 0n;
-      const [{ id, term }, { members: nodes }] = responses;
-      this.#raftLeader = { term, incarnation: nodes.find((node) => node.id === id)?.incarnation };
-    }
-    const { incarnation } = this.#raftLeader;
+  leaderId(): bigint {
+    const { leaderId, members: nodes } = this.#replica.node;
+    if (leaderId === null) return 0n;
+    const incarnation = nodes.find(({ id }) => id === leaderId)?.incarnation;
     const { members } = this.#store;
     const leader = members.find((member) => member.incarnation === incarnation) ?? members[0];
     return leader?.id ?? this.id;
@@ -129,25 +109,20 @@ export class Membership {
   }
 
   async #update(): Promise<void> {
-    const commands = await this.#findChanges();
-    if (!this.#closed.signal.aborted) await tryPropose(this.#replica, commands);
+    await this.#replica.tryPropose(this.#findChanges(), WRITE_TIMEOUT_MS);
   }
 
   /** Returns the commands that bring the list up to date. */
-  async #findChanges(): Promise<StoreCommand[]> {
+  #findChanges(): StoreCommand[] {
     const own = this.#describeSelf();
     const registered = this.#registered;
     if (own.clientUrls.length === 0) return registered ? [unregister(registered)] : [];
-    const others = this.#others;
-    const isDue = this.#isRegistrationDue(own);
-    if (others.length === 0 && !isDue) return [];
-    const options = { timeoutMs: QUERY_TIMEOUT_MS };
-    const configuration = await this.#client.members(options).catch(ignoreRaftError);
-    if (configuration === null) return [];
+    // The node's configuration is at least as new as every registration that it has sent.
     const isRemoved = ({ incarnation }: MemberRegistration): boolean =>
-      !configuration.members.some((node) => node.incarnation === incarnation);
-    const commands = others.filter(isRemoved).map(unregister);
-    if (isDue && !isRemoved(own)) commands.push({ type: "register", member: own });
+      !this.#replica.node.members.some((node) => node.incarnation === incarnation);
+    const commands = this.#others.filter(isRemoved).map(unregister);
+    if (this.#isRegistrationDue(own) && !isRemoved(own))
+      commands.push({ type: "register", member: own });
     return commands;
   }
 
@@ -169,9 +144,4 @@ function isLoopbackUrl(url: string): boolean {
 
 function unregister({ index }: StoreMember): StoreCommand {
   return { type: "unregister", registrationIndex: index };
-}
-
-function ignoreRaftError(error: unknown): null {
-  if (!isRaftError(error)) throw error;
-  return null;
 }

@@ -1,6 +1,5 @@
 /** Defines `EtcdServer`, which implements etcd's methods on one replica of the store. */
 
-import type { LogIndex, RaftClient, ReplicateOptions } from "../../../index.ts";
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../os/clock.ts";
 import {
@@ -53,16 +52,8 @@ import {
   type StoreResult,
 } from "../../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../../protocol/status-report.ts";
-import { RequestMeter } from "../../request-meter.ts";
-import { RESERVED_NAME } from "../../../protocol/state-machines.ts";
-import { createStoreDefinition } from "../../store/definition.ts";
-import {
-  MAX_TXN_OPERATIONS,
-  MAX_REQUEST_BYTES,
-  OVERHEAD_BYTES,
-  SIZE_LIMITS,
-  type SizeLimits,
-} from "../../../protocol/kv/limits.ts";
+import type { RequestMeter } from "../../request-meter.ts";
+import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../protocol/kv/limits.ts";
 import { DeferredResult } from "../../store/deferred-result.ts";
 import { SMALL_READ_KEYS } from "../../store/range.ts";
 import type { AppliedResult, Store, StoreChange } from "../../store/store.ts";
@@ -79,29 +70,19 @@ import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { hashHistory } from "./hash.ts";
 import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
-import { LeaderMonitor } from "../../server/leader-monitor.ts";
-import { LeaseTimers } from "../../server/lease-timers.ts";
 import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
-import { NativeQueries } from "../../server/native-queries.ts";
 import { OwnResults } from "./own-results.ts";
-import { RecentResults } from "../../server/recent-results.ts";
-import { catchUp, type StoreReplica, storeClusterId } from "../../server/replica.ts";
-import { Reclaimer } from "../../server/reclaimer.ts";
+import { ReplicaError } from "../../replica/errors.ts";
+import type { StoreReplica } from "../../replica/replica.ts";
+import type { StoreServer } from "../../server/server.ts";
 import { SnapshotDownloads } from "./snapshot-downloads.ts";
-import { TurnBudget } from "../../server/turn-budget.ts";
 import { WatchHub } from "./watch-hub.ts";
-import { WatchPolls } from "../../server/watch-polls.ts";
 import { WatchStream } from "./watch-stream.ts";
 
 /** The number of reads and writes in flight at which the server rejects further ones. */
 export const MAX_PENDING_CALLS = 10_000;
-/**
- * The maximum total size of the writes in flight. The rest of the `RaftClient`'s queue is for
- * renewals, expiries and snapshots.
- */
+/** The maximum total size of the writes in flight. */
 const MAX_PENDING_BYTES = 60_000_000;
-/** The most by which one request can enlarge the store. */
-const MAX_GROWTH_BYTES = MAX_REQUEST_BYTES + MAX_TXN_OPERATIONS * OVERHEAD_BYTES;
 /** The time within which a healthy server completes a linearizable read. */
 const HEALTH_TIMEOUT_MS = 2_000;
 /** The value of `AlarmRequest.action` that raises an alarm. */
@@ -115,28 +96,16 @@ const IGNORING_HANDLER: StreamHandler<unknown> = {
   handleClose: () => {},
 };
 
-/**
- * The time for which the replica applies commands without delay after a serializable read, a Watch
- * call or a query of `client.kv`, because more such requests are likely to follow. The replica may
- * apply commands slightly late only while no client would notice.
- */
-const NO_LAG_AFTER_QUERY_MS = 1_000;
-/** The longest wait of a new Watch call for a lagging replica. As in etcd, it needs no leader. */
-const WATCH_CATCH_UP_MS = 250;
-
-/** The options of {@link EtcdServer.start}. The library's options apply to the replica. */
-export interface EtcdServerOptions extends ReplicateOptions {
-  /** The client that runs the replica. The server does not close it. */
-  readonly client: RaftClient;
+/** The dependencies of `EtcdServer`. */
+export interface EtcdServerDependencies {
+  readonly server: StoreServer;
   readonly clock: Clock;
   /** The entry of this server in the member list. */
   readonly identity: ServerIdentity;
-  /** Called for each read and each command, including those that a starting replica replays. */
-  readonly onProgress?: () => void;
-  /** Counts the native requests and the lease renewals. The listener counts all other requests. */
-  readonly meter?: RequestMeter;
-  /** Smaller limits for a test. All servers of a cluster must have the same limits. */
-  readonly limits?: SizeLimits;
+  /** Called for each read. */
+  readonly onProgress: () => void;
+  /** Counts the lease renewals. The listener counts all other requests. */
+  readonly meter: RequestMeter;
 }
 
 /** A streaming call that has not ended. */
@@ -145,143 +114,82 @@ interface OpenStream {
   readonly end: (error: EtcdError) => void;
 }
 
-/** Serves etcd's API from one replica, until it is closed or the replica stops. */
+/** Serves etcd's API from one replica, until it is closed. */
 export class EtcdServer implements EtcdApi {
-  /** Resolves after `close`, and rejects with a `RaftError` if the replica stops by itself. */
-  readonly stopped: Promise<void>;
+  /** Resolves when the server has added itself to the member list, or has tried for a second. */
+  readonly started: Promise<void>;
   readonly concurrency: ConcurrencyServices;
+  readonly #server: StoreServer;
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #clusterId: bigint;
   readonly #membership: Membership;
   readonly #watches: WatchHub;
-  readonly #polls: WatchPolls;
   readonly #downloads: SnapshotDownloads;
   readonly #meter: RequestMeter;
-  readonly #native: NativeQueries;
   readonly #ownResults = new OwnResults();
-  readonly #leaseTimers: LeaseTimers;
-  readonly #leaderMonitor: LeaderMonitor;
-  readonly #reclaimer: Reclaimer;
-  readonly #onProgress: EtcdServerOptions["onProgress"];
+  readonly #onProgress: () => void;
   readonly #streams = new Set<OpenStream>();
-  readonly #clock: Clock;
-  /** The time of the latest serializable read, Watch call or batch of native queries. */
-  #lastQueryMs = -Infinity;
   #pendingCalls = 0;
   #pendingBytes = 0;
   #isStopped = false;
 
-  private constructor(
-    replica: StoreReplica,
-    store: Store,
-    results: RecentResults,
-    options: EtcdServerOptions,
-  ) {
-    const { clock, identity, client } = options;
-    this.#clock = clock;
+  constructor({ server, clock, identity, onProgress, meter }: EtcdServerDependencies) {
+    const { replica, store } = server;
+    this.#server = server;
     this.#replica = replica;
     this.#store = store;
-    this.#onProgress = options.onProgress;
-    this.#clusterId = hashToId(`${client.clusterId} ${replica.id}`);
-    this.#membership = new Membership(identity, client, replica, store, clock);
+    this.#onProgress = onProgress;
+    this.#meter = meter;
+    this.#clusterId = hashToId(`${replica.node.clusterId} ${replica.id}`);
+    this.#membership = new Membership(identity, replica, clock);
+    this.started = this.#membership.started;
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));
-    this.#leaseTimers = new LeaseTimers(clock, replica, store);
     this.concurrency = new ConcurrencyServices(this, store, clock);
     this.#downloads = new SnapshotDownloads(store, clock, () => this.#header());
-    const budget = new TurnBudget(clock);
-    this.#polls = new WatchPolls(store, clock, budget);
-    this.#meter = options.meter ?? new RequestMeter(clock);
-    this.#native = new NativeQueries({
-      meter: this.#meter,
-      replica,
-      store,
-      results,
-      polls: this.#polls,
-      budget,
-      leaseTimers: this.#leaseTimers,
-      onProgress: options.onProgress,
-    });
-    this.#leaderMonitor = new LeaderMonitor(replica, clock, () => {
-      for (const stream of this.#streams)
-        if (stream.requiresLeader) stream.end(etcdError("noLeader"));
-      this.concurrency.interrupt(etcdError("noLeader"), (call) => call.requiresLeader);
-    });
-    this.#reclaimer = new Reclaimer(store, clock);
-    this.stopped = replica.closed.finally(() => this.#stop());
-    this.stopped.catch(() => {});
-  }
-
-  /**
-   * Starts a replica, and resolves once it has caught up and the store has the cluster's ID.
-   *
-   * @throws {RaftError} The errors of `RaftClient.replicate` and `StateMachineReplica.propose`. The
-   *   caller may call this method again after any of them.
-   */
-  static async start(options: EtcdServerOptions): Promise<EtcdServer> {
-    const { client, clock, identity: _identity, meter: _meter, ...rest } = options;
-    const { limits = SIZE_LIMITS, onProgress, ...replicateOptions } = rest;
-    let server: EtcdServer | null = null;
-    const results = new RecentResults(clock);
-    const onApplied = (change: StoreChange, index: LogIndex, result: AppliedResult): void => {
-      onProgress?.();
-      results.add(index, result);
-      if (server !== null) server.#handleChange(change);
-    };
-    const onCompacting = (revision: Revision): void => {
-      if (server !== null) server.#ownResults.handleCompacting(revision);
-    };
-    const definition = createStoreDefinition({ onApplied, onCompacting, limits });
-    const replica = await client.replicate(RESERVED_NAME, definition, {
-      ...replicateOptions,
-      allowReserved: true,
-      mustHaveFullAccess: true,
-      canLag: () => server !== null && server.#canLag(),
-    });
-    try {
-      await storeClusterId(replica, client, replicateOptions);
-      // Create the server inside the read, so that it misses no command after those it has seen.
-      const create = (store: Store) => (server = new EtcdServer(replica, store, results, options));
-      const created = await replica.read(create, { stale: true });
-      await created.#membership.started;
-      return created;
-    } catch (error) {
-      await replica.close();
-      options.signal?.throwIfAborted();
-      throw error;
-    }
   }
 
   /** False while the replica cannot reach a leader that has a quorum. */
   get hasLeader(): boolean {
-    return this.#leaderMonitor.hasLeader;
-  }
-
-  /** Ends all streams and closes the replica, which may first write a snapshot. Never rejects. */
-  async close(): Promise<void> {
-    this.#stop();
-    return this.#replica.close();
+    return this.#server.leaderMonitor.hasLeader;
   }
 
   /** Returns the size of the store as far as the replica has applied it, in constant time. */
   usage(): Omit<StoreUsage, "memoryLimitBytes"> {
-    const usage = this.#store.usage();
-    // A store hardly ever reaches its quota, because it rejects the write that would exceed it.
-    const isRefusingWrites = usage.dataBytes + MAX_GROWTH_BYTES > usage.quotaBytes;
-    return { ...usage, isRefusingWrites, watches: this.#watches.size + this.#polls.size };
+    const usage = this.#server.usage();
+    return { ...usage, watches: usage.watches + this.#watches.size };
   }
 
-  /**
-   * Serves the body of a `store` request, which has queries of `client.kv`.
-   *
-   * @returns The body of the response, or null if the client must ask another server.
-   */
-  async handleNative(
-    body: Uint8Array,
-    readIndex: LogIndex | null = null,
-  ): Promise<Uint8Array | null> {
-    this.#lastQueryMs = this.#clock.monotonicMs();
-    return this.#isStopped ? null : this.#native.handleBatch(body, readIndex);
+  /** Passes the events of a command that the replica has just applied to the watches and locks. */
+  handleChange({ events, revisionBeforeImport }: StoreChange): void {
+    this.#watches.publish(events);
+    this.concurrency.publish(events);
+    if (revisionBeforeImport === null) return;
+    this.#watches.handleImport(revisionBeforeImport);
+    // End the waiting Lock and Election calls. An import changes keys without watch events, so a
+    // client that observes an election would otherwise miss an imported leader.
+    this.concurrency.interrupt(etcdError("compacted"));
+  }
+
+  /** Completes the results that a compaction at `revision` is about to make impossible. */
+  handleCompacting(revision: Revision): void {
+    this.#ownResults.handleCompacting(revision);
+  }
+
+  /** Ends the streams and the waiting calls that require a leader. */
+  handleLeaderLost(): void {
+    for (const stream of this.#streams)
+      if (stream.requiresLeader) stream.end(etcdError("noLeader"));
+    this.concurrency.interrupt(etcdError("noLeader"), (call) => call.requiresLeader);
+  }
+
+  /** Ends all streams, and rejects all later calls. */
+  close(): void {
+    this.#isStopped = true;
+    for (const stream of this.#streams) stream.end(etcdError("stopped"));
+    this.concurrency.interrupt(etcdError("stopped"));
+    this.#watches.close();
+    this.#membership.close();
   }
 
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {
@@ -325,13 +233,6 @@ export class EtcdServer implements EtcdApi {
   }
 
   watch(stream: ResponseStream<WatchResponse>, call: EtcdCall): StreamHandler<WatchRequest> {
-    this.#lastQueryMs = this.#clock.monotonicMs();
-    if (this.#replica.isLagging) {
-      // Catch up first, or else a watch from "now" would report writes that are already complete.
-      const resume = (): void => stream.setPaused(false);
-      stream.setPaused(true);
-      catchUp(this.#replica, WATCH_CATCH_UP_MS).then(resume, resume);
-    }
     return this.#open(stream, call, () => new WatchStream(this.#watches, stream));
   }
 
@@ -353,9 +254,11 @@ export class EtcdServer implements EtcdApi {
     const renewalCall = { ...call, timeoutMs: null };
     const renew = (id: bigint): Promise<LeaseTtlResponse> => {
       const record = this.#meter.start("etcd", "LeaseKeepAlive");
-      const command = encodeCommand({ type: "renew", id });
-      const result = this.#replica.proposeUrgently(command, { timeoutMs: timeoutOf(renewalCall) });
-      const renewal = this.#respondToWrite<"renew">(result, renewalCall);
+      const renewal = this.#propose<"renew">(
+        encodeCommand({ type: "renew", id }),
+        renewalCall,
+        true,
+      );
       renewal.then(
         () => record(null),
         (error) => record(error instanceof EtcdError ? error.status : GRPC_STATUS.internal),
@@ -374,7 +277,7 @@ export class EtcdServer implements EtcdApi {
       const header = this.#header();
       const lease = store.lease(id);
       if (lease === null) return { header, id, ttl: -1, grantedTtl: 0, keys: [] };
-      const ttl = Math.floor(this.#leaseTimers.remainingMs(id) / 1_000);
+      const ttl = Math.floor(this.#server.leaseTimers.remainingMs(id) / 1_000);
       return { header, id, ttl, grantedTtl: lease.ttl, keys: keys ? store.leaseKeys(id) : [] };
     });
   }
@@ -384,7 +287,7 @@ export class EtcdServer implements EtcdApi {
       // As in etcd, the lease that expires first comes first.
       const leases = store
         .leases()
-        .map(({ id }) => ({ id, remainingMs: this.#leaseTimers.remainingMs(id) }))
+        .map(({ id }) => ({ id, remainingMs: this.#server.leaseTimers.remainingMs(id) }))
         .sort((a, b) => a.remainingMs - b.remainingMs)
         .map(({ id }) => ({ id }));
       return { header: this.#header(), leases };
@@ -398,7 +301,7 @@ export class EtcdServer implements EtcdApi {
   }
 
   async status(_request: object, call: EtcdCall): Promise<StatusResponse> {
-    const leader = this.hasLeader ? await this.#membership.leaderId() : 0n;
+    const leader = this.hasLeader ? this.#membership.leaderId() : 0n;
     const select = (store: Store): StatusResponse => {
       const { appliedIndex, appliedTerm } = this.#replica;
       // Clients expect a size above 0, because even an empty etcd has a file.
@@ -443,16 +346,16 @@ export class EtcdServer implements EtcdApi {
     return { header: this.#header() };
   }
 
-  async metrics(): Promise<ServerMetrics> {
-    return {
-      leaderId: this.hasLeader ? await this.#membership.leaderId() : 0n,
+  metrics(): Promise<ServerMetrics> {
+    return Promise.resolve({
+      leaderId: this.hasLeader ? this.#membership.leaderId() : 0n,
       memberId: this.#membership.id,
-      leaderChanges: this.#leaderMonitor.countLeaderChanges(),
+      leaderChanges: this.#server.leaderMonitor.countLeaderChanges(),
       appliedIndex: this.#replica.appliedIndex,
       revision: this.#store.revision,
       compactRevision: this.#store.compactRevision,
       ...this.usage(),
-    };
+    });
   }
 
   async snapshot(_request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>> {
@@ -465,7 +368,7 @@ export class EtcdServer implements EtcdApi {
     const call = { ...DEFAULT_CALL, requiresLeader: !serializable };
     try {
       this.#throwIfRefusing(call);
-      if (!serializable) await catchUp(this.#replica, HEALTH_TIMEOUT_MS);
+      if (!serializable) await this.#replica.catchUp(HEALTH_TIMEOUT_MS);
       return null;
     } catch (error) {
       return toEtcdError(error, call).message;
@@ -478,17 +381,15 @@ export class EtcdServer implements EtcdApi {
     stale = false,
   ): Promise<Response> {
     this.#throwIfRefusing(call);
-    if (stale) this.#lastQueryMs = this.#clock.monotonicMs();
     // A stale read never waits, so an overloaded server still reports its status.
     if (!stale && this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
     this.#pendingCalls++;
-    // One confirmation by the leader can release thousands of reads, which run without a pause.
-    const run = (store: Store): Response | EtcdErrorName => {
-      this.#onProgress?.();
-      return select(store);
-    };
     try {
-      return this.#respond(await this.#replica.read(run, { stale, timeoutMs: timeoutOf(call) }));
+      if (!stale) await this.#replica.catchUp(timeoutOf(call));
+      if (this.#isStopped) throw etcdError("stopped");
+      // One confirmation by the leader can release thousands of reads, which run without a pause.
+      this.#onProgress();
+      return this.#respond(select(this.#store));
     } catch (error) {
       throw toEtcdError(error, call);
     } finally {
@@ -530,37 +431,45 @@ export class EtcdServer implements EtcdApi {
     return this.#readLarge(count, steps(this.#store), call, false);
   }
 
-  async #write<Type extends StoreCommand["type"]>(
+  #write<Type extends StoreCommand["type"]>(
     command: StoreCommand & { readonly type: Type },
     call: EtcdCall,
   ): Promise<StoreResponses[Type]> {
-    this.#throwIfRefusing(call);
+    const refusal = this.#refusalOf(call);
+    if (refusal !== null) return Promise.reject(refusal);
     const encoded = encodeCommand(command);
     const { length } = encoded;
-    if (length > MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
+    if (length > MAX_REQUEST_BYTES) return Promise.reject(etcdError("requestTooLarge"));
     if (this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES)
-      throw etcdError("tooManyRequests");
-    this.#pendingCalls++;
-    this.#pendingBytes += length;
-    try {
-      const result = this.#replica.proposeAndThen(encoded, { timeoutMs: timeoutOf(call) }, (own) =>
-        own instanceof DeferredResult ? this.#ownResults.evaluate(own, call) : own,
-      );
-      return await this.#respondToWrite<Type>(result, call);
-    } finally {
-      this.#pendingCalls--;
-      this.#pendingBytes -= length;
-    }
+      return Promise.reject(etcdError("tooManyRequests"));
+    return this.#propose<Type>(encoded, call);
   }
 
-  #respondToWrite<Type extends StoreCommand["type"]>(
-    proposal: Promise<AppliedResult>,
+  /** Proposes a command, and counts it as in flight until its response is complete. */
+  #propose<Type extends StoreCommand["type"]>(
+    command: Uint8Array,
     call: EtcdCall,
+    isUrgent = false,
   ): Promise<StoreResponses[Type]> {
-    return proposal.then(
-      (result) => this.#respond(result as StoreResult<Type>),
-      (error: unknown) => Promise.reject(toEtcdError(error, call)),
-    );
+    const { length } = command;
+    this.#pendingCalls++;
+    this.#pendingBytes += length;
+    return new Promise((resolve, reject) => {
+      const onError = (error: unknown): void => {
+        this.#pendingCalls--;
+        this.#pendingBytes -= length;
+        reject(error instanceof ReplicaError ? toEtcdError(error, call) : error);
+      };
+      const onResult = (result: AppliedResult): void => {
+        if (result instanceof DeferredResult)
+          return void this.#ownResults.evaluate(result, call).then(onResult, onError);
+        if (typeof result === "string") return onError(etcdError(result));
+        this.#pendingCalls--;
+        this.#pendingBytes -= length;
+        resolve(this.#respond(result as StoreResult<Type>));
+      };
+      this.#replica.propose(command, timeoutOf(call), { onResult, onError }, isUrgent);
+    });
   }
 
   /** Completes the header of a result of the store, or throws the error that the result names. */
@@ -574,15 +483,11 @@ export class EtcdServer implements EtcdApi {
     return { clusterId: this.#clusterId, memberId: this.#membership.id, revision, raftTerm };
   }
 
-  /** Reports whether no client would notice if the replica applied commands slightly late. */
-  #canLag(): boolean {
-    const isWatched = this.#watches.size + this.#polls.size > 0 || this.concurrency.isWatching;
-    return !isWatched && this.#clock.monotonicMs() - this.#lastQueryMs >= NO_LAG_AFTER_QUERY_MS;
-  }
-
   #refusalOf(call: EtcdCall): EtcdError | null {
     if (this.#isStopped) return etcdError("stopped");
-    return call.requiresLeader && !this.#leaderMonitor.hasLeader ? etcdError("noLeader") : null;
+    return call.requiresLeader && !this.#server.leaderMonitor.hasLeader
+      ? etcdError("noLeader")
+      : null;
   }
 
   #throwIfRefusing(call: EtcdCall): void {
@@ -619,35 +524,5 @@ export class EtcdServer implements EtcdApi {
       handleDrain: () => handler.handleDrain(),
       handleClose,
     };
-  }
-
-  #handleChange(change: StoreChange): void {
-    const { events, processedKeys, renewedLease, removedLeaseId, revisionBeforeImport } = change;
-    if (this.#isStopped) return;
-    this.#reclaimer.maybeStart();
-    this.#leaseTimers.handleCommand(processedKeys);
-    if (renewedLease !== null) this.#leaseTimers.restart(renewedLease);
-    if (removedLeaseId !== null) this.#leaseTimers.cancel(removedLeaseId);
-    this.#watches.publish(events);
-    this.#polls.publish(events);
-    this.concurrency.publish(events);
-    if (revisionBeforeImport === null) return;
-    for (const lease of this.#store.leases()) this.#leaseTimers.restart(lease);
-    this.#watches.handleImport(revisionBeforeImport);
-    this.#polls.handleImport(revisionBeforeImport);
-    // End the waiting Lock and Election calls. An import changes keys without watch events, so a
-    // client that observes an election would otherwise miss an imported leader.
-    this.concurrency.interrupt(etcdError("compacted"));
-  }
-
-  #stop(): void {
-    this.#isStopped = true;
-    for (const stream of this.#streams) stream.end(etcdError("stopped"));
-    this.concurrency.interrupt(etcdError("stopped"));
-    this.#watches.close();
-    this.#leaseTimers.close();
-    this.#leaderMonitor.close();
-    this.#membership.close();
-    this.#reclaimer.close();
   }
 }

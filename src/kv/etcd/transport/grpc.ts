@@ -145,7 +145,7 @@ class GrpcChannel implements Channel {
 /**
  * Sends the trailers of the calls that end together in one write.
  *
- * Bun collects a connection's frames, but writes them to the socket after each `wantTrailers` event.
+ * Bun collects a connection's frames, but writes them out after each `wantTrailers` event.
  * Trailers that are sent from that event therefore cost a system call and a packet for each call.
  * The first call's trailers are still sent at once, so that a lone response needs only one packet.
  */

@@ -79,8 +79,10 @@ function checkChunks(row: StateMachineRow, chunks: readonly PrefixedPayload[]): 
   const readable = chunks.filter(
     ({ id, index }) => id === row.id && index >= firstNeededIndexOf(row),
   );
-  const bytes = readable.reduce((sum, { content }) => sum + content.length, 0);
-  const counters = readable.map(({ counter }) => counter);
+  // A store service sends a chunk again if a change of leader has left its fate unknown.
+  const sizes = new Map(readable.map(({ counter, content }) => [counter, content.length]));
+  const bytes = [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  const counters = [...sizes.keys()].sort((a, b) => a - b);
   if (bytes === row.snapshot?.bytes && counters.every((counter, at) => counter === at)) return null;
   return `the snapshot of ${formatRows([row])} is incomplete: the log has the chunks [${counters.join(", ")}] with ${bytes} bytes`;
 }

@@ -5,7 +5,7 @@ import {
   NativeQueries,
   type NativeQueriesDependencies,
 } from "../../../../src/kv/server/native-queries.ts";
-import type { StoreReplica } from "../../../../src/kv/server/replica.ts";
+import type { StoreReplica } from "../../../../src/kv/replica/replica.ts";
 import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
 import type { Store } from "../../../../src/kv/store/store.ts";
 import { encodeQueries } from "../../../../src/protocol/kv/query-codec.ts";
@@ -15,7 +15,7 @@ describe("NativeQueries", () => {
   it("reports progress for each query of a batch", async () => {
     const onProgress = vi.fn<() => void>();
     const deps = stub<NativeQueriesDependencies>({
-      replica: stub<StoreReplica>({ id: 2, read: async (select) => select(stub<Store>({})) }),
+      replica: stub<StoreReplica>({ id: 2 }),
       store: stub<Store>({ lease: () => null }),
       meter: { start: () => () => {} },
       leaseTimers: { remainingMs: () => 0 },
@@ -24,7 +24,10 @@ describe("NativeQueries", () => {
       onProgress,
     });
     const query = { type: "lease", storeId: 2, id: 1n } as const;
-    await new NativeQueries(deps).handleBatch(encodeQueries([query, query]));
+    await new NativeQueries(deps).handleBatch({
+      body: encodeQueries([query, query]),
+      isCurrent: true,
+    });
     expect(onProgress).toHaveBeenCalledTimes(2);
   });
 });

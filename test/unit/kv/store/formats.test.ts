@@ -190,12 +190,11 @@ describe("a command", () => {
     ["a negative index", fromHex("08 0007 41")],
     ["extra bytes", fromHex("04 01 00")],
     ["a truncated integer", fromHex("04 81")],
-    ["another type than a byte array", [5, 1] as unknown as Uint8Array],
     ["a truncated key", fromHex("01 01 02 61")],
   ])("stops the replica if it has %s", (_, command) => {
-    const { definition, store } = new StoreFixture();
-    const apply = () => definition.apply(store, command, { index: 1, timeMs: 0 });
-    expect(apply).toThrow(/unknown|negative|extra bytes|truncated|not a byte array/);
+    const { store } = new StoreFixture();
+    const apply = () => store.apply(decodeCommand(command), { index: 1, timeMs: 0 });
+    expect(apply).toThrow(/unknown|negative|extra bytes|truncated/);
   });
 
   it("is no larger than a request that consists of tiny operations", () => {
@@ -332,7 +331,7 @@ describe("the keys and values in the store", () => {
     const command = Buffer.from(
       encodeCommand({ type: "put", request: putRequest("key", "value") }),
     );
-    fixture.definition.apply(fixture.store, command, { index: 1, timeMs: 0 });
+    fixture.store.apply(decodeCommand(command), { index: 1, timeMs: 0 });
     expect(bufferSizes()).toEqual([3, 5]);
     fixture.put("other", "v".repeat(1_000));
     fixture.reload();

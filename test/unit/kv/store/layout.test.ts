@@ -1,6 +1,7 @@
 /** Tests that the layout in memory follows the live data, and shows in no result. */
 
 import { describe, expect, it } from "vitest";
+import { encodeSnapshot } from "../../../../src/kv/store/snapshot.ts";
 import { type Random, seededRandom } from "../../../../src/base/random.ts";
 import { toFragments } from "../../../../src/kv/etcd/server/watch-events.ts";
 import { KeySpace } from "../../../../src/kv/store/key-space.ts";
@@ -85,7 +86,7 @@ describe("a store with tiny buffers and leaves", () => {
         const result = fixture.apply(command);
         const events = [...store.eventsAt(store.revision)];
         // Both the results and these lazy values are read only after all commands.
-        const snapshot = step % 50 === 0 ? fixture.definition.snapshot(store) : [];
+        const snapshot = step % 50 === 0 ? encodeSnapshot(store.contents()) : [];
         const leaseKeys = store.leaseKeys(LEASES[step % LEASES.length]!);
         return [snapshot, result, events, store.range(range), leaseKeys, store.totalBytes];
       };

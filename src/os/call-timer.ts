@@ -1,7 +1,7 @@
-/** Provides the single timer that serves the deadlines and retries of all calls of a client. */
+/** Provides the single timer that serves the deadlines and retries of many calls. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "./clock.ts";
 
 /**
  * A timer that fires at the earliest requested time, after the runtime has read its sockets.

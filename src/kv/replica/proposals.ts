@@ -1,0 +1,217 @@
+/**
+ * Appends the commands that a service proposes, and settles each call when its command is applied.
+ *
+ * The commands that arrive together form a *batch*, which becomes one record. The results come from
+ * the log and not from the leader's response: the replica recognizes the record by its session and
+ * content. A late or lost response therefore does not matter.
+ */
+
+import { MAX_BATCH_BYTES } from "../../base/limits.ts";
+import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
+import { CallTimer } from "../../os/call-timer.ts";
+import { PAYLOADS_OFFSET, type RecordHeader } from "../../protocol/record.ts";
+import type { Rejection, Response } from "../../protocol/responses.ts";
+import { encodeStorePayload } from "../../protocol/state-machines.ts";
+import type { AppliedResult } from "../store/store.ts";
+import type { ResultHandler } from "./applier.ts";
+import { codeOf, ReplicaError, type ReplicaErrorCode } from "./errors.ts";
+import type { NodeLink } from "./node-link.ts";
+import type { SessionAppend, SessionPool } from "./sessions.ts";
+
+/** The number of batches in flight at which further commands wait, and so form larger batches. */
+const MAX_BATCHES_IN_FLIGHT = 4;
+const MAX_BATCH_COMMANDS = 1_000;
+
+/** The callbacks of one command, of which exactly one is called. Neither may throw. */
+export interface ProposalHandlers {
+  /** Called with the command's result, before the store applies the next command. */
+  readonly onResult: (result: AppliedResult) => void;
+  readonly onError: (error: ReplicaError) => void;
+}
+
+interface Proposal {
+  readonly payload: Uint8Array;
+  readonly deadlineMs: MonotonicMs;
+  /** Null once the call has ended. */
+  handlers: ProposalHandlers | null;
+}
+
+interface Batch {
+  readonly request: SessionAppend;
+  readonly proposals: readonly Proposal[];
+  /** True if the leader must append the batch in one term. It then does not count as in flight. */
+  readonly isInTerm: boolean;
+  cancelDelivery: () => void;
+}
+
+/** The pending proposals of one replica. */
+export class StoreProposals {
+  readonly #storeId: LogIndex;
+  readonly #link: NodeLink;
+  readonly #sessions: SessionPool;
+  readonly #timer: CallTimer;
+  /** The commands that no leader has appended, and that are in no request in flight. */
+  #queue: Proposal[] = [];
+  /** The batches that may be in the log, by the ID of their session. */
+  readonly #batches = new Map<string, Batch>();
+  /** The batch whose record is being applied. */
+  #applying: Batch | null = null;
+  #inFlight = 0;
+  /** True while a flush is scheduled, either for the end of this iteration or after a backoff. */
+  #isFlushScheduled = false;
+  /** The rejections since the last successful batch: their number, and the latest. */
+  #retries = 0;
+  #rejection: Rejection | null = null;
+
+  constructor(storeId: LogIndex, link: NodeLink, sessions: SessionPool) {
+    this.#storeId = storeId;
+    this.#link = link;
+    this.#sessions = sessions;
+    this.#timer = new CallTimer(link.clock, (nowMs) => this.#expire(nowMs));
+  }
+
+  /** Proposes an encoded command to whichever node leads. An urgent one jumps the queue. */
+  add(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers, isUrgent: boolean): void {
+    const proposal = this.#createProposal(command, timeoutMs, handlers);
+    if (isUrgent) this.#queue.unshift(proposal);
+    else this.#queue.push(proposal);
+    this.scheduleFlush();
+  }
+
+  /** Sends commands as one batch, which only this service's node may append, and only in `term`. */
+  addInTerm(
+    term: Term,
+    commands: readonly Uint8Array[],
+    timeoutMs: number,
+    handlers: ProposalHandlers,
+  ): void {
+    const proposals = commands.map((command) => this.#createProposal(command, timeoutMs, handlers));
+    this.#send(proposals, term);
+  }
+
+  /** Sends the queued commands once the input that has already arrived has been handled. */
+  scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#queue.length === 0) return;
+    this.#isFlushScheduled = true;
+    this.#link.clock.defer(() => this.#flush());
+  }
+
+  /**
+   * Returns the receiver of a record's results, if this replica has proposed the record. The
+   * content must match too, because any client can read a session's ID from the log and use it.
+   */
+  handleRecord({ clientId }: RecordHeader, record: Uint8Array): ResultHandler | null {
+    const batch = this.#batches.get(clientId);
+    if (batch === undefined) return null;
+    if (Buffer.compare(batch.request.payloads, record.subarray(PAYLOADS_OFFSET)) !== 0) return null;
+    this.#remove(batch);
+    this.#sessions.release(batch.request);
+    this.#applying = batch;
+    this.#retries = 0;
+    this.#rejection = null;
+    return (position, result) => takeHandlers(batch.proposals[position]!)?.onResult(result);
+  }
+
+  /** Fails all calls, because the replica has stopped. */
+  stop(): void {
+    fail(this.#queue.splice(0), "stopped");
+    fail(this.#applying?.proposals ?? [], "unknown outcome");
+    for (const batch of this.#batches.values()) {
+      this.#remove(batch);
+      fail(batch.proposals, "unknown outcome");
+    }
+    this.#timer.cancel();
+  }
+
+  #createProposal(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): Proposal {
+    const deadlineMs = this.#link.clock.monotonicMs() + timeoutMs;
+    this.#timer.fireBy(deadlineMs);
+    return { payload: encodeStorePayload(this.#storeId, command), deadlineMs, handlers };
+  }
+
+  #flush(): void {
+    this.#isFlushScheduled = false;
+    // Without a leader, commands stay in the queue, where a timeout proves that they had no effect.
+    if (!this.#link.hasLeader) return;
+    while (this.#queue.length > 0 && this.#inFlight < MAX_BATCHES_IN_FLIGHT)
+      this.#send(this.#queue.splice(0, batchLength(this.#queue)), null);
+  }
+
+  #send(proposals: readonly Proposal[], term: Term | null): void {
+    const payloads = proposals.map(({ payload }) => payload);
+    const request = this.#sessions.createRequest("command", payloads);
+    const batch: Batch = { request, proposals, isInTerm: term !== null, cancelDelivery() {} };
+    this.#batches.set(request.clientId, batch);
+    if (!batch.isInTerm) this.#inFlight++;
+    // The batch ends with the last of its calls, in `#expire`.
+    const limits = { term, deadlineMs: Infinity };
+    batch.cancelDelivery = this.#link.deliver(request, limits, (outcome) =>
+      this.#handleOutcome(batch, outcome),
+    );
+  }
+
+  /** Handles the end of a delivery. A batch that may be in the log waits for its record. */
+  #handleOutcome(batch: Batch, outcome: Response | null): void {
+    if (outcome !== null && outcome.type !== "rejected") return;
+    if (outcome === null || batch.isInTerm) {
+      if (outcome !== null) this.#sessions.handleRejection(outcome);
+      this.#remove(batch);
+      return fail(batch.proposals, outcome === null ? "unknown outcome" : codeOf(outcome));
+    }
+    this.#sessions.handleRejection(outcome);
+    this.#queue = [...batch.proposals.filter(isPending), ...this.#queue];
+    this.#rejection = outcome;
+    if (!this.#isFlushScheduled) {
+      this.#isFlushScheduled = true;
+      void this.#link.backOff(this.#retries++).then(() => this.#flush());
+    }
+    this.#remove(batch);
+  }
+
+  #remove(batch: Batch): void {
+    batch.cancelDelivery();
+    this.#batches.delete(batch.request.clientId);
+    if (!batch.isInTerm) this.#inFlight--;
+    this.scheduleFlush();
+  }
+
+  #expire(nowMs: MonotonicMs): void {
+    /** Fails the calls that have timed out, and returns the others. */
+    const expire = (proposals: readonly Proposal[], code: ReplicaErrorCode): Proposal[] => {
+      const expired = proposals.filter(({ deadlineMs }) => deadlineMs <= nowMs);
+      fail(expired, code);
+      const pending = proposals.filter(isPending);
+      for (const { deadlineMs } of pending) this.#timer.fireBy(deadlineMs);
+      return pending;
+    };
+    const code = codeOf(this.#link.hasLeader ? this.#rejection : null);
+    this.#queue = [...expire(this.#queue.splice(0), code), ...this.#queue];
+    for (const batch of this.#batches.values())
+      if (expire(batch.proposals, "unknown outcome").length === 0) this.#remove(batch);
+  }
+}
+
+/** Returns how many of the first proposals fit into one batch. The result is at least 1. */
+function batchLength(proposals: readonly Proposal[]): number {
+  const limit = Math.min(proposals.length, MAX_BATCH_COMMANDS);
+  let bytes = proposals[0]!.payload.length;
+  for (let count = 1; count < limit; count++)
+    if ((bytes += proposals[count]!.payload.length) > MAX_BATCH_BYTES) return count;
+  return limit;
+}
+
+function isPending({ handlers }: Proposal): boolean {
+  return handlers !== null;
+}
+
+function takeHandlers(proposal: Proposal): ProposalHandlers | null {
+  const { handlers } = proposal;
+  proposal.handlers = null;
+  return handlers;
+}
+
+function fail(proposals: readonly Proposal[], code: ReplicaErrorCode): void {
+  if (proposals.length === 0) return;
+  const error = new ReplicaError(code);
+  for (const proposal of proposals) takeHandlers(proposal)?.onError(error);
+}

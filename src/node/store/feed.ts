@@ -1,0 +1,256 @@
+/**
+ * Sends the store's committed records, and no others, from the log to this node's store service.
+ *
+ * The feed is only a position in the log. If the service is slow, the position falls behind, and
+ * the records stay on disk instead of in a queue.
+ */
+
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import { readControlCommand } from "../../protocol/control-command.ts";
+import { FEED_WINDOW_BYTES, type NodeMessage } from "../../protocol/kv/pipe-messages.ts";
+import {
+  committedPrefix,
+  forEachPayload,
+  RECORD_KIND,
+  recordBytesAt,
+  recordKindAt,
+} from "../../protocol/record.ts";
+import {
+  incompleteReasonOf,
+  lastIncludedIndexOf,
+  loadedIndexOf,
+  type PayloadPrefix,
+  readPrefix,
+  RESERVED_NAME,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
+import type { Replica } from "../replica/replica.ts";
+import type { Respond } from "../responses.ts";
+import type { LoopScheduler } from "../scheduler.ts";
+
+/** The most bytes of the log that one iteration of the event loop examines. */
+const MAX_BYTES_PER_ITERATION = 1 << 20;
+/** The size of one read. A service applies one read while the node sends the next. */
+const READ_BYTES = FEED_WINDOW_BYTES / 2;
+/** The pause before the feed asks for another read index, if it has not got one to start with. */
+const START_RETRY_MS = 50;
+/** The time after which a caller of `afterCommitted` stops waiting for the feed. */
+const MAX_WAIT_MS = 2_000;
+
+/** The parts of a replica that the feed reads. */
+export type FeedSource = Pick<Replica, "core" | "log" | "reads">;
+
+/** Returns the store's row in the table of state machines as far as it is committed, or null. */
+export function storeRowOf({ core, log }: Pick<Replica, "core" | "log">): StateMachineRow | null {
+  const { rows } = log.state.summaryAt(core.commitIndex).stateMachines;
+  return rows.find(({ name }) => name === RESERVED_NAME) ?? null;
+}
+
+/** The progress of the feed since it has sent `load`. */
+interface Position {
+  /** The store as it was then. Null if there was none. */
+  readonly row: StateMachineRow | null;
+  /** False if there is nothing to send, because the log lacks the store or its start. */
+  readonly isUsable: boolean;
+  /** The last index that the feed has sent or left out. */
+  index: LogIndex;
+  /** The last index of which the service knows. It is lower after records that were left out. */
+  reportedIndex: LogIndex;
+  otherBytes: number;
+  hasChunk: boolean;
+  isLoaded: boolean;
+}
+
+interface Waiter {
+  readonly index: LogIndex;
+  readonly deadlineMs: MonotonicMs;
+  readonly run: (isFed: boolean) => void;
+}
+
+/** The feed of one process of the service. */
+export class StoreFeed {
+  readonly #send: (message: NodeMessage) => void;
+  readonly #scheduler: Pick<LoopScheduler, "schedule">;
+  /**
+   * A feed starts only after the node has reached a read index. A node that has just restarted
+   * would otherwise load an old snapshot, or report that there is no store.
+   */
+  #phase: "idle" | "subscribed" | "confirming" | "confirmed" | Position = "idle";
+  #nextStartMs: MonotonicMs = 0;
+  #unacknowledgedBytes = 0;
+  /** The callers that wait for the feed, in the order of their indexes and deadlines. */
+  #waiters: Waiter[] = [];
+
+  /** @param send - Sends a message. It must not retain the bytes of records. */
+  constructor(send: (message: NodeMessage) => void, scheduler: Pick<LoopScheduler, "schedule">) {
+    this.#send = send;
+    this.#scheduler = scheduler;
+  }
+
+  /** Starts the feed from the latest snapshot, whatever it has sent so far. */
+  restart(): void {
+    if (this.#phase !== "confirming") this.#phase = "subscribed";
+    this.#failWaiters();
+  }
+
+  /** Ends the feed, because the service has exited. */
+  close(source: FeedSource | null): void {
+    source?.log.pin(null);
+    this.#failWaiters();
+  }
+
+  /** Lets the feed send `bytes` further bytes. */
+  handleAck(bytes: number): void {
+    this.#unacknowledgedBytes -= bytes;
+  }
+
+  /**
+   * Calls `run` with true once the feed has sent every record that is committed now. Calls it with
+   * false if the service is loading, or if that takes too long.
+   */
+  afterCommitted({ core }: FeedSource, nowMs: MonotonicMs, run: (isFed: boolean) => void): void {
+    if (typeof this.#phase === "string" || !this.#phase.isLoaded) return run(false);
+    this.#waiters.push({ index: core.commitIndex, deadlineMs: nowMs + MAX_WAIT_MS, run });
+  }
+
+  /** Sends newly committed records. Call this method in every iteration of the event loop. */
+  tick(source: FeedSource, row: StateMachineRow | null, nowMs: MonotonicMs): void {
+    const { core, log } = source;
+    if (typeof this.#phase !== "string" && isObsolete(this.#phase, row, log)) this.restart();
+    if (this.#phase === "subscribed" && nowMs >= this.#nextStartMs) this.#confirm(source, nowMs);
+    if (this.#phase === "confirmed" && log.isStateKnown) this.#start(row, log);
+    const position = this.#phase;
+    const isLoading = typeof position !== "string" && position.isUsable && !position.isLoaded;
+    // A trim that overtook a loading service would make it start again, possibly forever. A full
+    // disk needs the trim more.
+    log.pin(isLoading && log.acceptsEntries ? lastIncludedIndexOf(position.row!) + 1 : null);
+    if (typeof position === "string" || !position.isUsable) return;
+    this.#advance(source, position);
+    if (isLoading && position.index >= core.commitIndex) {
+      position.isLoaded = true;
+      this.reportPosition(source);
+      this.#send({ type: "loaded" });
+    }
+    if (this.#waiters.length > 0) this.#runWaiters(source, position, nowMs);
+  }
+
+  /** Tells the service how far the feed has come, if it has left out the latest records. */
+  reportPosition({ core }: FeedSource): void {
+    const position = this.#phase;
+    if (typeof position !== "string" && position.reportedIndex < position.index)
+      this.#sendRecords(core, position, []);
+  }
+
+  #confirm({ reads }: FeedSource, nowMs: MonotonicMs): void {
+    this.#phase = "confirming";
+    this.#nextStartMs = nowMs + START_RETRY_MS;
+    const respond: Respond = ({ type }) => {
+      this.#phase = type === "rejected" ? "subscribed" : "confirmed";
+      if (type !== "rejected") this.#scheduler.schedule();
+    };
+    reads.awaitCurrent(respond, nowMs);
+  }
+
+  #start(row: StateMachineRow | null, { firstReadableIndex: firstIndex }: FeedSource["log"]): void {
+    const index = row === null ? 0 : lastIncludedIndexOf(row);
+    const isUsable = row !== null && incompleteReasonOf(row, firstIndex) === null;
+    const progress = { otherBytes: 0, hasChunk: false, isLoaded: false };
+    this.#phase = { row, isUsable, index, reportedIndex: index, ...progress };
+    this.#send({ type: "load", row, firstIndex });
+  }
+
+  #advance({ core, log }: FeedSource, position: Position): void {
+    for (let examinedBytes = 0; position.index < core.commitIndex;) {
+      if (this.#unacknowledgedBytes >= FEED_WINDOW_BYTES) return;
+      if (examinedBytes >= MAX_BYTES_PER_ITERATION) return this.#scheduler.schedule();
+      const read = log.read(position.index + 1, READ_BYTES);
+      // The log is locating or repairing the record, and runs further iterations for that.
+      if (read === null) return;
+      const { bytes, lastIndex } = committedPrefix(read, core.commitIndex);
+      if (bytes.length === 0) return;
+      examinedBytes += bytes.length;
+      const runs = selectRuns(bytes, position, read.firstIndex <= loadedIndexOf(position.row!));
+      position.index = lastIndex;
+      if (runs.length > 0) this.#sendRecords(core, position, runs);
+    }
+  }
+
+  #sendRecords(core: FeedSource["core"], position: Position, runs: readonly Uint8Array[]): void {
+    const { index: lastIndex, otherBytes, hasChunk } = position;
+    const lastTerm = core.termAt(lastIndex) ?? 0;
+    this.#send({ type: "records", runs, lastIndex, lastTerm, otherBytes, hasChunk });
+    for (const { length } of runs) this.#unacknowledgedBytes += length;
+    position.reportedIndex = lastIndex;
+    position.otherBytes = 0;
+    position.hasChunk = false;
+  }
+
+  #runWaiters(source: FeedSource, { index }: Position, nowMs: MonotonicMs): void {
+    const waiters = this.#waiters;
+    const end = waiters.findIndex((waiter) => waiter.index > index && waiter.deadlineMs > nowMs);
+    if (end === 0) return;
+    this.reportPosition(source);
+    for (const waiter of waiters.splice(0, end < 0 ? waiters.length : end))
+      waiter.run(waiter.index <= index);
+  }
+
+  #failWaiters(): void {
+    for (const { run } of this.#waiters.splice(0)) run(false);
+  }
+}
+
+/** Reports whether the store has been created or deleted, or a trim has overtaken the feed. */
+function isObsolete(
+  position: Position,
+  row: StateMachineRow | null,
+  log: FeedSource["log"],
+): boolean {
+  return position.row?.id !== row?.id || (position.isUsable && position.index < log.baseIndex);
+}
+
+/**
+ * Returns the sequences of records in `bytes` that the service needs, and notes the others.
+ *
+ * @param mayLoad - Whether the records may include chunks of the snapshot that the service loads.
+ */
+function selectRuns(bytes: Uint8Array, position: Position, mayLoad: boolean): Uint8Array[] {
+  const { id, snapshot } = position.row!;
+  const runs: Uint8Array[] = [];
+  let start = 0;
+  for (let offset = 0, end = 0; offset < bytes.length; offset = end) {
+    end = offset + recordBytesAt(bytes, offset);
+    const kind = recordKindAt(bytes, offset);
+    if (kind === RECORD_KIND.chunk) {
+      const isLoaded = (prefix: PayloadPrefix) => prefix.senderId === snapshot?.attemptId;
+      if (mayLoad && hasPayload(bytes, offset, id, isLoaded)) continue;
+      position.hasChunk ||= hasPayload(bytes, offset, id);
+    } else if (kind === RECORD_KIND.command && hasPayload(bytes, offset, id)) continue;
+    else if (kind === RECORD_KIND.snapshot && isSnapshotOf(bytes, offset, id)) continue;
+    else position.otherBytes += end - offset;
+    if (start < offset) runs.push(bytes.subarray(start, offset));
+    start = end;
+  }
+  if (start < bytes.length) runs.push(bytes.subarray(start));
+  return runs;
+}
+
+/** Reports whether a record has a payload of the state machine `id`. It may also have others. */
+function hasPayload(
+  bytes: Uint8Array,
+  offset: number,
+  id: LogIndex,
+  isWanted?: (prefix: PayloadPrefix) => boolean,
+): boolean {
+  let isFound = false;
+  forEachPayload(bytes, offset, (from, to) => {
+    const prefix = isFound ? null : readPrefix(bytes, from, to);
+    if (prefix?.id === id) isFound = isWanted?.(prefix) ?? true;
+  });
+  return isFound;
+}
+
+function isSnapshotOf(bytes: Uint8Array, offset: number, id: LogIndex): boolean {
+  const command = readControlCommand(RECORD_KIND.snapshot, bytes, offset);
+  const change = typeof command === "string" ? undefined : command.stateMachineChange;
+  return change?.type === "snapshot" && change.id === id;
+}

@@ -1,0 +1,86 @@
+/** Serves the reads and writes of `client.kv` through the service, without decoding them. */
+
+import type { MonotonicMs } from "../../base/types.ts";
+import type { Request } from "../../protocol/requests.ts";
+import type { Reader } from "../replica/read-queue.ts";
+import type { Replica } from "../replica/replica.ts";
+import { rejection, type Respond } from "../responses.ts";
+import { storeRowOf } from "./feed.ts";
+import { MAX_PENDING_BYTES, type ReplyHandler, type StoreLink } from "./link.ts";
+
+const NO_SERVICES = "a node that a program has started with startNode does not serve the store";
+const NOT_SERVING = "the store service is starting, loading, overloaded or down";
+
+/** Serves `store` and `storeAppend` requests. After the rejection "busy", a client retries. */
+export class StoreRelay {
+  readonly #link: Pick<StoreLink, "isReady" | "query" | "fetchResults" | "afterCommitted">;
+  readonly #hasServices: boolean;
+  /** The total size of the requests that wait for a read index. */
+  #heldBytes = 0;
+
+  /** @param hasServices - False if no service will ever connect to `link`. */
+  constructor(link: StoreLink, hasServices: boolean) {
+    this.#link = link;
+    this.#hasServices = hasServices;
+  }
+
+  /**
+   * Appends commands, and responds with their results once they are committed. If the service has
+   * no results, the response still reports the commit, and the client asks other nodes for them.
+   * Call this method only on the leader.
+   */
+  handleAppend(
+    { appends }: Pick<Replica, "appends">,
+    request: Extract<Request, { type: "storeAppend" }>,
+    respond: Respond,
+    nowMs: MonotonicMs,
+  ): void {
+    const onCommitted: Respond = (response) => {
+      if (response.type !== "appended") return respond(response);
+      this.#link.fetchResults(response.index, response.count, (results) =>
+        respond({ ...response, type: "applied", results }),
+      );
+    };
+    appends.handleRequest(request, onCommitted, nowMs);
+  }
+
+  /** Calls `respond` at most once. `body` needs to be valid only during this call. */
+  handleQueries(
+    replica: Pick<Replica, "core" | "log" | "reads">,
+    { body, consistency }: Extract<Request, { type: "store" }>,
+    respond: Respond,
+    nowMs: MonotonicMs,
+    from: Reader,
+  ): void {
+    const { core, reads } = replica;
+    const link = this.#link;
+    const onReply: ReplyHandler = (replies) =>
+      respond(replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies });
+    if (!this.#hasServices) return respond(rejection("busy", NO_SERVICES));
+    if (storeRowOf(replica) === null) {
+      // The client treats "no store" as an empty store. Before giving that response, catch up with
+      // the leader's commit index, because this node may not have seen the store's creation yet.
+      const confirm = () =>
+        storeRowOf(replica) === null
+          ? ({ type: "store", body: null } as const)
+          : rejection("busy", NOT_SERVING);
+      return reads.respondWhenCurrent(confirm, respond, nowMs, from);
+    }
+    if (consistency === "stale")
+      return link.query({ body, isCurrent: false, leaderTerm: null }, onReply);
+    if (!link.isReady || this.#heldBytes + body.length > MAX_PENDING_BYTES) return onReply(null);
+    // Obtain a read index (thesis §6.4), and relay the queries after the records up to that index.
+    const leaderTerm = consistency === "leader" ? core.term : null;
+    const queries = { body: new Uint8Array(body), isCurrent: true, leaderTerm };
+    this.#heldBytes += body.length;
+    const relay = (isFed: boolean): void => {
+      this.#heldBytes -= body.length;
+      if (isFed) link.query(queries, onReply);
+      else onReply(null);
+    };
+    const onConfirmed: Respond = ({ type }) =>
+      type === "rejected" ? relay(false) : link.afterCommitted(relay);
+    if (consistency === "leader") reads.confirmLeadership(onConfirmed, nowMs, from);
+    else reads.awaitCurrent(onConfirmed, nowMs, from);
+  }
+}

@@ -1,0 +1,30 @@
+/** Defines how mutation testing describes a bug. */
+
+/** A replacement of text in one source file. */
+export interface Edit {
+  /** The path of the file, relative to the repository root and with forward slashes. */
+  readonly file: string;
+  /** The code to replace. It must occur exactly once in the file. */
+  readonly find: string;
+  readonly replace: string;
+}
+
+/** A bug, together with the edit that inserts it into the source code. */
+export interface Bug extends Edit {
+  /** The name that selects this bug in `--only NAME`. */
+  readonly name: string;
+  /** One sentence that says how the patched program misbehaves. */
+  readonly description: string;
+  /** Further edits, if the bug needs more than one. */
+  readonly extraEdits?: readonly Edit[];
+  /**
+   * The suites that must each detect the bug. A suite is the path of a test file, the simulator, or
+   * the name of a campaign of `npm run chaos`.
+   */
+  readonly detectedBy: readonly string[];
+}
+
+/** Returns all edits of a bug, in the order in which they must be applied. */
+export function editsOf(bug: Bug): readonly Edit[] {
+  return [bug, ...(bug.extraEdits ?? [])];
+}

@@ -1,0 +1,81 @@
+/** Tests how a node protects itself from a store service that is slow or sends invalid messages. */
+
+import { describe, expect, it } from "vitest";
+import { decode, encode } from "../../../src/base/schema.ts";
+import { MAX_PENDING_BYTES, MAX_PENDING_CALLS, StoreLink } from "../../../src/node/store/link.ts";
+import {
+  nodeMessages,
+  type ServiceMessage,
+  serviceMessages,
+} from "../../../src/protocol/kv/pipe-messages.ts";
+import { MAX_STORE_BODY_BYTES } from "../../../src/protocol/requests.ts";
+import { pack } from "../../../src/base/msgpack.ts";
+import { stub } from "../../support/stub.ts";
+
+/** Connects a service that is ready, and that replies only when the test says so. */
+function connect() {
+  const link = new StoreLink({
+    clock: { monotonicMs: () => 0 },
+    scheduler: { schedule() {} },
+    directory: stub({}),
+    replica: () => null,
+    route: () => expect.unreachable(),
+    onStoreChange() {},
+  });
+  const relayedIds: number[] = [];
+  const connection = link.connect((bytes) => {
+    const message = decode(nodeMessages, bytes);
+    if (typeof message !== "string" && message.type === "queries") relayedIds.push(message.id);
+  });
+  const receive = (message: ServiceMessage) =>
+    connection.handleMessage(encode(serviceMessages, message));
+  receive({ type: "status", isReady: true });
+  const replies: (Uint8Array | null)[] = [];
+  const query = (size = 1): void =>
+    link.query({ body: new Uint8Array(size), isCurrent: true, leaderTerm: null }, (reply) =>
+      replies.push(reply),
+    );
+  return { connection, relayedIds, receive, replies, query };
+}
+
+describe("StoreLink", () => {
+  it.each([
+    ["number", MAX_PENDING_CALLS, 1],
+    ["size", 32, MAX_PENDING_BYTES / 32],
+  ])("limits the %s of the requests without a reply", (_, count, size) => {
+    const { relayedIds, receive, replies, query } = connect();
+    for (let i = 0; i < count; i++) query(size);
+    query();
+    expect([relayedIds.length, replies]).toEqual([count, [null]]);
+    receive({ type: "replies", id: relayedIds[0]!, body: Uint8Array.of(7) });
+    query(size);
+    expect([relayedIds.length, replies]).toEqual([count + 1, [null, Uint8Array.of(7)]]);
+  });
+
+  it.each(["has exited", "is not ready"])("fails the requests to a service that %s", (fault) => {
+    const { connection, relayedIds, receive, replies, query } = connect();
+    query();
+    if (fault === "has exited") connection.close();
+    else receive({ type: "status", isReady: false });
+    query();
+    expect([relayedIds.length, replies]).toEqual([1, [null, null]]);
+  });
+
+  it.each([
+    ["text", "text", expect.any(String), []],
+    ["too large for a frame", new Uint8Array(MAX_STORE_BODY_BYTES + 1), expect.any(String), []],
+    ["valid", Uint8Array.of(7), null, [7]],
+  ])("validates a reply that is %s", (_, body, defect, passed) => {
+    const { connection, relayedIds, replies, query } = connect();
+    query();
+    expect(connection.handleMessage(pack([3, relayedIds[0]!, body]))).toEqual(defect);
+    expect(replies.map((reply) => reply?.[0])).toEqual(passed);
+  });
+
+  it("rejects a request that a service has no reason to send", () => {
+    const request = { type: "upgradeStateMachine", id: 2, version: 2 } as const;
+    expect(connect().receive({ type: "request", id: 1, term: null, request })).toBe(
+      'a service must not send "upgradeStateMachine"',
+    );
+  });
+});
