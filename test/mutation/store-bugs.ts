@@ -166,7 +166,7 @@ export const STORE_BUGS: readonly Bug[] = [
     file: "src/kv/store/store.ts",
     find: "if (isTooCostly(this.#keys, cost)) return",
     replace: "if (cost < 0 && isTooCostly(this.#keys, cost)) return",
-    detectedBy: ["test/unit/kv/store/limits.test.ts"],
+    detectedBy: ["test/unit/kv/store/store.test.ts"],
   },
   {
     name: "slow-conditions-replayed-forever",

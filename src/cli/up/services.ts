@@ -23,6 +23,18 @@ import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
 
+/**
+ * The settings with which the runtime collects the garbage of the store's service once its heap has
+ * grown by 15%. By default it waits until the heap has doubled, and the store's buffers count as
+ * heap, although they cost a collection nothing. The first setting applies on large machines.
+ */
+const STORE_HEAP_SETTINGS = {
+  BUN_JSC_heapGrowthMaxIncrease: "0.15",
+  BUN_JSC_smallHeapGrowthFactor: "1.15",
+  BUN_JSC_mediumHeapGrowthFactor: "1.15",
+  BUN_JSC_largeHeapGrowthFactor: "1.15",
+};
+
 /** The command of each service, the prefix of its log events, its option and its name. */
 const SERVICES = {
   http: { command: ["http"], prefix: "http", option: "--http", title: "the HTTP gateway" },
@@ -166,6 +178,7 @@ function spawnService(
   };
   return spawnSameBuild(context, [...SERVICES[kind].command, ...args, ...peerArgs], {
     env: {
+      ...(kind === "store" && STORE_HEAP_SETTINGS),
       ...context.machine.environment,
       [PARENT_VARIABLE]: JSON.stringify(parent),
       // Clear the environment variables that set options, because the arguments have the final
