@@ -9,12 +9,12 @@ const SLICE_MS = 2;
  * The largest share of the memory budget for large responses that one call reserves, even if it
  * needs more. One huge call therefore cannot block all others.
  */
-const MAX_SHARE = 1 / 4;
+const MAX_SHARE = 1 / 2;
 /**
  * The largest share of the memory budget for large responses that the calls of one connection may
  * reserve together, so that a client that stops reading leaves room for others.
  */
-const MAX_CONNECTION_SHARE = 1 - MAX_SHARE;
+const MAX_CONNECTION_SHARE = 3 / 4;
 
 /** Runs the steps of all large calls in turns, for a short time in each pass of the event loop. */
 export class StepScheduler {

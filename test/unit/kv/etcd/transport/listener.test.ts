@@ -306,7 +306,7 @@ describe("the limits of the etcd listener", () => {
       return [{ watchId: 1n }, { watchId: 2n }];
     }
     const admitted = fixture.api.streams.map(({ stream }, number) => {
-      const isAdmitted = stream.sendLarge!(1e6, create(number));
+      const isAdmitted = stream.sendLarge!(250_000, create(number));
       stream.send({ watchId: 3n });
       stream.end();
       return isAdmitted;

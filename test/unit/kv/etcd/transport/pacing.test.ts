@@ -13,7 +13,7 @@ describe("AdmissionQueue", () => {
     const [first, greedy, modest] = [{}, {}, {}];
     const admitted: number[] = [];
     const calls = Array.from({ length: 10 }, (_, at) =>
-      queue.reserve(at < 3 ? first : at < 9 ? greedy : modest, 1e9),
+      queue.reserve(at < 3 ? first : at < 9 ? greedy : modest, 25),
     );
     calls[4]!.release();
     for (const [at, call] of calls.entries())
@@ -21,6 +21,13 @@ describe("AdmissionQueue", () => {
     for (const call of calls.slice(0, 3)) call.release();
     await settle();
     expect(admitted).toEqual([0, 1, 2, 3, 5, 9, 6]);
+  });
+
+  it("admits two calls of any size, but only one of them on each connection", () => {
+    const queue = new AdmissionQueue(100);
+    const greedy = {};
+    const calls = [greedy, greedy, {}, {}].map((connection) => queue.reserve(connection, 1e9));
+    expect(calls.map((call) => call.isWaiting())).toEqual([false, true, false, true]);
   });
 });
 
