@@ -204,7 +204,10 @@ export class StoreRunner {
       limits,
       snapshotLimits,
       onSnapshotError: (error) => onEvent({ type: "snapshot failed", error }),
-      onCompacting: (revision) => instance.servers?.etcd.handleCompacting(revision),
+      onCompacting(revision) {
+        instance.servers?.store.handleCompacting(revision);
+        instance.servers?.etcd.handleCompacting(revision);
+      },
       onApplied(change, index, result) {
         onProgress();
         results.add(index, result);

@@ -193,6 +193,14 @@ export const STORE_BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/scenarios-etcd-bounds.test.ts"],
   },
   {
+    name: "native-result-without-pause",
+    description: "A server evaluates a result of any size for client.kv in one piece.",
+    file: "src/kv/server/large-results.ts",
+    find: "export const MAX_UNPAUSED_KEYS = 20_000;",
+    replace: "export const MAX_UNPAUSED_KEYS = Infinity;",
+    detectedBy: ["test/simulation/scenarios-etcd-bounds.test.ts"],
+  },
+  {
     name: "watch-keys-not-counted",
     description: "A server accepts watches whatever the size of their keys.",
     file: "src/kv/etcd/server/watch-hub.ts",

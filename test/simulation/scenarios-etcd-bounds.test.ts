@@ -5,6 +5,8 @@ import { runToCompletion, type Steps } from "../../src/base/steps.ts";
 import type { EtcdCall } from "../../src/kv/etcd/api.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { StoreServer } from "../../src/kv/server/server.ts";
+import { LargeResults } from "../../src/kv/server/large-results.ts";
+import type { DeferredResult } from "../../src/kv/store/deferred-result.ts";
 import { TURN_BYTES } from "../../src/kv/server/turn-budget.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
@@ -25,6 +27,7 @@ import {
   formatKvs,
   op,
   rangeRequest,
+  StoreFixture,
   txnRequest,
 } from "../support/etcd/store-fixture.ts";
 
@@ -183,11 +186,11 @@ describe("the queries of client.kv", () => {
   it("end a batch once they have examined many keys", async () => {
     const { sim, server } = await startWithKeys();
     const filtered = op.range("k", "l", { minModRevision: 99 });
-    const command = encodeCommand({ type: "txn", request: txnRequest(times(100, filtered)) });
-    const queries = times<StoreQuery>(10, { type: "txn", storeId: ANY_STORE, command });
+    const command = encodeCommand({ type: "txn", request: txnRequest(times(16, filtered)) });
+    const queries = times<StoreQuery>(20, { type: "txn", storeId: ANY_STORE, command });
     const examined = countExaminedKeys();
     const replies = repliesOf(await sim.wait(connectTo(server)(queries)));
-    expect([replies.length, examined.count]).toEqual([2, 200 * KEYS]);
+    expect([replies.length, examined.count]).toEqual([10, 160 * KEYS]);
   });
 
   it.each(["range", "watch"] as const)("of type %s take turns to reply", async (type) => {
@@ -213,6 +216,35 @@ describe("the queries of client.kv", () => {
     await etcd.sim.wait(polls ?? askAll());
     // The test's turns are offset from the server's, so one of them can overlap two.
     expect(maxTurnBytes).toBeLessThan(2 * TURN_BYTES + 2e6);
+  });
+});
+
+describe("a large result for client.kv", () => {
+  const gets = times(100, { get: { prefix: "k" } });
+  it.each([
+    ["a read", gets],
+    ["a write", [{ put: "done", value: "" }, ...gets]],
+  ])("of %s is evaluated with pauses", async (_, success) => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    await sim.wait(Promise.all(Array.from({ length: 250 }, (_, at) => kv.put(`k${at}`, ""))));
+    const examined = countExaminedKeys();
+    const outcomes = await sim.wait(Promise.all([1, 2].map(() => kv.transaction({ success }))));
+    expect(outcomes.map(({ results }) => results.at(-1)!.entries.length)).toEqual([250, 250]);
+    expect(examined.longestRun).toBe(250);
+  });
+
+  it("survives a compaction during its evaluation", async () => {
+    const fixture = new StoreFixture();
+    for (let at = 0; at < 5_000; at++) fixture.put(`k${at}`);
+    const request = deleteRequest("\0", "\0", true);
+    const result = fixture.applyOnly({ type: "deleteRange", request }) as DeferredResult;
+    const large = new LargeResults({ defer: (run) => void setImmediate(run) });
+    const response = large.evaluate(() => result);
+    await Promise.resolve();
+    const { revision } = fixture.store;
+    large.handleCompacting(revision);
+    fixture.apply({ type: "compact", revision });
+    expect(await response).toMatchObject({ prevKvs: { length: 5_000 } });
   });
 });
 

@@ -23,8 +23,10 @@ import { isReadOnlyTxn, validateRange, validateTxn } from "../../protocol/kv/val
 import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
+import { DeferredResult } from "../store/deferred-result.ts";
 import { sizeOf } from "../store/key-space.ts";
 import type { Store } from "../store/store.ts";
+import { type LargeResults, MAX_UNPAUSED_KEYS } from "./large-results.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
 import type { LeaseTimers } from "./lease-timers.ts";
 import { type RecentResult, type RecentResults, toRecentResult } from "./recent-results.ts";
@@ -54,7 +56,8 @@ export interface NativeQueriesDependencies {
   readonly replica: StoreReplica;
   readonly store: Store;
   readonly meter: Pick<RequestMeter, "start">;
-  readonly results: Pick<RecentResults, "get" | "waitFor">;
+  readonly results: Pick<RecentResults, "get" | "largeResult" | "waitFor">;
+  readonly largeResults: Pick<LargeResults, "evaluate">;
   readonly polls: Pick<WatchPolls, "poll">;
   readonly budget: TurnBudget;
   readonly leaseTimers: Pick<LeaseTimers, "remainingMs">;
@@ -117,7 +120,10 @@ export class NativeQueries {
     const onEvaluate = (keys: number): void => budget.spend(keys);
     const indexes = Array.from({ length: count }, (_, offset) => index + offset);
     const body = encodeReplies(replica.id, indexes, (next) => {
-      const result = budget.nextTurn === null ? results.get(next, onEvaluate) : undefined;
+      const isReady = budget.nextTurn === null && results.largeResult(next) === null;
+      // The client's query follows soon. Begin now, because a compaction could precede it.
+      if (results.largeResult(next) !== null) void this.#evaluateLargeResult(next);
+      const result = isReady ? results.get(next, onEvaluate) : undefined;
       if (result === undefined) return null;
       const reply = this.#toReply(result, 0);
       record(failureOf(reply));
@@ -157,7 +163,44 @@ export class NativeQueries {
     }
     const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
     if (lastIndex > replica.appliedIndex) await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
-    return (query) => this.#evaluate(query);
+    // Evaluate only one large result. The client sends the queries without a reply again.
+    const large = queries.find((query) => this.#isLarge(query));
+    if (large === undefined) return (query) => this.#evaluate(query);
+    if (large.type === "result") await this.#evaluateLargeResult(large.index);
+    const reply = large.type === "txn" ? await this.#readLargeTxn(large.command) : null;
+    return (query) => {
+      if (query === large && reply !== null) return reply;
+      return this.#isLarge(query) ? null : this.#evaluate(query);
+    };
+  }
+
+  /** Returns true if the reply to a query would need many keys that have not been read. */
+  #isLarge(query: StoreQuery): boolean {
+    const { store, results } = this.#deps;
+    if (query.type === "result") return results.largeResult(query.index) !== null;
+    const request = query.type === "txn" ? decodeReadTxn(query.command) : null;
+    return (
+      typeof request === "object" && request !== null && store.txnCost(request) > MAX_UNPAUSED_KEYS
+    );
+  }
+
+  async #evaluateLargeResult(index: LogIndex): Promise<void> {
+    const { results, largeResults } = this.#deps;
+    await largeResults.evaluate(() => results.largeResult(index));
+    // Move the keys into the cache that counts them.
+    results.get(index);
+  }
+
+  async #readLargeTxn(encoded: Uint8Array): Promise<StoreReply> {
+    const { store, largeResults } = this.#deps;
+    let begun!: ReturnType<Store["beginReadTxn"]>;
+    const response = await largeResults.evaluate(() => {
+      const request = decodeReadTxn(encoded) as TxnRequest;
+      this.#spendOn(request);
+      begun = store.beginReadTxn(request);
+      return begun instanceof DeferredResult ? begun : null;
+    });
+    return this.#toReply(toRecentResult(begun instanceof DeferredResult ? response! : begun), 0);
   }
 
   #evaluate(query: StoreQuery): StoreReply | null {
@@ -199,12 +242,8 @@ export class NativeQueries {
   }
 
   #readTxn(encoded: Uint8Array): StoreReply {
-    const command = tryDecodeCommand(encoded);
-    if (command?.type !== "txn" || !isReadOnlyTxn(command.request))
-      return this.#error("invalidQuery");
-    const { request } = command;
-    const defect = validateTxn(request);
-    if (defect !== null) return this.#error(defect);
+    const request = decodeReadTxn(encoded);
+    if (typeof request === "string") return this.#error(request);
     this.#spendOn(request);
     return this.#toReply(toRecentResult(this.#deps.store.readTxn(request)), 0);
   }
@@ -242,6 +281,13 @@ export class NativeQueries {
     const { revision, compactRevision } = this.#deps.store;
     return { type: "error", name, revision, oldestRevision: Math.max(0, compactRevision) };
   }
+}
+
+/** Returns the valid transaction without writes in untrusted bytes, or the name of an error. */
+function decodeReadTxn(encoded: Uint8Array): TxnRequest | EtcdErrorName | "invalidQuery" {
+  const command = tryDecodeCommand(encoded);
+  if (command?.type !== "txn" || !isReadOnlyTxn(command.request)) return "invalidQuery";
+  return validateTxn(command.request) ?? command.request;
 }
 
 /** Returns the versions from position `start` on that fill one page. */

@@ -15,6 +15,7 @@ import { DeferredResult } from "../store/deferred-result.ts";
 import { sizeOf } from "../store/key-space.ts";
 import type { AppliedResult } from "../store/store.ts";
 import { MIN_SHARED_BYTES } from "../store/unpin.ts";
+import { MAX_UNPAUSED_KEYS } from "./large-results.ts";
 
 /**
  * The number of command results that fill one generation of the result cache, which keeps the
@@ -63,6 +64,13 @@ export class RecentResults {
       (hasKeys ? this.#withKeys : this.#withoutKeys).add(index, recent);
     }
     this.#waiting.get(index)?.forEach((finish) => finish());
+  }
+
+  /** Returns the result at `index` if `get` would have to evaluate many keys, and otherwise null. */
+  largeResult(index: LogIndex): DeferredResult | null {
+    const entry = this.#withKeys.get(index);
+    const isLarge = entry instanceof DeferredResult && entry.cost > MAX_UNPAUSED_KEYS;
+    return isLarge && entry.partial !== null ? entry : null;
   }
 
   /**

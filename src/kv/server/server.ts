@@ -3,11 +3,13 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
+import type { Revision } from "../../protocol/kv/messages.ts";
 import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { Store, StoreChange } from "../store/store.ts";
+import { LargeResults } from "./large-results.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import { LeaseTimers } from "./lease-timers.ts";
 import { NativeQueries } from "./native-queries.ts";
@@ -42,6 +44,7 @@ export class StoreServer {
   readonly leaderMonitor: LeaderMonitor;
   readonly #polls: WatchPolls;
   readonly #native: NativeQueries;
+  readonly #largeResults: LargeResults;
   readonly #reclaimer: Reclaimer;
 
   constructor(deps: StoreServerDependencies) {
@@ -56,7 +59,9 @@ export class StoreServer {
     this.leaderMonitor = new LeaderMonitor(replica, clock, deps.onLeaderLost);
     this.#polls = polls;
     this.#reclaimer = new Reclaimer(store, clock);
+    this.#largeResults = new LargeResults(clock);
     this.#native = new NativeQueries({
+      largeResults: this.#largeResults,
       meter,
       replica,
       store,
@@ -84,6 +89,11 @@ export class StoreServer {
   /** See {@link NativeQueries.encodeResults}. */
   encodeResults(index: LogIndex, count: number): Uint8Array | null {
     return this.#native.encodeResults(index, count);
+  }
+
+  /** See {@link LargeResults.handleCompacting}. */
+  handleCompacting(revision: Revision): void {
+    this.#largeResults.handleCompacting(revision);
   }
 
   /** Acts on the effects of a command that the replica has just applied. */
