@@ -13,8 +13,7 @@ import { loopbackId } from "../../os/loopback-id.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { pickFlags } from "../args/options.ts";
 import { parseEtcdAddress } from "../args/values.ts";
-import type { ClusterTarget } from "../cluster/target.ts";
-import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
+import { type ClusterTarget, readTarget } from "../cluster/target.ts";
 import type { CommandContext, ListedCommand } from "../command.ts";
 import { EXIT } from "../exit-codes.ts";
 import type { Logger } from "../output/logger.ts";
@@ -28,17 +27,16 @@ export const serveCommand: ListedCommand = {
   summary: "Run the store service of a node",
   notes: [],
   positionals: { usage: "[[HOST:]PORT]", min: 0, max: 1 },
-  args: {
-    ...pickFlags(
-      "port-lock",
-      "etcd-advertise",
-      "etcd-insecure",
-      ...TLS_FILE_FLAGS,
-      "log-level",
-      "log-format",
-    ),
-    ...CLIENT_FLAGS,
-  },
+  args: pickFlags(
+    "port-lock",
+    "etcd-advertise",
+    "etcd-insecure",
+    ...TLS_FILE_FLAGS,
+    "cluster",
+    "key-file",
+    "log-level",
+    "log-format",
+  ),
   examples: [],
   exitCodes: [8, 130],
   hasSideEffects: true,
@@ -48,7 +46,7 @@ export const serveCommand: ListedCommand = {
     assert(parent !== null && parent.incarnation !== null, "the store service has no node");
     const etcd = args.readPositional(args.positionals[0], parseEtcdAddress);
     const port = readPorts(args, { etcd, http: null }, context).etcd;
-    const { target } = readClientSettings(args, context, {});
+    const target = readTarget(args, context);
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
     const lockPath = args.text("port-lock");

@@ -262,15 +262,15 @@ function readServices(
 ): readonly ServiceSettings[] {
   const { http, etcd, page, isParent, localDirectory } = wanted;
   const { cluster, keyPath } = target;
-  const clientArgs = [
+  const targetArgs = [
     `--cluster=${cluster}`,
-    // The explicit timeout keeps a service from inheriting RAFT_TIMEOUT, which does not apply to
-    // `raft up`.
-    `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`,
     ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
   ];
+  // The explicit timeout keeps a service from inheriting RAFT_TIMEOUT, which does not apply to
+  // `raft up`.
+  const clientArgs = [...targetArgs, `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`];
   if (etcd !== null) checkCredentials(etcd, target);
-  const store = storeService(etcd, localDirectory, clientArgs);
+  const store = storeService(etcd, localDirectory, targetArgs);
   // The other ports of `--local` belong to its parent process, so that they outlive any one node.
   if (localDirectory !== null) return [store];
   const services: ServiceSettings[] = [];
@@ -291,9 +291,9 @@ function readServices(
 function storeService(
   etcd: Ports["etcd"],
   localDirectory: string | null,
-  clientArgs: readonly string[],
+  targetArgs: readonly string[],
 ): ServiceSettings {
-  if (etcd === null) return { kind: "store", address: null, args: clientArgs };
+  if (etcd === null) return { kind: "store", address: null, args: targetArgs };
   const isShared = localDirectory !== null;
   const chosenPort = isShared && etcd.port === 0 ? readChosenPort(localDirectory) : null;
   const port = { ...etcd, port: chosenPort ?? etcd.port };
@@ -302,7 +302,7 @@ function storeService(
   return {
     kind: "store",
     address,
-    args: [...formatPortArguments(port), ...lockArgs, ...clientArgs],
+    args: [...formatPortArguments(port), ...lockArgs, ...targetArgs],
   };
 }
 

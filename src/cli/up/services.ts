@@ -169,7 +169,8 @@ function spawnService(
   node: RunningNode | null,
   context: CommandContext,
 ): ChildProcessWithoutNullStreams {
-  const peerArgs = peers.length === 0 ? [] : [`--peers=${peers.join(",")}`];
+  // The store service contacts no node but its parent.
+  const peerArgs = peers.length === 0 || kind === "store" ? [] : [`--peers=${peers.join(",")}`];
   const report = node?.report();
   const parent: ParentInfo = {
     nodeId: report?.id ?? null,
