@@ -388,7 +388,10 @@ export class AdminClient extends LeaseClientBase {
       throw new RaftError(
         "TRANSFER_FAILED",
         `leadership was not transferred as requested: node ${current.id} won the election for term ${current.term}`,
-        { advice: "It is safe to retry." },
+        {
+          advice:
+            "It is safe to retry. A node passes leadership on if its disk is full or its store service is not ready, which 'raft status' shows.",
+        },
       );
     }
   }

@@ -111,7 +111,7 @@ describe("RaftClient.transferLeadership", () => {
     [
       "fails if a node other than the target has won an election in the meantime",
       3,
-      "leadership was not transferred as requested: node 3 won the election for term 3\nIt is safe to retry.",
+      "leadership was not transferred as requested: node 3 won the election for term 3\nIt is safe to retry. A node passes leadership on if its disk is full or its store service is not ready, which 'raft status' shows.",
     ],
   ])("%s", async (_, winner, message) => {
     const { cluster, succeed, fail } = await setUp();
