@@ -4,6 +4,7 @@ import type { Bug } from "./bug.ts";
 
 /** The simulator with the key-value store in every run. */
 const SIMULATOR_WITH_STORE = "simulator with the store";
+const FEED_TEST = "test/simulation/scenarios-kv-feed.test.ts";
 
 /** The part of `BUGS` that concerns the store. */
 export const STORE_BUGS: readonly Bug[] = [
@@ -38,6 +39,87 @@ export const STORE_BUGS: readonly Bug[] = [
     find: "if (REFUSALS.has(cause.code))",
     replace: "if (REFUSALS.has(cause.code) || cause.isRetryable)",
     detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "feed-sends-uncommitted",
+    description: "A node passes records to its service before they are committed.",
+    file: "src/node/store/feed.ts",
+    find: "committedPrefix(read, core.commitIndex)",
+    replace: "committedPrefix(read, log.lastIndex)",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "feed-drops-run",
+    description: "A node loses the commands that precede a user entry in the same read.",
+    file: "src/node/store/feed.ts",
+    find: "    if (start < offset) runs.push(bytes.subarray(start, offset));\n",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "read-overtakes-feed",
+    description: "A node lets its service read before it has sent the committed records.",
+    file: "src/node/store/feed.ts",
+    find: "this.#waiters.push({ index: core.commitIndex,",
+    replace: "this.#waiters.push({ index: 0,",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "feed-sends-everything",
+    description: "A node also passes user entries and other state machines to its service.",
+    file: "src/node/store/feed.ts",
+    find: "else position.otherBytes += end - offset;",
+    replace: "else continue;",
+    detectedBy: [FEED_TEST],
+  },
+  {
+    name: "feed-ignores-window",
+    description: "A node queues any number of records for a service that does not read.",
+    file: "src/node/store/feed.ts",
+    find: "      if (this.#unacknowledgedBytes >= FEED_WINDOW_BYTES) return;\n",
+    replace: "",
+    detectedBy: [FEED_TEST],
+  },
+  {
+    name: "trim-overtakes-load",
+    description: "A trim makes a loading service start again, possibly forever.",
+    file: "src/node/store/feed.ts",
+    find: "log.pin(isLoading && log.acceptsEntries ?",
+    replace: "log.pin(false ?",
+    detectedBy: [FEED_TEST],
+  },
+  {
+    name: "leadership-follows-frozen-service",
+    description: "A leader hands over to a voter whose service has frozen too.",
+    file: "src/node/replica/replica.ts",
+    find: "this.#deps.storeLink.isResponsive(nowMs) && this.#isLogFit",
+    replace: "this.#isLogFit",
+    detectedBy: [FEED_TEST],
+  },
+  {
+    name: "store-skips-commands-during-snapshot",
+    description:
+      "A starting service loses the commands that lie between the chunks of its snapshot.",
+    file: "src/kv/replica/applier.ts",
+    find: "for (let next = deferred.pop(); next !== undefined; next = deferred.pop())\n      this.#applyCommands(this.#state, next.header, next.record);",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "service-retry-called-refused",
+    description: "A service sends a write in a new session although an attempt is still open.",
+    file: "src/kv/replica/node-link.ts",
+    find: "if (delivery.openAttempts.size === 0 && !delivery.mayHaveEffect)\n      return",
+    replace: "if (true)\n      return",
+    detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "commit-report-ignores-term",
+    description: "A follower commits its own entry at the index at which the leader has another.",
+    file: "src/raft/append-entries.ts",
+    find: "state.divergedAt === null && state.log.termAt(index) === term)\n    commitTo",
+    replace: "state.divergedAt === null)\n    commitTo",
+    detectedBy: ["test/unit/raft/commit.test.ts"],
   },
   {
     name: "watch-silent-after-drain",

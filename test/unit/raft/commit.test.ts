@@ -51,6 +51,19 @@ describe("Raft commit rule (§5.4.2)", () => {
   });
 });
 
+describe("Core.reportCommitted", () => {
+  it.each([
+    ["an entry that the follower has", 3, 2, 3],
+    ["an entry of another term", 3, 3, 0],
+    ["an entry that the follower lacks", 4, 2, 0],
+  ])("handles %s (§5.3)", (_, index, term, commitIndex) => {
+    const node = new CoreFixture({ log: [1] });
+    node.step(2, append(2, 1, 1, [2, 2]));
+    node.core.reportCommitted(index, term);
+    expect(node.core.commitIndex).toBe(commitIndex);
+  });
+});
+
 describe("Core.propose", () => {
   it("rejects proposals at the limit of uncommitted entries until some are committed", () => {
     const node = new CoreFixture().becomeLeader();
