@@ -15,7 +15,7 @@ const LEADER_GRACE_MS = 10_000;
 /** The memory of a node and its store service while the store is small. */
 const BASE_MEMORY_BYTES = 400e6;
 /** The memory for each byte of the quota, with a full history. */
-const MEMORY_PER_QUOTA_BYTE = 4;
+const MEMORY_PER_QUOTA_BYTE = 3;
 
 /** Returns a diagnostic for each service of a node that cannot serve requests. */
 export function diagnoseServices(

@@ -66,7 +66,7 @@ export class RecentResults {
     this.#waiting.get(index)?.forEach((finish) => finish());
   }
 
-  /** Returns the result at `index` if `get` would have to evaluate many keys, and otherwise null. */
+  /** Returns the result at `index` if `get` would have to evaluate many keys, or else null. */
   largeResult(index: LogIndex): DeferredResult | null {
     const entry = this.#withKeys.get(index);
     const isLarge = entry instanceof DeferredResult && entry.cost > MAX_UNPAUSED_KEYS;
