@@ -61,8 +61,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 const ALLOWED_KV_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   store: [],
   replica: ["store"],
-  server: ["replica", "store"],
-  etcd: ["server", "replica", "store"],
+  leases: ["replica", "store"],
+  server: ["leases", "replica", "store"],
+  etcd: ["server", "leases", "replica", "store"],
 };
 
 /** The other subfolders of src/kv/etcd that each of its subfolders may import. */
@@ -167,7 +168,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "The transport knows neither the server nor the store.",
     within: ["kv/etcd/transport/"],
-    paths: ["kv/server/", "kv/replica/", "kv/store/"],
+    paths: ["kv/server/", "kv/leases/", "kv/replica/", "kv/store/"],
   },
   {
     message: "Import the file that defines it.",

@@ -10,6 +10,7 @@
 
 import { assert } from "../base/assert.ts";
 import { decode, encode } from "../base/schema.ts";
+import type { Term } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../protocol/kv/limits.ts";
@@ -93,6 +94,8 @@ export interface StoreRunnerOptions {
 interface Instance {
   readonly replica: StoreReplica;
   readonly results: RecentResults;
+  /** The term in which the replica has found a new store without a cluster ID, as the leader. */
+  firstTerm: Term | null;
   servers: { readonly store: StoreServer; readonly etcd: EtcdServer } | null;
 }
 
@@ -148,6 +151,7 @@ export class StoreRunner {
       case "state":
         this.#link.handleState(message);
         this.#instance?.replica.handleState();
+        this.#instance?.servers?.store.leases.handleState();
         this.#sendStatus();
         return this.#advanceStart();
       case "load":
@@ -215,7 +219,7 @@ export class StoreRunner {
         instance.servers?.etcd.handleChange(change);
       },
     });
-    const instance: Instance = { replica, results, servers: null };
+    const instance: Instance = { replica, results, firstTerm: null, servers: null };
     return instance;
   }
 
@@ -259,7 +263,7 @@ export class StoreRunner {
     if (node === null || (instance !== null && instance.servers !== null)) return;
     if (instance?.replica.isLoaded === true) {
       if (instance.replica.store.clusterId === node.clusterId) this.#serve(instance);
-      else if (node.isLeader) this.#setUp(() => recordClusterId(instance.replica));
+      else if (node.isLeader) this.#setUp(() => recordClusterId(instance));
     } else if (this.#isStoreMissing && this.#options.createsStore) {
       if (node.isTableFull) return this.#block(TABLE_FULL_PROBLEM, null);
       const limits = { deadlineMs: this.#link.clock.monotonicMs() + SETUP_TIMEOUT_MS, term: null };
@@ -283,9 +287,17 @@ export class StoreRunner {
 
   #serve(instance: Instance): void {
     const { clock, meter, identity, onProgress, onEvent } = this.#options;
-    const { replica, results } = instance;
+    const { replica, results, firstTerm } = instance;
     const onLeaderLost = (): void => etcd.handleLeaderLost();
-    const store = new StoreServer({ replica, results, clock, meter, onProgress, onLeaderLost });
+    const store = new StoreServer({
+      replica,
+      results,
+      firstTerm,
+      clock,
+      meter,
+      onProgress,
+      onLeaderLost,
+    });
     const etcd = new EtcdServer({ server: store, clock, meter, identity, onProgress });
     instance.servers = { store, etcd };
     void etcd.started.then(() => {
@@ -345,12 +357,14 @@ export class StoreRunner {
  *
  * @throws {ReplicaError} If the replica's node does not lead, or cannot commit.
  */
-async function recordClusterId(replica: StoreReplica): Promise<void> {
+async function recordClusterId(instance: Instance): Promise<void> {
+  const { replica } = instance;
   const { term, clusterId, isSuccessor } = replica.node;
   // An earlier leader may have proposed the ID, and a second jump would cancel the watches.
   await replica.confirmLeadership(term, SETUP_TIMEOUT_MS);
   const storedId = replica.store.clusterId;
   if (storedId === clusterId) return;
+  if (storedId === null) instance.firstTerm = term;
   // After a restore or recovery, even a new store must skip the revisions that the previous cluster
   // may have used in the lost part of the log. A store does that only when its cluster ID changes,
   // so record a placeholder ID first.

@@ -241,6 +241,28 @@ describe("raft kv", () => {
   });
 });
 
+describe("a lease of the store", () => {
+  it("outlives its TTL through renewals that append nothing", async () => {
+    const fixture = createFixture({ env: PATIENT });
+    await fixture.bootstrap(1);
+    const { kv } = await fixture.client({ timeoutMs: 20_000 });
+    const { id } = await kv.grantLease(2_000);
+    await kv.put("held", "", { lease: id });
+    const log = await fixture.mustRun(["log", "--all"]);
+    const endMs = performance.now() + 3_000;
+    await until("the TTL has passed", async () => {
+      await kv.renewLease(id);
+      return performance.now() > endMs;
+    });
+    const stopping = new AbortController();
+    const renewals = kv.keepAlive(id, { signal: stopping.signal });
+    expect(await fixture.mustRun(["log", "--all"])).toBe(log);
+    stopping.abort();
+    await renewals;
+    await until("the key expires", async () => (await kv.get("held")) === null);
+  });
+});
+
 describe.runIf(canTrace)("raft kv on a node whose disk is stuck", () => {
   it("exits with 5 for a put, which is later applied once, and with 4 if only a lease was sent", async () => {
     const fixture = createFixture({ env: PATIENT });

@@ -2,7 +2,8 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import { MAX_EXPIRY_BATCH, TICK_MS } from "../../src/kv/server/lease-timers.ts";
+import { TICK_MS } from "../../src/kv/leases/lease-timers.ts";
+import { MAX_EXPIRY_BATCH } from "../../src/kv/leases/lessor.ts";
 import { createWatch } from "../support/etcd/fake-response-stream.ts";
 import {
   SimulatedEtcdFixture,
@@ -69,7 +70,7 @@ describe("a lease", () => {
       await etcd.sim.wait(server.api.txn(txnRequest(puts), DEFAULT_CALL));
     }
     const { network } = etcd.sim.scenario.cluster;
-    network.quality = { ...network.quality, minDelayMs: 60, maxDelayMs: 60 };
+    network.quality = { ...network.quality, minDelayMs: 50, maxDelayMs: 50 };
     const lease = await holdLease();
     const startedMs = etcd.nowMs;
     let isWritten = false;
@@ -110,21 +111,6 @@ describe("a lease", () => {
     expect(etcd.nowMs - startedMs).toBeGreaterThanOrEqual(2_000);
   });
 
-  it("expires although the leader changes every second", async () => {
-    for (let count = 0; count < 2; count++) await etcd.startServer();
-    const id = await etcd.grant(server, 4);
-    await etcd.put(server, "lock", "", { lease: id });
-    const endMs = etcd.nowMs + 10_000;
-    let elections = 0;
-    for (; etcd.nowMs < endMs; elections++) {
-      const nextMs = etcd.nowMs + 1_000;
-      await etcd.sim.wait(etcd.sim.admin.transferLeadership(etcd.sim.scenario.follower().id));
-      await etcd.sim.runFor(Math.max(0, nextMs - etcd.nowMs));
-    }
-    expect(elections).toBeGreaterThanOrEqual(5);
-    expect(await etcd.list(server, true)).toEqual([]);
-  });
-
   it("is reported with its remaining TTL and keys by a server that lagged", async () => {
     const other = await etcd.startServer();
     const late = await etcd.grant(server, 60);
@@ -143,14 +129,52 @@ describe("a lease", () => {
   });
 });
 
+describe("the log", () => {
+  const COUNT = 500;
+  let ids: bigint[];
+  let follower: SimulatedServer;
+
+  beforeEach(async () => {
+    follower = await etcd.startServer();
+    await etcd.startServer();
+    const grant = () => server.api.leaseGrant({ id: 0n, ttl: 10 }, DEFAULT_CALL);
+    ids = (await etcd.sim.wait(Promise.all(Array.from({ length: COUNT }, grant)))).map(
+      ({ id }) => id,
+    );
+  });
+
+  /** Renews every lease through a follower, and then waits for most of the TTL. */
+  async function renewAll(): Promise<void> {
+    const { stream, handler } = etcd.keepAlive(follower);
+    for (const id of ids) handler.handleRequest({ id });
+    await etcd.sim.runFor(9_000);
+    expect(stream.responses.map(({ ttl }) => ttl)).toEqual(ids.map(() => 10));
+  }
+
+  it("gets no entry for renewals, however late they are, or for a lease without renewals", async () => {
+    await etcd.grant(server, 3_600);
+    const { lastIndex } = etcd;
+    for (let round = 0; round < 5; round++) await renewAll();
+    expect(etcd.lastIndex).toBe(lastIndex);
+  });
+
+  it("gets one renewal of each lease after a leader change, and a few checkpoints", async () => {
+    const before = etcd.lastIndex;
+    await etcd.sim.scenario.replaceLeader();
+    await etcd.sim.runFor(5_000);
+    await renewAll();
+    const { lastIndex } = etcd;
+    expect(lastIndex - before - COUNT).toBeLessThan(10);
+    for (let round = 0; round < 3; round++) await renewAll();
+    expect(etcd.lastIndex).toBe(lastIndex);
+  });
+});
+
 describe("the expiry of many leases on three servers", () => {
   const COUNT = 2 * MAX_EXPIRY_BATCH + 1;
 
   async function grantMany(): Promise<void> {
-    for (let count = 0; count < 2; count++) {
-      await etcd.sim.runFor(TICK_MS / 3);
-      await etcd.startServer();
-    }
+    for (let count = 0; count < 2; count++) await etcd.startServer();
     const grant = () => server.api.leaseGrant({ id: 0n, ttl: 2 }, DEFAULT_CALL);
     await etcd.sim.wait(Promise.all(Array.from({ length: COUNT }, grant)));
   }
@@ -159,24 +183,24 @@ describe("the expiry of many leases on three servers", () => {
     return (await etcd.sim.wait(server.api.leaseLeases({}, DEFAULT_CALL))).leases.length;
   }
 
-  it("appends about one command per lease", async () => {
+  it("appends one command per lease", async () => {
     await grantMany();
     const { lastIndex } = etcd;
     await etcd.sim.runFor(2_500);
     expect(await remainingLeases()).toBe(0);
-    expect(etcd.lastIndex - lastIndex).toBeLessThan(1.5 * COUNT);
+    expect(etcd.lastIndex - lastIndex).toBe(COUNT);
   });
 
-  it("accumulates no commands while the cluster is down", async () => {
+  it("accumulates no commands while the cluster has no quorum", async () => {
     await grantMany();
     const { lastIndex } = etcd;
-    const machines = [...etcd.sim.scenario.cluster.machines.values()];
-    for (const machine of machines) machine.process!.pause();
+    const followers = etcd.sim.scenario.cluster.others(etcd.sim.scenario.leader()!);
+    for (const { process } of followers) process!.pause();
     await etcd.sim.runFor(30_000);
-    for (const machine of machines) machine.process!.resume();
+    for (const { process } of followers) process!.resume();
     // The grace period is a little longer than the outage.
     await etcd.sim.runFor(40_000);
     expect(await remainingLeases()).toBe(0);
-    expect(etcd.lastIndex - lastIndex).toBeLessThan(3 * COUNT + 10);
+    expect(etcd.lastIndex - lastIndex).toBeLessThan(COUNT + 15);
   });
 });

@@ -13,7 +13,7 @@ const OPTIONS = { nodes: 3, elections: 40, quiet: true, store: true };
 
 describe("the key-value store under random faults", () => {
   it(
-    "is linearizable, delivers each change to its watches, and expires no lease early",
+    "is linearizable, delivers each change to its watches, and expires only abandoned leases",
     { timeout: 600_000 },
     async () => {
       const stats = new SwarmStats();

@@ -54,6 +54,16 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
           advice: "No key was changed. Free disk space on the nodes, and then retry.",
         },
       );
+    case "renewalDiskFull":
+      return new RaftError(
+        "DISK_FULL",
+        "the lease was not renewed, because its first renewal after a leader change needs disk space",
+        {
+          details: { diskFull: null },
+          advice:
+            "No lease expires while the disks are full. Free disk space on the nodes, and then retry.",
+        },
+      );
     default:
       return new RaftError("REJECTED", `the store rejected the request (${name})`, {
         advice: RETRY_WILL_FAIL,

@@ -4,6 +4,7 @@ import type { LogIndex } from "../../base/types.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
+  isLeaderQuery,
   isLinearizableRead,
   MAX_BATCH_QUERIES,
   type StoreQuery,
@@ -43,8 +44,8 @@ interface PendingQuery extends PendingCall {
 }
 
 /**
- * Combines concurrent queries into requests. A batch is as slow as its slowest query, so reads and
- * the results of writes use separate instances.
+ * Combines concurrent queries into requests. A batch is as slow as its slowest query, so reads,
+ * renewals and the results of writes use separate instances.
  */
 export class QueryBatcher {
   readonly #rpc: RpcClient;
@@ -103,7 +104,9 @@ export class QueryBatcher {
     for (const call of batch) call.abandon = abandon;
     const deadlineMs = Math.max(...batch.map(({ limits }) => limits.deadlineMs));
     const queries = batch.map(({ query }) => query);
-    const consistency = queries.some(isLinearizableRead) ? "linearizable" : "stale";
+    const needsLeader = queries.some(isLeaderQuery);
+    const readConsistency = queries.some(isLinearizableRead) ? "linearizable" : "stale";
+    const consistency = needsLeader ? "leader" : readConsistency;
     const request = {
       type: "store",
       waitMs,
@@ -113,7 +116,8 @@ export class QueryBatcher {
     try {
       const { signal } = abandoned;
       const traits = waitMs > 0 ? POLL_TRAITS : QUERY_TRAITS;
-      const { body } = await this.#rpc.request(request, "any", deadlineMs, { traits, signal });
+      const target = needsLeader ? "leader" : "any";
+      const { body } = await this.#rpc.request(request, target, deadlineMs, { traits, signal });
       if (body === null) this.#handleMissingStore(batch);
       else this.#handleReplies(batch, body);
       void this.#request(batch, waitMs);

@@ -81,7 +81,6 @@ const SNAPSHOT_WAIT_MS = 10_000;
 
 const CREATING = { createsStore: true };
 const NOT_CREATING = { createsStore: false };
-const URGENT = { createsStore: false, isUrgent: true };
 
 const REVISION = integerBetween(1);
 /** A shorter TTL is rejected instead of raised, because the caller probably means seconds. */
@@ -106,12 +105,15 @@ export class StoreClient implements KvClient {
   readonly #rpc: RpcClient;
   readonly #timeoutMs: number;
   readonly #reads: QueryBatcher;
+  /** The queries for the leader's service. A renewal must not wait for a large read. */
+  readonly #leaseQueries: QueryBatcher;
   readonly #writer: StoreWriter;
 
   constructor(group: SessionGroup) {
     this.#rpc = group.rpc;
     this.#timeoutMs = group.timeoutMs;
     this.#reads = new QueryBatcher(group.rpc);
+    this.#leaseQueries = new QueryBatcher(group.rpc);
     this.#writer = new StoreWriter(group, this.#reads);
   }
 
@@ -236,15 +238,14 @@ export class StoreClient implements KvClient {
   }
 
   async renewLease(id: string, options: KvCallOptions = {}): Promise<KvLease> {
-    const command = toCommand({ type: "renew", id: toLeaseId(id) });
-    return toLease(await this.#writer.write(command, "lease", this.#begin(options), NOT_CREATING));
+    return toLease(await this.#queryLease("renew", toLeaseId(id), this.#begin(options)));
   }
 
   async keepAlive(id: string, options: Pick<KvCallOptions, "signal"> = {}): Promise<void> {
     checkOptions(options, { signal: RULES.signal });
     const { signal } = options;
     const { clock } = this.#rpc;
-    const command = toCommand({ type: "renew", id: toLeaseId(id) });
+    const leaseId = toLeaseId(id);
     /** The time until which the lease certainly lasts, or Infinity before the first renewal. */
     let validUntilMs = Infinity;
     for (;;) {
@@ -256,7 +257,7 @@ export class StoreClient implements KvClient {
         const remainingMs = Math.max(RETRY_DELAY_MS, validUntilMs - sentMs);
         const timeoutMs = Math.min(this.#timeoutMs, remainingMs);
         const limits = this.#begin({ timeoutMs, signal });
-        const { ttlMs } = toLease(await this.#writer.write(command, "lease", limits, URGENT));
+        const { ttlMs } = toLease(await this.#queryLease("renew", leaseId, limits));
         validUntilMs = sentMs + ttlMs;
         await this.#pause(sentMs + ttlMs / RENEWALS_PER_TTL - clock.monotonicMs(), signal);
       } catch (error) {
@@ -277,10 +278,15 @@ export class StoreClient implements KvClient {
   }
 
   async getLease(id: string, options: KvCallOptions = {}): ReturnType<KvClient["getLease"]> {
-    const query = { type: "lease", storeId: ANY_STORE, id: toLeaseId(id) } as const;
-    const served = await this.#reads.send(query, "lease", this.#begin(options));
-    if (served === null || served.reply.ttl === 0) return null;
-    return { ...toLease(served.reply), remainingMs: served.reply.remainingMs };
+    const reply = await this.#queryLease("lease", toLeaseId(id), this.#begin(options));
+    if (reply === null || reply.ttl === 0) return null;
+    return { ...toLease(reply), remainingMs: reply.remainingMs };
+  }
+
+  /** Reads or renews a lease in the leader's service. Returns null if the cluster has no store. */
+  async #queryLease(type: "lease" | "renew", id: bigint, limits: CallLimits) {
+    const query = { type, storeId: ANY_STORE, id, isForwarded: false };
+    return (await this.#leaseQueries.send(query, "lease", limits))?.reply ?? null;
   }
 
   async compact(revision: number, options: KvCallOptions = {}): Promise<void> {

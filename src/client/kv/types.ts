@@ -292,7 +292,7 @@ export interface KvClient {
   grantLease(ttlMs: number, options?: KvCallOptions): Promise<KvLease>;
 
   /**
-   * Gives a lease its full TTL again.
+   * Gives a lease its full TTL again. A quorum confirms the renewal, which normally writes nothing.
    *
    * @throws {RaftError} `LEASE_NOT_FOUND` if the lease has expired or was revoked.
    *

@@ -30,22 +30,14 @@ interface WaitingWrite extends PendingCall {
 /** The options of {@link StoreWriter.write}. */
 interface WriteOptions {
   readonly createsStore: boolean;
-  /** True if the write overtakes the others, as a renewal must during a burst of large puts. */
-  readonly isUrgent?: boolean;
-}
-
-/** The queues in which a write waits, first for its commit and then for its result. */
-interface WriteQueues {
-  readonly session: Session;
-  readonly results: QueryBatcher;
 }
 
 /** The writes of one client. */
 export class StoreWriter {
   readonly #group: SessionGroup;
   readonly #reads: QueryBatcher;
-  readonly #ordinary: WriteQueues;
-  readonly #urgent: WriteQueues;
+  readonly #session: Session;
+  readonly #results: QueryBatcher;
   readonly #waiting: PendingCalls<WaitingWrite>;
   /** The results in the latest response, which all commands of its record share. */
   #decoded: { body: Uint8Array | null; replies: readonly (StoreReply | null)[] } = {
@@ -57,8 +49,8 @@ export class StoreWriter {
   constructor(group: SessionGroup, reads: QueryBatcher) {
     this.#group = group;
     this.#reads = reads;
-    this.#ordinary = createQueues(group);
-    this.#urgent = createQueues(group);
+    this.#session = new Session(group, "command with result");
+    this.#results = new QueryBatcher(group.rpc);
     this.#waiting = new PendingCalls(group.rpc);
   }
 
@@ -71,13 +63,12 @@ export class StoreWriter {
     command: Uint8Array,
     replyType: Type,
     limits: CallLimits,
-    { createsStore, isUrgent = false }: WriteOptions,
+    { createsStore }: WriteOptions,
   ): Promise<StoreReply<Type> | null> {
-    const queues = isUrgent ? this.#urgent : this.#ordinary;
     return new Promise<StoreReply | null>((resolve, reject) => {
       const proceed = (storeId: LogIndex | null): void => {
         if (storeId === null) resolve(null);
-        else resolve(this.#apply(queues, storeId, command, replyType, limits));
+        else resolve(this.#apply(storeId, command, replyType, limits));
       };
       if (typeof this.#store === "number") return proceed(this.#store);
       this.#waiting.add({ limits, createsStore, proceed, reject });
@@ -126,7 +117,6 @@ export class StoreWriter {
   }
 
   async #apply(
-    { session, results }: WriteQueues,
     storeId: LogIndex,
     command: Uint8Array,
     replyType: "result" | "lease",
@@ -135,17 +125,23 @@ export class StoreWriter {
     let index: LogIndex | null = null;
     try {
       const payload = encodeStorePayload(storeId, command);
-      const appended = await session.send(payload, this.#remaining(limits));
+      const appended = await this.#session.send(payload, this.#remaining(limits));
       ({ index } = appended);
       const query = { type: "result", storeId, index, skip: 0 } as const;
       const sent = this.#replyIn(appended);
       if (sent?.type === "error") throw replyError(sent);
       const reply =
-        sent?.type === replyType ? sent : (await results.send(query, replyType, limits))!.reply;
+        sent?.type === replyType
+          ? sent
+          : (await this.#results.send(query, replyType, limits))!.reply;
       if (reply.type === "lease" || isComplete(reply)) return reply;
       const whole = { ...reply, kvs: [...reply.kvs] };
       while (!isComplete(whole)) {
-        const page = await results.send({ ...query, skip: whole.kvs.length }, "result", limits);
+        const page = await this.#results.send(
+          { ...query, skip: whole.kvs.length },
+          "result",
+          limits,
+        );
         whole.kvs.push(...page!.reply.kvs);
       }
       return whole;
@@ -169,13 +165,6 @@ export class StoreWriter {
   #remaining({ deadlineMs, signal }: CallLimits) {
     return { timeoutMs: Math.max(0, deadlineMs - this.#group.rpc.clock.monotonicMs()), signal };
   }
-}
-
-function createQueues(group: SessionGroup): WriteQueues {
-  return {
-    session: new Session(group, "command with result"),
-    results: new QueryBatcher(group.rpc),
-  };
 }
 
 /** Reports whether a result has the keys of all its operations, and not only the first page. */

@@ -70,11 +70,9 @@ export class StoreProposals {
     this.#timer = new CallTimer(link.clock, (nowMs) => this.#expire(nowMs));
   }
 
-  /** Proposes an encoded command to whichever node leads. An urgent one jumps the queue. */
-  add(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers, isUrgent: boolean): void {
-    const proposal = this.#createProposal(command, timeoutMs, handlers);
-    if (isUrgent) this.#queue.unshift(proposal);
-    else this.#queue.push(proposal);
+  /** Proposes an encoded command to whichever node leads. */
+  add(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): void {
+    this.#queue.push(this.#createProposal(command, timeoutMs, handlers));
     this.scheduleFlush();
   }
 

@@ -118,17 +118,10 @@ export class StoreReplica {
   /**
    * Appends the result of `encodeCommand`, through whichever node leads. The command is applied at
    * most once. Concurrent commands are applied in any order.
-   *
-   * @param isUrgent - Whether to send the command before those that are queued.
    */
-  propose(
-    command: Uint8Array,
-    timeoutMs: number,
-    handlers: ProposalHandlers,
-    isUrgent = false,
-  ): void {
+  propose(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): void {
     if (this.#isStopped) handlers.onError(new ReplicaError("stopped"));
-    else this.#proposals.add(command, timeoutMs, handlers, isUrgent);
+    else this.#proposals.add(command, timeoutMs, handlers);
   }
 
   /**

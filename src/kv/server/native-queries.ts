@@ -1,6 +1,6 @@
 /** Replies to the queries of `client.kv`, from the same store that serves etcd's API. */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex, Term } from "../../base/types.ts";
 import { EMPTY_RANGE, tryDecodeCommand } from "../../protocol/kv/commands.ts";
 import {
   etcdError,
@@ -14,12 +14,14 @@ import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import {
   ANY_STORE,
   BATCH_BYTES,
+  isLeaderQuery,
   isLinearizableRead,
   type StoreQuery,
   type StoreReply,
 } from "../../protocol/kv/queries.ts";
 import { decodeQueries, encodeReplies } from "../../protocol/kv/query-codec.ts";
 import { isReadOnlyTxn, validateRange, validateTxn } from "../../protocol/kv/validation.ts";
+import type { StoreLeases } from "../leases/leases.ts";
 import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
@@ -28,7 +30,6 @@ import { sizeOf } from "../store/key-space.ts";
 import type { Store } from "../store/store.ts";
 import { type LargeResults, MAX_UNPAUSED_KEYS } from "./large-results.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
-import type { LeaseTimers } from "./lease-timers.ts";
 import { type RecentResult, type RecentResults, toRecentResult } from "./recent-results.ts";
 import type { TurnBudget } from "./turn-budget.ts";
 import type { WatchPolls } from "./watch-polls.ts";
@@ -46,6 +47,7 @@ const METHOD_LABELS = {
   range: "Range",
   txn: "Txn",
   lease: "LeaseTimeToLive",
+  renew: "LeaseKeepAlive",
   result: "Write",
   snapshot: "Defragment",
   quota: "Status",
@@ -60,7 +62,7 @@ export interface NativeQueriesDependencies {
   readonly largeResults: Pick<LargeResults, "evaluate">;
   readonly polls: Pick<WatchPolls, "poll">;
   readonly budget: TurnBudget;
-  readonly leaseTimers: Pick<LeaseTimers, "remainingMs">;
+  readonly leases: Pick<StoreLeases, "prepare">;
   /** Called for each query, because thousands of them can run without a pause. */
   readonly onProgress?: (() => void) | undefined;
 }
@@ -78,14 +80,15 @@ export class NativeQueries {
   async handleBatch({
     body,
     isCurrent,
-  }: Pick<NodeMessage<"queries">, "body" | "isCurrent">): Promise<Uint8Array | null> {
+    leaderTerm,
+  }: Omit<NodeMessage<"queries">, "type" | "id">): Promise<Uint8Array | null> {
     const queries = decodeQueries(body);
     if (typeof queries === "string") return null;
     if (!isCurrent && queries.some(isLinearizableRead)) return null;
     const record = this.#startTiming(queries);
     try {
       const own = queries.filter((query) => this.#isForThisStore(query));
-      const evaluate = await this.#prepare(own);
+      const evaluate = await this.#prepare(own, leaderTerm);
       const { budget, replica } = this.#deps;
       // A poll has paid for its page when it read it.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
@@ -143,6 +146,7 @@ export class NativeQueries {
       if (type !== "watch" && !recorders.has(type))
         recorders.set(type, this.#deps.meter.start("native", METHOD_LABELS[type]));
     return (query, failure) => {
+      if (isLeaderQuery(query) && query.isForwarded) return;
       if (query.type !== "result" || query.skip === 0) recorders.get(query.type)?.(failure);
     };
   }
@@ -154,23 +158,32 @@ export class NativeQueries {
   /** Does all the waiting for a batch, and returns the function that replies to its queries. */
   async #prepare(
     queries: readonly StoreQuery[],
+    leaderTerm: Term | null,
   ): Promise<(query: StoreQuery) => StoreReply | null> {
-    const { replica, results } = this.#deps;
+    const { replica, results, leases } = this.#deps;
     const only = queries.length === 1 ? queries[0] : undefined;
     if (only?.type === "watch" || only?.type === "snapshot") {
       const reply = await (only.type === "watch" ? this.#watch(only) : this.#snapshot());
       return () => reply;
     }
+    const renewedIds = queries.flatMap((query) => (query.type === "renew" ? query.id : []));
+    const replyForLease = queries.some(isLeaderQuery)
+      ? await leases.prepare(renewedIds, leaderTerm)
+      : null;
     const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
     if (lastIndex > replica.appliedIndex) await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
+    const evaluate = (query: StoreQuery): StoreReply | null => {
+      const reply = isLeaderQuery(query) ? replyForLease!(query) : this.#evaluate(query);
+      return typeof reply === "string" ? this.#error(reply) : reply;
+    };
     // Evaluate only one large result. The client sends the queries without a reply again.
     const large = queries.find((query) => this.#isLarge(query));
-    if (large === undefined) return (query) => this.#evaluate(query);
+    if (large === undefined) return evaluate;
     if (large.type === "result") await this.#evaluateLargeResult(large.index);
     const reply = large.type === "txn" ? await this.#readLargeTxn(large.command) : null;
     return (query) => {
       if (query === large && reply !== null) return reply;
-      return this.#isLarge(query) ? null : this.#evaluate(query);
+      return this.#isLarge(query) ? null : evaluate(query);
     };
   }
 
@@ -203,18 +216,13 @@ export class NativeQueries {
     return this.#toReply(toRecentResult(begun instanceof DeferredResult ? response! : begun), 0);
   }
 
-  #evaluate(query: StoreQuery): StoreReply | null {
-    const { store, results, leaseTimers, budget } = this.#deps;
+  #evaluate(query: Exclude<StoreQuery, StoreQuery<"lease" | "renew">>): StoreReply | null {
+    const { store, results, budget } = this.#deps;
     switch (query.type) {
       case "range":
         return this.#range(query);
       case "txn":
         return this.#readTxn(query.command);
-      case "lease": {
-        const { id } = query;
-        const remainingMs = Math.floor(leaseTimers.remainingMs(id));
-        return { type: "lease", id, ttl: store.lease(id)?.ttl ?? 0, remainingMs };
-      }
       case "result": {
         const result = results.get(query.index, (keys) => budget.spend(keys));
         return result === undefined ? null : this.#toReply(result, query.skip);
@@ -277,7 +285,9 @@ export class NativeQueries {
     return result.type === "lease" ? result : { ...result, kvs: pageOf(result.kvs, skip) };
   }
 
-  #error(name: EtcdErrorName | "storeReplaced" | "diskFull" | "invalidQuery"): StoreReply {
+  #error(
+    name: EtcdErrorName | "storeReplaced" | "diskFull" | "renewalDiskFull" | "invalidQuery",
+  ): StoreReply {
     const { revision, compactRevision } = this.#deps.store;
     return { type: "error", name, revision, oldestRevision: Math.max(0, compactRevision) };
   }
@@ -302,7 +312,8 @@ function failureOf(reply: StoreReply | null): GrpcStatus | null {
   if (reply === null) return GRPC_STATUS.unavailable;
   if (reply.type !== "error") return null;
   if (reply.name === "storeReplaced") return GRPC_STATUS.failedPrecondition;
-  if (reply.name === "diskFull") return GRPC_STATUS.resourceExhausted;
+  if (reply.name === "diskFull" || reply.name === "renewalDiskFull")
+    return GRPC_STATUS.resourceExhausted;
   if (reply.name === "invalidQuery") return GRPC_STATUS.invalidArgument;
   return etcdError(reply.name as EtcdErrorName).status;
 }

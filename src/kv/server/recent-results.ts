@@ -184,8 +184,10 @@ class Generation {
 export function toRecentResult(result: StoreResult): RecentResult {
   if (typeof result === "string") return result;
   if ("prevKv" in result && result.prevKv === null) return result.header.revision;
-  if ("ttl" in result)
-    return { type: "lease", id: result.id, ttl: result.ttl, remainingMs: result.ttl * 1_000 };
+  if ("ttl" in result) {
+    const { id, ttl, header } = result;
+    return { type: "lease", id, ttl, remainingMs: ttl * 1_000, revision: header.revision };
+  }
   const operations = operationsOf(result);
   return {
     type: "result",

@@ -1,17 +1,17 @@
 /** Defines `StoreServer`, the part of a service that `client.kv` and etcd's clients both need. */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex, Term } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
 import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
+import { StoreLeases } from "../leases/leases.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import { LargeResults } from "./large-results.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
-import { LeaseTimers } from "./lease-timers.ts";
 import { NativeQueries } from "./native-queries.ts";
 import type { RecentResults } from "./recent-results.ts";
 import { Reclaimer } from "./reclaimer.ts";
@@ -27,6 +27,8 @@ export interface StoreServerDependencies {
   readonly replica: StoreReplica;
   /** The results of the replica's commands, including those that it has replayed. */
   readonly results: RecentResults;
+  /** The term in which this replica has given a new store its first cluster ID, or null. */
+  readonly firstTerm: Term | null;
   readonly clock: Clock;
   /** Counts the native requests and the lease renewals. The listener counts all other requests. */
   readonly meter: RequestMeter;
@@ -40,7 +42,7 @@ export interface StoreServerDependencies {
 export class StoreServer {
   readonly replica: StoreReplica;
   readonly store: Store;
-  readonly leaseTimers: LeaseTimers;
+  readonly leases: StoreLeases;
   readonly leaderMonitor: LeaderMonitor;
   readonly #polls: WatchPolls;
   readonly #native: NativeQueries;
@@ -52,10 +54,10 @@ export class StoreServer {
     const { store } = replica;
     const budget = new TurnBudget(clock);
     const polls = new WatchPolls(store, clock, budget);
-    const leaseTimers = new LeaseTimers(clock, replica, store);
+    const leases = new StoreLeases(clock, replica, deps.firstTerm);
     this.replica = replica;
     this.store = store;
-    this.leaseTimers = leaseTimers;
+    this.leases = leases;
     this.leaderMonitor = new LeaderMonitor(replica, clock, deps.onLeaderLost);
     this.#polls = polls;
     this.#reclaimer = new Reclaimer(store, clock);
@@ -68,7 +70,7 @@ export class StoreServer {
       results,
       polls,
       budget,
-      leaseTimers,
+      leases,
       onProgress,
     });
   }
@@ -98,20 +100,16 @@ export class StoreServer {
 
   /** Acts on the effects of a command that the replica has just applied. */
   handleChange(change: StoreChange): void {
-    const { events, processedKeys, renewedLease, removedLeaseId, revisionBeforeImport } = change;
+    const { events, revisionBeforeImport } = change;
     this.#reclaimer.maybeStart();
-    this.leaseTimers.handleCommand(processedKeys);
-    if (renewedLease !== null) this.leaseTimers.restart(renewedLease);
-    if (removedLeaseId !== null) this.leaseTimers.cancel(removedLeaseId);
+    this.leases.handleChange(change);
     this.#polls.publish(events);
-    if (revisionBeforeImport === null) return;
-    for (const lease of this.store.leases()) this.leaseTimers.restart(lease);
-    this.#polls.handleImport(revisionBeforeImport);
+    if (revisionBeforeImport !== null) this.#polls.handleImport(revisionBeforeImport);
   }
 
   /** Stops all timers. */
   close(): void {
-    this.leaseTimers.close();
+    this.leases.close();
     this.leaderMonitor.close();
     this.#reclaimer.close();
   }

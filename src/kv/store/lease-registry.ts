@@ -1,19 +1,20 @@
 /** Holds the leases and their ages. It has no clock. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
+import type { LeaseCheckpoint } from "../../protocol/kv/commands.ts";
 import type { LeaseId } from "../../protocol/kv/messages.ts";
 
-/** A lease of the key-value store. A renewal replaces the object instead of changing it. */
+/** A lease of the key-value store. A `renew` command replaces the object instead of changing it. */
 export interface StoreLease {
   readonly id: LeaseId;
   /** The granted time to live, in seconds. */
   readonly ttl: number;
-  /** The log index of the latest grant or renewal. An expiry must name it to take effect. */
+  /** The index of the last `grant` or `renew` command. An expiry must name it to take effect. */
   readonly renewalIndex: LogIndex;
 }
 
 /**
- * What the log shows about the time since the last renewal of a lease. Only a server that starts
+ * What the log shows about the time since the last renewal of a lease. Only a new leader
  * reads it. No result of a command depends on it.
  */
 export interface LeaseAge {
@@ -23,11 +24,11 @@ export interface LeaseAge {
    */
   readonly ageMs: number;
   /**
-   * The longest period since the lease's last renewal that no checkpoint command has recorded in
-   * the log. It is treated as a cluster outage.
+   * The longest period since the lease's last renewal in which the cluster may have been
+   * unavailable. It determines the grace period.
    */
   readonly outageMs: number;
-  /** The leader's time at the renewal, or at the last checkpoint that counted. */
+  /** The leader's time at the last `grant`, `renew` or `checkpoint` command for the lease. */
   readonly recordedAtMs: WallMs;
 }
 
@@ -36,9 +37,12 @@ export interface AgedLease extends StoreLease {
   readonly age: LeaseAge;
 }
 
-/** Returns the longest period between a renewal and `untilMs` that no checkpoint has counted. */
-export function longestOutageMs({ outageMs, recordedAtMs }: LeaseAge, untilMs: WallMs): number {
-  return Math.max(outageMs, untilMs - recordedAtMs);
+/**
+ * Returns the longest outage between the last renewal of a lease and `untilMs`. Any period that no
+ * checkpoint has counted is an outage, unless it precedes `availableAtMs`.
+ */
+export function longestOutageMs(age: LeaseAge, availableAtMs: WallMs, untilMs: WallMs): number {
+  return Math.max(age.outageMs, untilMs - Math.max(age.recordedAtMs, availableAtMs));
 }
 
 /** The leases of a store. */
@@ -73,11 +77,11 @@ export class LeaseRegistry {
   }
 
   /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */
-  addAge(sinceIndex: LogIndex, elapsedMs: number, nowMs: WallMs): void {
+  addAge({ sinceIndex, elapsedMs, availableAtMs }: LeaseCheckpoint, nowMs: WallMs): void {
     for (const { id, renewalIndex } of this.#leases.values()) {
       if (renewalIndex > sinceIndex) continue;
       const age = this.ageOf(id);
-      const outageMs = longestOutageMs(age, nowMs - elapsedMs);
+      const outageMs = longestOutageMs(age, availableAtMs, nowMs - elapsedMs);
       this.#ages.set(id, { ageMs: age.ageMs + elapsedMs, outageMs, recordedAtMs: nowMs });
     }
   }

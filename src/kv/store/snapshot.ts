@@ -57,7 +57,6 @@ const storeMetadata: Schema<StoreMetadata> = struct({
   revision: integer(EMPTY_REVISION, Number.MAX_SAFE_INTEGER),
   compactRevision,
   clusterId: nullable(anyText),
-  checkpointIndex: uint,
   deletedRanges: struct({
     since: compactRevision,
     ranges: list(struct({ start: anyText, end: anyText, revision: uint }), MAX_DELETED_RANGES),

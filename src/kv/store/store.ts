@@ -64,7 +64,6 @@ export interface StoreMetadata {
   readonly revision: Revision;
   readonly compactRevision: Revision;
   readonly clusterId: string | null;
-  readonly checkpointIndex: LogIndex;
   readonly deletedRanges: DeletedRangesContents;
   readonly members: readonly StoreMember[];
   readonly quotaBytes: number;
@@ -130,7 +129,6 @@ export class Store {
   readonly #history: HistoryRetention;
   #members: readonly StoreMember[];
   #clusterId: string | null;
-  #checkpointIndex: LogIndex;
   #quotaBytes: number;
   /** The revision that the writes of the current command get. */
   #writeRevision: Revision = 0;
@@ -150,7 +148,6 @@ export class Store {
     this.#imports = loaded?.imports ?? new ImportTracker(layout);
     this.#members = metadata?.members ?? [];
     this.#clusterId = metadata?.clusterId ?? null;
-    this.#checkpointIndex = metadata?.checkpointIndex ?? 0;
     this.#quotaBytes = metadata?.quotaBytes ?? limits.defaultQuotaBytes;
     this.#history = new HistoryRetention(limits, metadata?.history);
     for (const { age, ...lease } of loaded?.leases ?? []) this.#leases.set(lease, age);
@@ -174,11 +171,6 @@ export class Store {
   /** The registered servers, sorted by ID. */
   get members(): readonly StoreMember[] {
     return this.#members;
-  }
-
-  /** The log index of the last checkpoint that took effect, or 0 before the first. */
-  get checkpointIndex(): LogIndex {
-    return this.#checkpointIndex;
   }
 
   /** The size of the data, the history and any import in progress, in bytes. */
@@ -326,7 +318,6 @@ export class Store {
       leases: this.leases().map((lease) => ({ ...lease, age: this.leaseAge(lease.id) })),
       importBlocks: this.#imports.blocks(),
       clusterId: this.#clusterId,
-      checkpointIndex: this.#checkpointIndex,
       deletedRanges: this.#keys.deletedRanges.contents(),
       members: this.#members,
       quotaBytes: this.quotaBytes,
@@ -425,13 +416,7 @@ export class Store {
           this.#removeLease(command.id);
         return { header: this.#header() };
       case "checkpoint":
-        // A checkpoint adds the time since `sinceIndex` to the age of the leases. Ignore it if
-        // another checkpoint was applied in that period, because some of the time would count
-        // twice.
-        if (command.sinceIndex >= this.#checkpointIndex) {
-          this.#leases.addAge(command.sinceIndex, command.elapsedMs, context.timeMs);
-          this.#checkpointIndex = context.index;
-        }
+        this.#leases.addAge(command, context.timeMs);
         return { header: this.#header() };
       case "register":
         this.#members = withMember(this.#members, { ...command.member, index: context.index });

@@ -62,7 +62,7 @@ function formatDecoded(command: StoreCommand): string {
     case "expire":
       return `expire lease ${command.id} unless renewed after index ${command.renewalIndex}`;
     case "checkpoint":
-      return `lease checkpoint: ${command.elapsedMs}ms since index ${command.sinceIndex}`;
+      return `lease checkpoint: add ${command.elapsedMs}ms unless renewed after index ${command.sinceIndex}`;
     case "register":
       return `register etcd server ${formatData(Buffer.from(command.member.name))}`;
     case "unregister":

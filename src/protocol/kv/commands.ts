@@ -5,7 +5,7 @@
  * change. kv/store/README.md describes the format.
  */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex, WallMs } from "../../base/types.ts";
 import type { EtcdErrorName } from "./errors.ts";
 import type {
   Compare,
@@ -28,6 +28,16 @@ import { NO_BYTES } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";
 import { type MemberRegistration, readRegistration, writeRegistration } from "./members.ts";
 
+/** A leader's report of the time for which it has waited for renewals. */
+export interface LeaseCheckpoint {
+  /** The index at which the leader took over. A later grant or renewal exempts a lease. */
+  readonly sinceIndex: LogIndex;
+  /** The time in which leases could be renewed, since the leader's takeover or last checkpoint. */
+  readonly elapsedMs: number;
+  /** A time at which the cluster was known to be available, or 0. No outage began before it. */
+  readonly availableAtMs: WallMs;
+}
+
 /** A change to the store. A request must have passed the checks in validation.ts. */
 export type StoreCommand =
   | { readonly type: "put"; readonly request: PutRequest }
@@ -38,13 +48,16 @@ export type StoreCommand =
   | { readonly type: "import"; readonly request: ImportRequest }
   /** Creates a lease with a TTL in seconds. If `id` is 0, the store chooses the ID. */
   | { readonly type: "grant"; readonly id: LeaseId; readonly ttl: number }
-  /** Renews a lease. If the lease does not exist, the response has a TTL of 0. */
+  /**
+   * Renews a lease, if a change of the leader's timer is not enough. If the lease does not exist,
+   * the response has a TTL of 0.
+   */
   | { readonly type: "renew"; readonly id: LeaseId }
   | { readonly type: "revoke"; readonly id: LeaseId }
   /** Revokes a lease if it exists and still has this `renewalIndex`, and otherwise does nothing. */
   | { readonly type: "expire"; readonly id: LeaseId; readonly renewalIndex: LogIndex }
-  /** Records that leases could be renewed for `elapsedMs` after `sinceIndex`. */
-  | { readonly type: "checkpoint"; readonly sinceIndex: LogIndex; readonly elapsedMs: number }
+  /** Adds to the recorded ages of the leases that a leader has inherited. */
+  | ({ readonly type: "checkpoint" } & LeaseCheckpoint)
   /** Adds a server to the member list, or replaces the registration that has the same ID. */
   | { readonly type: "register"; readonly member: MemberRegistration }
   /** Removes the server whose latest registration has this index, if there is one. */
@@ -239,6 +252,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
     case "checkpoint":
       writer.integer(command.sinceIndex);
       writer.integer(command.elapsedMs);
+      writer.integer(command.availableAtMs);
       break;
     case "register":
       writeRegistration(writer, command.member);
@@ -310,7 +324,12 @@ export function readCommand(reader: BinaryReader): StoreCommand {
     case CODE.expire:
       return { type: "expire", id: reader.leaseId(), renewalIndex: reader.unsigned() };
     case CODE.checkpoint:
-      return { type: "checkpoint", sinceIndex: reader.unsigned(), elapsedMs: reader.unsigned() };
+      return {
+        type: "checkpoint",
+        sinceIndex: reader.unsigned(),
+        elapsedMs: reader.unsigned(),
+        availableAtMs: reader.unsigned(),
+      };
     case CODE.register:
       return { type: "register", member: readRegistration(reader) };
     case CODE.unregister:

@@ -28,13 +28,21 @@ interface WatchPosition {
   skip: number;
 }
 
+interface LeaseQuery {
+  id: LeaseId;
+  /** True if a service asks for an etcd client, and so has counted the request in its metrics. */
+  isForwarded: boolean;
+}
+
 type Query =
   /** Reads a page of keys, linearizably. Revision 0 is the current one. Limit 0 only counts. */
   | ({ type: "range"; revision: Revision; limit: number; keysOnly: boolean } & KeyRange)
   /** Evaluates a transaction without writes, linearizably. It is encoded as a command. */
   | { type: "txn"; command: Uint8Array }
-  /** Reads a lease, linearizably. */
-  | { type: "lease"; id: LeaseId }
+  /** Reads a lease, linearizably. Only the leader's service knows the remaining time. */
+  | ({ type: "lease" } & LeaseQuery)
+  /** Gives a lease its full TTL again. Only the leader's service can do that. */
+  | ({ type: "renew" } & LeaseQuery)
   /** Fetches the result of the committed command at `index`, without its first `skip` keys. */
   | { type: "result"; index: LogIndex; skip: number }
   /** Waits for events. It must be alone in its batch. */
@@ -55,8 +63,15 @@ export function isLinearizableRead({ type }: StoreQuery): boolean {
   return type !== "result" && type !== "watch" && type !== "snapshot";
 }
 
+/** Reports whether only the leader's service replies to a query. */
+export function isLeaderQuery(query: StoreQuery): query is StoreQuery<"lease" | "renew"> {
+  return query.type === "lease" || query.type === "renew";
+}
+
 type Reply =
-  /** `name` is an `EtcdErrorName`, "storeReplaced", "diskFull" or "invalidQuery". */
+  /**
+   * `name` is an `EtcdErrorName`, "storeReplaced", "diskFull", "renewalDiskFull" or "invalidQuery".
+   */
   | { type: "error"; name: string; revision: Revision; oldestRevision: Revision }
   /** `count` is the number of keys in the whole range. */
   | { type: "range"; revision: Revision; count: number; kvs: readonly KeyValue[] }
@@ -69,7 +84,7 @@ type Reply =
       kvs: readonly KeyValue[];
     }
   /** A lease that was read, granted or renewed. `ttl` is in seconds, or 0 if it does not exist. */
-  | { type: "lease"; id: LeaseId; ttl: number; remainingMs: number }
+  | { type: "lease"; id: LeaseId; ttl: number; remainingMs: number; revision: Revision }
   /** The changed keys, and the position of the next query. A deleted key has the version 0. */
   | ({ type: "events"; kvs: readonly KeyValue[] } & WatchPosition)
   | { type: "quota"; quotaBytes: number; dataBytes: number; historyBytes: number };

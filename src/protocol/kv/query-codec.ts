@@ -9,7 +9,16 @@ import { BinaryReader, BinaryWriter } from "./binary.ts";
 import type { KeyValue } from "./messages.ts";
 import { BATCH_BYTES, MAX_BATCH_QUERIES, type StoreQuery, type StoreReply } from "./queries.ts";
 
-const QUERY = { range: 0, txn: 1, lease: 2, result: 3, watch: 4, snapshot: 5, quota: 6 } as const;
+const QUERY = {
+  range: 0,
+  txn: 1,
+  lease: 2,
+  result: 3,
+  watch: 4,
+  snapshot: 5,
+  quota: 6,
+  renew: 7,
+} as const;
 const REPLY = { error: 0, range: 1, result: 2, lease: 3, events: 4, quota: 5, none: 6 } as const;
 
 /** The content of a `store` response. */
@@ -93,7 +102,9 @@ function writeQuery(writer: BinaryWriter, query: StoreQuery): void {
       writer.bytes(query.command);
       break;
     case "lease":
+    case "renew":
       writer.leaseId(query.id);
+      writer.boolean(query.isForwarded);
       break;
     case "result":
       writer.integer(query.index);
@@ -128,7 +139,9 @@ function readQuery(reader: BinaryReader): StoreQuery {
     case QUERY.txn:
       return { type: "txn", storeId, command: reader.bytes() };
     case QUERY.lease:
-      return { type: "lease", storeId, id: reader.leaseId() };
+      return { type: "lease", storeId, id: reader.leaseId(), isForwarded: reader.boolean() };
+    case QUERY.renew:
+      return { type: "renew", storeId, id: reader.leaseId(), isForwarded: reader.boolean() };
     case QUERY.result:
       return { type: "result", storeId, index: reader.unsigned(), skip: reader.unsigned() };
     case QUERY.watch:
@@ -177,6 +190,7 @@ function writeReply(writer: BinaryWriter, reply: StoreReply | null): void {
       writer.leaseId(reply.id);
       writer.integer(reply.ttl);
       writer.integer(reply.remainingMs);
+      writer.integer(reply.revision);
       break;
     case "events":
       writeKeyValues(writer, reply.kvs);
@@ -224,6 +238,7 @@ function readReply(reader: BinaryReader): StoreReply | null {
         id: reader.leaseId(),
         ttl: reader.unsigned(),
         remainingMs: reader.unsigned(),
+        revision: reader.unsigned(),
       };
     case REPLY.events:
       return {

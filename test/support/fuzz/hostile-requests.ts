@@ -135,7 +135,11 @@ export class HostileRequests {
     renew: () => ({ id: this.#pick(LEASE_IDS) }),
     revoke: () => ({ id: this.#pick(LEASE_IDS) }),
     expire: () => ({ id: this.#pick(LEASE_IDS), renewalIndex: this.#index() }),
-    checkpoint: () => ({ sinceIndex: this.#index(), elapsedMs: this.#unsigned() }),
+    checkpoint: () => ({
+      sinceIndex: this.#index(),
+      elapsedMs: this.#unsigned(),
+      availableAtMs: this.#unsigned(),
+    }),
     register: () => ({
       member: {
         ...{ id: 7n, name: "eve", version: "2.0.0", loopbackId: "", incarnation: "" },
@@ -159,7 +163,8 @@ export class HostileRequests {
       ...{ revision: this.#unsigned(), limit: this.#unsigned() },
     }),
     txn: () => ({ storeId: 0, command: this.#command() }),
-    lease: () => ({ storeId: 0, id: this.#pick(LEASE_IDS) }),
+    lease: () => ({ storeId: 0, id: this.#pick(LEASE_IDS), isForwarded: this.#boolean() }),
+    renew: () => ({ storeId: 0, id: this.#pick(LEASE_IDS), isForwarded: this.#boolean() }),
     result: () => ({ storeId: 0, index: this.#index(), skip: this.#unsigned() }),
     watch: () => ({
       ...{ storeId: 0, key: this.#key(), rangeEnd: this.#key() },

@@ -23,6 +23,7 @@ export const STORE_EVENTS = [
   "compaction",
   "renewal",
   "renewal of an expired lease",
+  "steadily renewed lease",
   "revocation",
   "watch resumed",
   "watch blocked",

@@ -113,6 +113,7 @@ export class StoreWorkload {
     this.#tasks.push(
       ...Array.from({ length: CALLERS }, () => this.#repeat(() => this.#callAtRandom())),
       ...Array.from({ length: LEASE_HOLDERS }, () => this.#repeat(() => this.#holdLease())),
+      this.#repeat(() => this.#holdLeaseSteadily()),
     );
     for (const task of this.#tasks) this.#observer.spawn(task);
     for (const watcher of this.#watchers) {
@@ -280,11 +281,37 @@ export class StoreWorkload {
     this.#operations.add({ ...READ_ALL, callNs: 0, response });
   }
 
+  /** Renews a lease through every server several times per TTL, so that it must never expire. */
+  async #holdLeaseSteadily(): Promise<void> {
+    const { plan } = this.#cluster;
+    const ttl = this.#leaseTtl();
+    const sentMs = this.#cluster.nowMs;
+    const grant = await this.#servers.call(({ api }) =>
+      api.leaseGrant({ id: 0n, ttl }, this.#drawCall()),
+    );
+    // A lease whose grant arrives late may have expired before its holder could renew it.
+    if (typeof grant === "string" || this.#cluster.nowMs - sentMs > ttl * 250) return;
+    const call = { requiresLeader: false, timeoutMs: null };
+    while (this.#cluster.nowMs < plan.faultPhaseMs) {
+      for (const server of this.#servers.running)
+        this.#observer.spawn(this.#servers.call(({ api }) => renew(api, grant.id, call), server));
+      await this.#timer.sleep(ttl * 200);
+    }
+    this.#observer.count("steadily renewed lease");
+    const { store } = this.#observer.log();
+    if (store.lease(grant.id) === null)
+      this.#report(`lease ${grant.id} has expired although its holder kept renewing it`);
+  }
+
+  #leaseTtl(): number {
+    return Math.max(MIN_LEASE_TTL_SECONDS, Math.ceil(this.#cluster.electionTimeoutMs / 250));
+  }
+
   /** Attaches a key to a new lease, renews the lease a few times, and revokes or abandons it. */
   async #holdLease(): Promise<void> {
     const random = this.#random;
     const { log, nowNs, count } = this.#observer;
-    const ttl = Math.max(MIN_LEASE_TTL_SECONDS, Math.ceil(this.#cluster.electionTimeoutMs / 250));
+    const ttl = this.#leaseTtl();
     const validUntilNs = nowNs() + ttl * 1e9;
     const grant = await this.#servers.call(({ api }) =>
       api.leaseGrant({ id: 0n, ttl }, this.#drawCall()),

@@ -103,7 +103,7 @@ describe("StoreService", () => {
   it("serves the store only once it has the ID of the node's cluster", async () => {
     const { sent, receive, commit, load, serving } = await start();
     const isServed = async (id: number): Promise<boolean> => {
-      const body = encodeQueries([{ type: "lease", storeId: ROW.id, id: 1n }]);
+      const body = encodeQueries([{ type: "quota", storeId: ROW.id }]);
       receive({ type: "queries", id, body, isCurrent: true, leaderTerm: 1 });
       const find = () => sent.filter((it) => it.type === "replies").find((it) => it.id === id);
       await until("the service replies", find);

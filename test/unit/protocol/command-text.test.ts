@@ -83,7 +83,10 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
   ["renew lease 7", { type: "renew", id: 7n }],
   ["revoke lease 7", { type: "revoke", id: 7n }],
   ["expire lease 7 unless renewed after index 5", { type: "expire", id: 7n, renewalIndex: 5 }],
-  ["lease checkpoint: 900ms since index 5", { type: "checkpoint", sinceIndex: 5, elapsedMs: 900 }],
+  [
+    "lease checkpoint: add 900ms unless renewed after index 5",
+    { type: "checkpoint", sinceIndex: 5, elapsedMs: 900, availableAtMs: 0 },
+  ],
   ["set the store's cluster ID to ab", { type: "setClusterId", clusterId: "ab" }],
 ];
 

@@ -339,7 +339,8 @@ const samples: readonly Sample[] = [
   queriesSample([
     { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
     { type: "txn", storeId: 9, command: bytes },
-    { type: "lease", storeId: 9, id: -(2n ** 62n) },
+    { type: "lease", storeId: 9, id: -(2n ** 62n), isForwarded: false },
+    { type: "renew", storeId: 9, id: 7n, isForwarded: true },
     { type: "result", storeId: 9, index, skip: 3 },
     { type: "watch", ...keyRange, from: 4, skip: 3 },
     { type: "snapshot", storeId: 9 },
@@ -350,7 +351,7 @@ const samples: readonly Sample[] = [
     { type: "error", name: "compacted", revision: 5, oldestRevision: 4 },
     { type: "range", revision: 5, count: 300, kvs },
     { type: "result", revision: 5, succeeded: true, operations: [{ count: 2, kvCount: 1 }], kvs },
-    { type: "lease", id: 7n, ttl: 2, remainingMs: 300 },
+    { type: "lease", id: 7n, ttl: 2, remainingMs: 300, revision: 5 },
     { type: "events", kvs, from: 4, skip: 3 },
     { type: "quota", quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
   ]),

@@ -72,6 +72,8 @@ import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
 import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { OwnResults } from "./own-results.ts";
+import type { StoreReply } from "../../../protocol/kv/queries.ts";
+import { LeaderQueries } from "../../leases/leader-queries.ts";
 import { ReplicaError } from "../../replica/errors.ts";
 import type { StoreReplica } from "../../replica/replica.ts";
 import type { StoreServer } from "../../server/server.ts";
@@ -126,6 +128,7 @@ export class EtcdServer implements EtcdApi {
   readonly #membership: Membership;
   readonly #watches: WatchHub;
   readonly #downloads: SnapshotDownloads;
+  readonly #leaderQueries: LeaderQueries;
   readonly #meter: RequestMeter;
   readonly #ownResults = new OwnResults();
   readonly #onProgress: () => void;
@@ -140,6 +143,7 @@ export class EtcdServer implements EtcdApi {
     this.#replica = replica;
     this.#store = store;
     this.#onProgress = onProgress;
+    this.#leaderQueries = new LeaderQueries(clock, this.#replica);
     this.#meter = meter;
     this.#clusterId = hashToId(`${replica.node.clusterId} ${replica.id}`);
     this.#membership = new Membership(identity, replica, clock);
@@ -188,6 +192,7 @@ export class EtcdServer implements EtcdApi {
     this.#isStopped = true;
     for (const stream of this.#streams) stream.end(etcdError("stopped"));
     this.concurrency.interrupt(etcdError("stopped"));
+    this.#leaderQueries.close();
     this.#watches.close();
     this.#membership.close();
   }
@@ -254,11 +259,11 @@ export class EtcdServer implements EtcdApi {
     const renewalCall = { ...call, timeoutMs: null };
     const renew = (id: bigint): Promise<LeaseTtlResponse> => {
       const record = this.#meter.start("etcd", "LeaseKeepAlive");
-      const renewal = this.#propose<"renew">(
-        encodeCommand({ type: "renew", id }),
-        renewalCall,
-        true,
-      );
+      const renewal = this.#askLeader("renew", id, renewalCall).then(({ ttl, revision }) => ({
+        header: this.#header(revision),
+        id,
+        ttl,
+      }));
       renewal.then(
         () => record(null),
         (error) => record(error instanceof EtcdError ? error.status : GRPC_STATUS.internal),
@@ -268,26 +273,34 @@ export class EtcdServer implements EtcdApi {
     return this.#open(stream, call, () => new KeepAliveStream(stream, renew));
   }
 
-  leaseTimeToLive(
+  async leaseTimeToLive(
     { id, keys }: LeaseTimeToLiveRequest,
     call: EtcdCall,
   ): Promise<LeaseTimeToLiveResponse> {
+    if (this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
+    this.#pendingCalls++;
+    const reply = await this.#askLeader("lease", id, call).finally(() => this.#pendingCalls--);
+    const missing = { header: this.#header(reply.revision), id, ttl: -1, grantedTtl: 0, keys: [] };
+    if (reply.ttl === 0) return missing;
+    const found = { ...missing, ttl: Math.floor(reply.remainingMs / 1_000), grantedTtl: reply.ttl };
+    if (!keys) return found;
     // The store does not know the number of a lease's keys without listing them.
-    return this.#readList(keys ? this.#store.usage().keys : 0, call, (store) => {
-      const header = this.#header();
-      const lease = store.lease(id);
-      if (lease === null) return { header, id, ttl: -1, grantedTtl: 0, keys: [] };
-      const ttl = Math.floor(this.#server.leaseTimers.remainingMs(id) / 1_000);
-      return { header, id, ttl, grantedTtl: lease.ttl, keys: keys ? store.leaseKeys(id) : [] };
-    });
+    return this.#readList(this.#store.usage().keys, call, (store) => ({
+      ...(store.lease(id) === null ? missing : found),
+      header: this.#header(),
+      keys: store.leaseKeys(id),
+    }));
   }
 
   leaseLeases(_request: object, call: EtcdCall): Promise<LeaseLeasesResponse> {
     return this.#readList(this.#store.usage().leases, call, (store) => {
-      // As in etcd, the lease that expires first comes first.
+      // As in etcd, the lease that expires first comes first, if this is the leader's server.
       const leases = store
         .leases()
-        .map(({ id }) => ({ id, remainingMs: this.#server.leaseTimers.remainingMs(id) }))
+        .map((lease) => ({
+          id: lease.id,
+          remainingMs: this.#server.leases.estimateRemainingMs(lease),
+        }))
         .sort((a, b) => a.remainingMs - b.remainingMs)
         .map(({ id }) => ({ id }));
       return { header: this.#header(), leases };
@@ -397,6 +410,20 @@ export class EtcdServer implements EtcdApi {
     }
   }
 
+  /** Reads or renews a lease in the leader's service, which has the timers. */
+  async #askLeader(
+    type: "lease" | "renew",
+    id: bigint,
+    call: EtcdCall,
+  ): Promise<StoreReply<"lease">> {
+    this.#throwIfRefusing(call);
+    try {
+      return await this.#leaderQueries.send(type, id, timeoutOf(call));
+    } catch (error) {
+      throw toEtcdError(error, call);
+    }
+  }
+
   /** Waits until the store reflects all acknowledged writes. If `stale`, only checks the call. */
   #catchUp(call: EtcdCall, stale: boolean): Promise<EmptyResponse> {
     return this.#read(() => ({ header: this.#header() }), call, stale);
@@ -449,7 +476,6 @@ export class EtcdServer implements EtcdApi {
   #propose<Type extends StoreCommand["type"]>(
     command: Uint8Array,
     call: EtcdCall,
-    isUrgent = false,
   ): Promise<StoreResponses[Type]> {
     const { length } = command;
     this.#pendingCalls++;
@@ -468,7 +494,7 @@ export class EtcdServer implements EtcdApi {
         this.#pendingBytes -= length;
         resolve(this.#respond(result as StoreResult<Type>));
       };
-      this.#replica.propose(command, timeoutOf(call), { onResult, onError }, isUrgent);
+      this.#replica.propose(command, timeoutOf(call), { onResult, onError });
     });
   }
 

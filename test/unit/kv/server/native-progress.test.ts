@@ -16,17 +16,18 @@ describe("NativeQueries", () => {
     const onProgress = vi.fn<() => void>();
     const deps = stub<NativeQueriesDependencies>({
       replica: stub<StoreReplica>({ id: 2 }),
-      store: stub<Store>({ lease: () => null }),
+      store: stub<Store>({ quotaBytes: 0, dataBytes: 0, historyBytes: 0 }),
       meter: { start: () => () => {} },
-      leaseTimers: { remainingMs: () => 0 },
+      leases: stub({}),
       results: stub({}),
       budget: new TurnBudget({ defer: () => {} }),
       onProgress,
     });
-    const query = { type: "lease", storeId: 2, id: 1n } as const;
+    const query = { type: "quota", storeId: 2 } as const;
     await new NativeQueries(deps).handleBatch({
       body: encodeQueries([query, query]),
       isCurrent: true,
+leaderTerm: null,
     });
     expect(onProgress).toHaveBeenCalledTimes(2);
   });

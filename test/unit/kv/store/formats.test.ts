@@ -86,7 +86,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["06 41 bfffffff1f", { type: "renew", id: -1n }],
   ["07 0007", { type: "revoke", id: 7n }],
   ["08 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
-  ["09 8001 a80f", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000 }],
+  ["09 8001 a80f 05", { type: "checkpoint", sinceIndex: 64, elapsedMs: 1_000, availableAtMs: 5 }],
   [
     "0a 0007 01 0175 016e 0176 016c 00",
     {
@@ -132,7 +132,6 @@ const GOLDEN_HEADER = {
   revision: 5,
   compactRevision: 4,
   clusterId: "id",
-  checkpointIndex: 13,
   deletedRanges: { since: -1, ranges: [{ start: "b", end: "b\0", revision: 4 }] },
   members: [],
   quotaBytes: 512_000_000,
@@ -221,7 +220,7 @@ describe("a snapshot", () => {
     fixture.timeMs = 1;
     fixture.apply({ type: "grant", id: 7n, ttl: 5 });
     fixture.timeMs = 9;
-    fixture.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3 });
+    fixture.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3, availableAtMs: 0 });
     fixture.put("a", "1", { lease: 7n });
     fixture.put("b", "2");
     fixture.delete("b");

@@ -312,14 +312,14 @@ describe("the cluster ID", () => {
 
 describe("the recorded age of a lease", () => {
   it.each([
-    ["is unchanged by a checkpoint that overlaps the previous one", "overlap", 1_000],
+    ["grows with each checkpoint of one leader", "checkpoint", 2_000],
     ["is unchanged by a repetition of the cluster ID", "old", 1_000],
     ["is reset by a restore, which may have lost a renewal", "new", 0],
     ["excludes a period during which it was renewed", "renewal", 0],
   ])("%s", (_, event, ageMs) => {
     const fixture = new StoreFixture();
     const checkpoint = (sinceIndex: number) =>
-      fixture.apply({ type: "checkpoint", sinceIndex, elapsedMs: 1_000 });
+      fixture.apply({ type: "checkpoint", sinceIndex, elapsedMs: 1_000, availableAtMs: 0 });
     fixture.apply({ type: "setClusterId", clusterId: "old" });
     fixture.apply({ type: "grant", id: 7n, ttl: 5 });
     checkpoint(fixture.index);

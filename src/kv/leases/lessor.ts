@@ -1,0 +1,290 @@
+/**
+ * Renews and expires the leases during one leadership. README.md explains why that is safe.
+ *
+ * The age of a lease is the time on the `LeaseClock` since its last renewal arrived, or since its
+ * grant was applied. Both are later than the time at which the client sent its request. A lease
+ * expires when its age reaches its TTL plus its grace period.
+ */
+
+import type { LogIndex, Term, WallMs } from "../../base/types.ts";
+import type { Clock } from "../../os/clock.ts";
+import type { StoreCommand } from "../../protocol/kv/commands.ts";
+import type { LeaseId } from "../../protocol/kv/messages.ts";
+import { nextCheckpointMs } from "../../protocol/lease-checkpoints.ts";
+import { ReplicaError } from "../replica/errors.ts";
+import type { StoreReplica } from "../replica/replica.ts";
+import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";
+import type { Store, StoreChange } from "../store/store.ts";
+import { LeaseClock } from "./lease-clock.ts";
+import { LeaseTimers, TICK_MS } from "./lease-timers.ts";
+
+/** The timeout of a command. It must allow for several syncs of a slow disk. */
+const WRITE_TIMEOUT_MS = 30_000;
+/** The time for which a leader waits for a quorum to confirm it. */
+export const CONFIRMATION_TIMEOUT_MS = 5_000;
+/** The maximum number of expiries in flight. */
+export const MAX_EXPIRY_BATCH = 500;
+/**
+ * The least extra time that a lease gets after an outage, so that its holder can reconnect and
+ * renew it. It covers gRPC's first attempts to reconnect.
+ */
+const MIN_GRACE_MS = 3_000;
+/**
+ * The most extra time that a lease gets after an outage. It covers gRPC's longest wait between two
+ * attempts to reconnect, which is 120 s plus 20%.
+ */
+const MAX_GRACE_MS = 150_000;
+/** The time after which a wait for a quorum shows that renewals may have been held up too. */
+const SLOW_CONFIRMATION_MS = 2 * TICK_MS;
+/** The number of deleted or compacted keys from which a command may stall a server noticeably. */
+export const LARGE_COMMAND_KEYS = 10_000;
+/** The estimated time for a slow server to delete one key and send its watch events. */
+const STALL_MS_PER_KEY = 0.01;
+/**
+ * The number of keys in the store that adds one `TICK_MS` to the lifetime of every lease. A larger
+ * store pauses its servers for longer, for snapshots and garbage collection. That delays the
+ * renewals that a follower's server passes on, and the leader cannot see the pause.
+ */
+const KEYS_PER_GRACE_TICK = 100_000;
+
+/** The situation in which a service takes over the leases. */
+export interface Takeover {
+  readonly term: Term;
+  /** An index beyond which no earlier lessor has seen the log. */
+  readonly sinceIndex: LogIndex;
+  /** The last time at which this service knew that the cluster was available, or 0. */
+  readonly availableAtMs: WallMs;
+}
+
+/** The leases as one service manages them in one term. etcd uses the same name. */
+export class Lessor {
+  readonly term: Term;
+  readonly #clock: Clock;
+  readonly #replica: StoreReplica;
+  readonly #store: Store;
+  readonly #takeover: Takeover;
+  readonly #leaseClock: LeaseClock;
+  readonly #timers = new LeaseTimers();
+  /**
+   * The leases whose next renewal must be a command, because the log may have a checkpoint or an
+   * expiry for them. They are the inherited leases, and those whose expiry has been proposed.
+   */
+  readonly #needCommand = new Set<LeaseId>();
+  /** The `renew` commands in flight, so that a client's retries append no further ones. */
+  readonly #pendingRenewals = new Map<LeaseId, Promise<ReplicaError | null>>();
+  /** The time on the lease clock up to which checkpoints have been proposed. */
+  #checkpointMs = 0;
+  /** The time on the lease clock until which a large command may be stalling another server. */
+  #stallEndMs = 0;
+  #isBusy = false;
+  #hasWriteFailed = false;
+  #isClosed = false;
+
+  /** Starts a timer for each lease. `replica` must have applied a read index of this term. */
+  constructor(clock: Clock, replica: StoreReplica, takeover: Takeover) {
+    const { store } = replica;
+    this.term = takeover.term;
+    this.#clock = clock;
+    this.#replica = replica;
+    this.#store = store;
+    this.#takeover = takeover;
+    this.#leaseClock = new LeaseClock(clock);
+    const wallMs = clock.wallMs();
+    for (const lease of store.leases()) {
+      if (lease.renewalIndex > takeover.sinceIndex) {
+        this.#restart(lease);
+        continue;
+      }
+      const age = store.leaseAge(lease.id);
+      // A wrong wall clock can change only the grace period, so it cannot shorten the TTL.
+      const graceMs = graceAfter(longestOutageMs(age, takeover.availableAtMs, wallMs));
+      this.#timers.set(lease.id, lease.ttl * 1_000 - age.ageMs, graceMs);
+      this.#needCommand.add(lease.id);
+    }
+  }
+
+  /** False while the leases do not age, because this leader cannot serve their renewals. */
+  get isAvailable(): boolean {
+    return this.#leaseClock.isRunning;
+  }
+
+  /**
+   * Restarts the timers of leases. A quorum must have confirmed this leader after the requests were
+   * sent. A renewal may be acknowledged only once `needsCommand` is false for its lease.
+   *
+   * @returns The writes that this requires, usually none. Each resolves with its error or null.
+   */
+  renew(ids: readonly LeaseId[]): Promise<ReplicaError | null>[] {
+    const unproposed = new Set<LeaseId>();
+    for (const id of ids) {
+      const lease = this.#store.lease(id);
+      if (lease !== null) this.#restart(lease);
+      if (this.needsCommand(id) && !this.#pendingRenewals.has(id)) unproposed.add(id);
+    }
+    if (unproposed.size > 0) {
+      const commands = Array.from(unproposed, (id) => ({ type: "renew", id }) as const);
+      const write = this.#write(commands).finally(() => {
+        for (const id of unproposed) this.#pendingRenewals.delete(id);
+      });
+      for (const id of unproposed) this.#pendingRenewals.set(id, write);
+    }
+    return [...new Set(ids.flatMap((id) => this.#pendingRenewals.get(id) ?? []))];
+  }
+
+  /** Reports whether the log may have a checkpoint or an expiry that only a command can void. */
+  needsCommand(id: LeaseId): boolean {
+    return this.#needCommand.has(id);
+  }
+
+  /** Returns the time until a lease expires, from 0 to its TTL. */
+  remainingMs({ id, ttl }: StoreLease): number {
+    const remainingMs = this.#timers.deadlineMs(id) - this.#leaseClock.nowMs();
+    return Math.max(0, Math.min(remainingMs, ttl * 1_000));
+  }
+
+  /** Updates the timers after the store has applied a command. */
+  handleChange(change: StoreChange): void {
+    const { processedKeys, renewedLease, removedLeaseId, revisionBeforeImport } = change;
+    if (processedKeys >= LARGE_COMMAND_KEYS) this.#handleLargeCommand(processedKeys);
+    if (renewedLease !== null) {
+      this.#restart(renewedLease);
+      this.#needCommand.delete(renewedLease.id);
+    }
+    if (removedLeaseId !== null) {
+      this.#timers.cancel(removedLeaseId);
+      this.#needCommand.delete(removedLeaseId);
+    }
+    if (revisionBeforeImport !== null)
+      for (const lease of this.#store.leases()) this.#restart(lease);
+  }
+
+  /**
+   * Proposes the checkpoint and the expiries that are due.
+   *
+   * @returns The delay after which the caller must call this method again, in milliseconds.
+   */
+  tick(): number {
+    const nowMs = this.#advance();
+    const lastTickMs = Math.floor(nowMs / TICK_MS) * TICK_MS;
+    if (!this.#isBusy) {
+      this.#isBusy = true;
+      void this.#proposeDueCommands(lastTickMs).finally(() => (this.#isBusy = false));
+    }
+    return this.#leaseClock.isRunning ? lastTickMs + TICK_MS - nowMs : TICK_MS;
+  }
+
+  /** Stops proposing commands. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** Starts the timer of a lease with its full TTL. */
+  #restart({ id, ttl }: StoreLease): void {
+    const nowMs = this.#leaseClock.nowMs();
+    const pauseMs = TICK_MS * Math.floor(this.#store.usage().keys / KEYS_PER_GRACE_TICK);
+    // Allow extra time if a large command may still be stalling another server, because that server
+    // cannot forward the lease's next renewal until it has finished.
+    this.#timers.set(id, nowMs + ttl * 1_000, Math.max(pauseMs, this.#stallEndMs - nowMs));
+  }
+
+  /**
+   * Treats a command that has deleted or compacted many keys as an outage. A server passes on no
+   * renewals while it applies the command, and a faster leader cannot see that. The grace period
+   * therefore depends on the size of the command, and not on the leader's own pause.
+   */
+  #handleLargeCommand(processedKeys: number): void {
+    const graceMs = graceAfter(processedKeys * STALL_MS_PER_KEY);
+    this.#stallEndMs = Math.max(this.#stallEndMs, this.#leaseClock.nowMs() + graceMs);
+    this.#timers.grantGrace(graceMs);
+  }
+
+  /** Brings the timers up to the current time on the lease clock, and returns that time. */
+  #advance(): number {
+    const nowMs = this.#leaseClock.nowMs();
+    const outageMs = this.#leaseClock.isRunning ? this.#leaseClock.takeOutageMs() : null;
+    if (outageMs !== null) this.#timers.grantGrace(graceAfter(outageMs));
+    this.#timers.advanceTo(nowMs);
+    return nowMs;
+  }
+
+  #hasExpiries(): boolean {
+    return !this.#isClosed && this.#leaseClock.isRunning && this.#timers.ended.size > 0;
+  }
+
+  async #proposeDueCommands(nowMs: number): Promise<void> {
+    const isCheckpointDue =
+      this.#needCommand.size > 0 && nowMs >= nextCheckpointMs(this.#checkpointMs);
+    // After a failure, only a successful write starts the lease clock again.
+    if ((isCheckpointDue || this.#hasWriteFailed) && (await this.#checkpoint(nowMs)) !== null)
+      return;
+    await this.#expire();
+  }
+
+  /** Records the time since the last checkpoint. After a failure, that time stays unrecorded. */
+  #checkpoint(nowMs: number): Promise<ReplicaError | null> {
+    const { sinceIndex, availableAtMs } = this.#takeover;
+    const elapsedMs = nowMs - this.#checkpointMs;
+    this.#checkpointMs = nowMs;
+    return this.#write([{ type: "checkpoint", sinceIndex, elapsedMs, availableAtMs }]);
+  }
+
+  /** Expires the leases whose timers have ended, one batch at a time. */
+  async #expire(): Promise<void> {
+    while (this.#hasExpiries() && (await this.#confirmAvailability()) && this.#hasExpiries()) {
+      const batch: StoreCommand[] = [];
+      for (const id of this.#timers.ended) {
+        const { renewalIndex } = this.#store.lease(id)!;
+        this.#needCommand.add(id);
+        if (batch.push({ type: "expire", id, renewalIndex }) === MAX_EXPIRY_BATCH) break;
+      }
+      if ((await this.#write(batch)) !== null) return;
+    }
+  }
+
+  /**
+   * Checks that the leader has a quorum, and so could have confirmed a renewal. A leader that is
+   * cut off must not append an expiry, because it may be elected again and then commit it. The
+   * check also lets the renewals arrive that the node has already received.
+   */
+  async #confirmAvailability(): Promise<boolean> {
+    const startedMs = this.#clock.monotonicMs();
+    const error = await failureOf(
+      this.#replica.confirmLeadership(this.term, CONFIRMATION_TIMEOUT_MS),
+    );
+    const waitedMs = this.#clock.monotonicMs() - startedMs;
+    if (error !== null || waitedMs > SLOW_CONFIRMATION_MS)
+      this.#timers.grantGrace(graceAfter(waitedMs));
+    this.#advance();
+    return error === null;
+  }
+
+  /** Returns null once the commands are applied. After an error, they may still be applied. */
+  async #write(commands: readonly StoreCommand[]): Promise<ReplicaError | null> {
+    this.#leaseClock.handleWriteStart();
+    const error = await failureOf(
+      this.#replica.proposeInTerm(this.term, commands, WRITE_TIMEOUT_MS),
+    );
+    this.#hasWriteFailed = error !== null;
+    if (error === null) this.#leaseClock.handleWriteSuccess();
+    return error;
+  }
+}
+
+/** Waits for a call of the replica, and returns its error or null. */
+async function failureOf(call: Promise<unknown>): Promise<ReplicaError | null> {
+  try {
+    await call;
+    return null;
+  } catch (error) {
+    if (!(error instanceof ReplicaError)) throw error;
+    return error;
+  }
+}
+
+/**
+ * Returns the grace period after an outage. A client that backs off exponentially may wait about as
+ * long again as it has already tried (see doc/connection-backoff.md in gRPC's repository).
+ */
+function graceAfter(outageMs: number): number {
+  return Math.min(MIN_GRACE_MS + outageMs, MAX_GRACE_MS);
+}
