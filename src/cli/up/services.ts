@@ -27,12 +27,17 @@ import { type Logger, type LogMessage, parseChildLine } from "../output/logger.t
  * The settings with which the runtime collects the garbage of the store's service once its heap has
  * grown by 15%. By default it waits until the heap has doubled, and the store's buffers count as
  * heap, although they cost a collection nothing. The first setting applies on large machines.
+ *
+ * The last setting is the heap size below which the runtime need not collect. With its default of
+ * 8 MiB, a small store was collected so often that a put cost 25 to 65% more CPU time. The price is
+ * that a small, busy store's service needs 200 MB instead of 110 MB.
  */
 const STORE_HEAP_SETTINGS = {
   BUN_JSC_heapGrowthMaxIncrease: "0.15",
   BUN_JSC_smallHeapGrowthFactor: "1.15",
   BUN_JSC_mediumHeapGrowthFactor: "1.15",
   BUN_JSC_largeHeapGrowthFactor: "1.15",
+  BUN_JSC_largeHeapSize: String(64 << 20),
 };
 
 /** The command of each service, the prefix of its log events, its option and its name. */
