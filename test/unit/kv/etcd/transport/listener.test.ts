@@ -299,10 +299,10 @@ describe("the limits of the etcd listener", () => {
     const results = Array.from({ length: 4 }, () => resultOf(fixture.openGrpc("Watch/Watch")));
     await vi.waitUntil(() => fixture.api.streams.length === 4, WAIT);
     const started = new Set<number>();
-    let isHeld = true;
+    const hold = { isActive: true };
     function* create(number: number): Generator<void, object[]> {
       started.add(number);
-      while (isHeld) yield;
+      while (hold.isActive) yield;
       return [{ watchId: 1n }, { watchId: 2n }];
     }
     const admitted = fixture.api.streams.map(({ stream }, number) => {
@@ -314,7 +314,7 @@ describe("the limits of the etcd listener", () => {
     expect(admitted).toEqual([true, true, true, false]);
     await vi.waitUntil(() => started.size >= 3, WAIT);
     expect(started.has(3)).toBe(false);
-    isHeld = false;
+    hold.isActive = false;
     const expected = Buffer.concat(["1001", "1002", "1003"].map((hex) => grpcMessage(hex)));
     for (const { body } of await Promise.all(results)) expect(body).toEqual(expected);
   });
