@@ -187,7 +187,7 @@ function permissionToAppend(
 /**
  * Returns who may append one command to the store.
  *
- * @param value - The command as the library encodes it, which for the store is a byte array.
+ * @param value - The payload after its prefix: the command as a byte array in msgpackr's encoding.
  */
 function permissionForStoreCommand(value: Uint8Array, find: FindStateMachine): Permission {
   const bytes = byteArrayIn(value);

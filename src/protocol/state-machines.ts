@@ -290,7 +290,7 @@ const TYPED_ARRAY = 0x74;
 const UINT8_ARRAY = 1;
 
 /** Encodes a `Uint8Array` exactly as msgpackr does, in a new buffer. */
-export function encodeByteArray(content: Uint8Array): Uint8Array {
+function encodeByteArray(content: Uint8Array): Uint8Array {
   const length = content.length + 1;
   const width = length < 0x100 ? 1 : length < 0x1_0000 ? 2 : 4;
   const bytes = Buffer.allocUnsafe(2 + width + length);
@@ -311,7 +311,7 @@ export function encodeStorePayload(id: LogIndex, command: Uint8Array): Uint8Arra
   return encodePrefixed(prefix, encodeByteArray(command));
 }
 
-/** Returns the content of a `Uint8Array` that the library has encoded, or null for other values. */
+/** Returns the content of a `Uint8Array` in msgpackr's encoding, or null for any other value. */
 export function byteArrayIn(value: Uint8Array): Uint8Array | null {
   const start = byteArrayStart(value, 0, value.length);
   return start === null ? null : value.subarray(start);

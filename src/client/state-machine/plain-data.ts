@@ -5,15 +5,11 @@
  * msgpackr silently changes some values, for example by turning a class instance into a plain
  * object, so this module rejects those values instead. The TSDoc of `StateMachine` lists the few
  * changes that it does not detect.
- *
- * A value that is just a `Uint8Array`, as every command of the key-value store is, bypasses
- * msgpackr. The bytes are the same, but msgpackr allocates several arrays and buffers for each.
  */
 
 import { Packr } from "msgpackr/pack";
 import { Unpackr } from "msgpackr/unpack";
 import { printableJson } from "../../base/text.ts";
-import { byteArrayStart, encodeByteArray } from "../../protocol/state-machines.ts";
 
 // These options determine the bytes in the log, so they must not change.
 const OPTIONS = { structuredClone: true, useBigIntExtension: true, useToJSON: false };
@@ -70,8 +66,6 @@ export class NotPlainDataError extends Error {
  * @throws {NotPlainDataError} If decoding the result would not produce an equal value.
  */
 export function encodeValue(name: string, value: unknown): Uint8Array {
-  if (value instanceof Uint8Array && value.constructor === Uint8Array)
-    return encodeByteArray(value);
   const traversal: Traversal = { ancestors: [], checked: new Set(), hasForeignObject: false };
   const defect = findDefect(value, traversal);
   if (defect !== null) throw new NotPlainDataError(`${name}${defect}`);
@@ -99,9 +93,6 @@ function releaseEncoderMemory(): void {
  * @throws {Error} If the bytes are malformed.
  */
 export function decodeValue(bytes: Uint8Array, start = 0, end = bytes.length): unknown {
-  // The `slice` of a `Buffer` would not be a copy.
-  const contentStart = bytes.constructor === Uint8Array ? byteArrayStart(bytes, start, end) : null;
-  if (contentStart !== null) return bytes.slice(contentStart, end);
   return unpackr.unpack(bytes, { start, end });
 }
 

@@ -165,7 +165,7 @@ export interface ReplicateOptions {
    */
   readonly onSnapshotError?: (error: RaftError) => void;
   /**
-   * Permits the name of the key-value store. Only raft's own commands set this option.
+   * Permits the name of the key-value store, so that a test can append any bytes to the store.
    *
    * @internal
    */

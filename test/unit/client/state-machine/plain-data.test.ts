@@ -8,6 +8,11 @@ import {
   encodeValue,
   NotPlainDataError,
 } from "../../../../src/client/state-machine/plain-data.ts";
+import {
+  byteArrayIn,
+  encodeStorePayload,
+  PREFIX_BYTES,
+} from "../../../../src/protocol/state-machines.ts";
 
 function roundTrip(value: unknown): unknown {
   return decodeValue(new Uint8Array(encodeValue("value", value)));
@@ -225,20 +230,17 @@ describe("the encoder's memory", () => {
   });
 });
 
-describe("a value that is just a Uint8Array", () => {
+describe("a command of the key-value store", () => {
   it.each([0, 1, 254, 255, 65_534, 65_535])("has msgpackr's encoding with %i bytes", (length) => {
-    const value = Uint8Array.from({ length }, (_, at) => at);
-    // An item of an array goes through msgpackr, and follows a header of one byte.
-    const bytes = new Uint8Array(encodeValue("value", [value]));
-    expect(Buffer.compare(encodeValue("value", value), bytes.subarray(1))).toBe(0);
-    const decoded = decodeValue(bytes, 1) as Uint8Array;
-    bytes.fill(0xff);
-    expect(Buffer.compare(decoded, value)).toBe(0);
+    const command = Uint8Array.from({ length }, (_, at) => at);
+    const encoded = encodeValue("command", command);
+    expect(Buffer.compare(encodeStorePayload(1, command).subarray(PREFIX_BYTES), encoded)).toBe(0);
+    expect(Buffer.compare(byteArrayIn(encoded)!, command)).toBe(0);
   });
 
   it("is rejected if a byte is missing or extra", () => {
-    const bytes = Uint8Array.of(...encodeValue("value", new Uint8Array(3)), 0);
+    const bytes = Uint8Array.of(...encodeValue("command", new Uint8Array(3)), 0);
     for (const end of [bytes.length - 2, bytes.length])
-      expect(() => decodeValue(bytes, 0, end)).toThrow(/end of/i);
+      expect(byteArrayIn(bytes.subarray(0, end))).toBeNull();
   });
 });
