@@ -108,7 +108,7 @@ export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
     `${nodes} ${has} too little free disk space to store new entries`,
     diskBytes > 0 && formatSpaceNeeded(diskBytes),
     headroomBytes > 0 &&
-      `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of state machines.`,
+      `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of the key-value store and of state machines.`,
     diskBytes > 0 && usage,
     stateMachine !== undefined && formatRetainer(stateMachine),
     `Free some disk space on ${formatList([...new Set(peers.map((peer) => formatHost(peer)))])}. ${resumes} automatically.`,

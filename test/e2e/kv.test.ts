@@ -339,7 +339,7 @@ describe("the first put of a cluster", () => {
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     const lines = (await fixture.mustRun(["log", "--all"])).trimEnd().split("\n");
     expect(lines.slice(1)).toEqual([
-      expect.stringMatching(/created with the name "kv"/),
+      expect.stringMatching(/key-value store created/),
       expect.stringMatching(/set the store's cluster ID/),
       expect.stringMatching(/put color = blue/),
     ]);

@@ -198,7 +198,7 @@ describe("disks that fill up despite a policy, because no replica runs", () => {
     const error = await startStuckCluster({ text: 10 });
     expect(error).toMatchObject({
       code: "DISK_FULL",
-      message: expect.stringContaining("free for the snapshots of state machines"),
+      message: expect.stringContaining("free for the snapshots of"),
     });
     const status = await wait(client.status());
     expect(status.healthy).toBe(false);

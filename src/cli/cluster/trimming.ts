@@ -41,7 +41,7 @@ export async function confirmTrim(
   if (deletesNow) await announceDeletion(client, oldest, firstIndex, context);
   if (deletesMoreLater)
     context.terminal.printMessage(
-      "The entries that exceed the new limits but are needed by a state machine will be permanently deleted as soon as it releases them, which can be within seconds.",
+      "The entries that exceed the new limits but are needed by the key-value store or a state machine will be permanently deleted as soon as it releases them, which can be within seconds.",
     );
   return confirmAction("Continue?", "Nothing was changed.", context);
 }

@@ -25,7 +25,7 @@ import {
   deleteAdvice,
   formatComplete,
   formatIncomplete,
-  INCOMPLETE_BACKUP_ADVICE,
+  incompleteBackupAdvice,
 } from "../output/stored-state-machines.ts";
 import { formatRange } from "../output/retained-log.ts";
 
@@ -42,8 +42,8 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
-    "The first backup to DIR copies the entire log, including all state machines. Each later one adds files with the new entries and changes no existing file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
-    "You can delete the oldest files in DIR, but each state machine needs the files from its latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
+    "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds files with the new entries and changes no existing file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
+    "You can delete the oldest files in DIR, but the store and each state machine need the files from their latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the newest file.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "For scheduled backups, see `raft help operations`. Give them --cluster if this machine may also have a node of another cluster.",
@@ -91,7 +91,7 @@ export const backupCommand: RaftCommand = {
       else if (!args.isEnabled("quiet"))
         await context.terminal.writeOutput(`${formatResult(result)}\n`);
       const warnings = formatIncomplete(result.stored, "this backup", (rows) => [
-        INCOMPLETE_BACKUP_ADVICE,
+        incompleteBackupAdvice(rows),
         deleteAdvice(
           "If no replica can start in the cluster either, you can give up the state:",
           rows,

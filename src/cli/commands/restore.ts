@@ -236,7 +236,7 @@ function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null)
   const { firstIndex: first, lastIndex: last } = record;
   if (last < minIndex)
     throw refusal(
-      "the log lacks the first commands of a state machine, and has no usable snapshot of it up to that index",
+      "the log lacks the first commands of the key-value store or a state machine, and has no usable snapshot of it up to that index",
       useOlder,
     );
   // The first record after a restore or recovery covers all indexes that were skipped then. Its

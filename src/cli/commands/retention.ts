@@ -31,8 +31,8 @@ const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 export const retentionCommand: RaftCommand = {
   name: "retention",
   notes: [
-    "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that a state machine needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
-    "Without a policy, user entries are never trimmed. A log with only state machines and no consumer is limited to 256 MB, or a quarter of the disk space if that is less.",
+    "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store or a state machine needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
+    "Without a policy, user entries are never trimmed. A log with only the key-value store or state machines, and no consumer, is limited to 256 MB, or a quarter of the disk space if that is less.",
     "A policy applies to all members, and replaces both earlier limits. If it would delete entries immediately, the command asks for confirmation.",
     "After its process starts or its clock jumps, the leader waits up to an hour before it trims by age, in case the clock is wrong. To trim immediately, set the same policy again.",
     TRIMMED_ENTRIES_NOTE,
@@ -173,7 +173,7 @@ export function formatPolicy(
   defaultLimitBytes: number | null = null,
 ): string {
   if (defaultLimitBytes !== null)
-    return `Retention policy: keep up to ${formatSize(defaultLimitBytes)} (the default while the log holds only state machines).`;
+    return `Retention policy: keep up to ${formatSize(defaultLimitBytes)} (the default while the log holds only the key-value store or state machines).`;
   const limits = [
     ...(bytes === null ? [] : [formatSize(bytes)]),
     ...(ageMs === null ? [] : [formatRetentionAge(ageMs)]),

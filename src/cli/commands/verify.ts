@@ -27,7 +27,7 @@ import {
   deleteAdvice,
   formatComplete,
   formatIncomplete,
-  INCOMPLETE_BACKUP_ADVICE,
+  incompleteBackupAdvice,
 } from "../output/stored-state-machines.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
 
@@ -106,7 +106,7 @@ function formatStoredStateMachines(
 ): readonly string[] {
   const stored = ok && lock === null ? inspectStateMachines(directory) : null;
   const warning = isBackup
-    ? formatIncomplete(stored, "this backup", () => [INCOMPLETE_BACKUP_ADVICE])
+    ? formatIncomplete(stored, "this backup", (rows) => [incompleteBackupAdvice(rows)])
     : formatIncomplete(stored, "this node's log", (rows) => [
         "If the node was still catching up when it stopped, start it, and it receives the rest from the leader. Until then, use another node for a recovery.",
         deleteAdvice(

@@ -117,6 +117,7 @@ function formatStateMachineChange(
   name: string | null,
 ): string {
   if (change === undefined) return "state machine change";
+  if (change.type === "create" && change.name === RESERVED_NAME) return "key-value store created";
   if (change.type === "create")
     return `state machine ${index} created with the name "${change.name}"`;
   const subject = formatStateMachine(change.id, name);
@@ -137,6 +138,7 @@ function formatStateMachinePayload({ kind, bytes }: LogEntry, name: string | nul
 }
 
 function formatStateMachine(id: number, name: string | null): string {
+  if (name === RESERVED_NAME) return "key-value store";
   return `state machine ${name === null ? id : `"${name}"`}`;
 }
 

@@ -62,7 +62,7 @@ export function formatRetained(
 
 function formatOldest(oldest: DatedEntry | null): string {
   if (oldest === null)
-    return "It contains only internal entries, such as no-ops or the commands of state machines.";
+    return "It contains only internal entries, such as no-ops or the commands of the key-value store and of state machines.";
   return oldest.timeMs === null
     ? "The oldest entry is corrupt."
     : `The oldest entry was written on ${formatDay(oldest.timeMs)}.`;

@@ -50,9 +50,14 @@ export function formatIncomplete(
   return [labeled("warning", [summary, ...nextSteps(rows)].join("\n"))];
 }
 
-/** The consequence of an incomplete state machine in a backup, and how to complete the backup. */
-export const INCOMPLETE_BACKUP_ADVICE =
-  "No replica could start in a cluster that is restored from this backup. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, call snapshot() on a replica, and then run the backup again.";
+/** Explains what incomplete state machines mean for a backup, and how to complete the backup. */
+export function incompleteBackupAdvice(rows: readonly StateMachineRow[]): string {
+  const consequence = isOnlyStore(rows) ? "No node could load the store" : "No replica could start";
+  const steps = rows.map(({ name }) =>
+    name === RESERVED_NAME ? "run 'raft kv defrag'" : "call snapshot() on a replica",
+  );
+  return `${consequence} in a cluster that is restored from this backup. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${formatList([...new Set(steps)])}, and then run the backup again.`;
+}
 
 /** Returns `sentence`, followed by the commands that delete the state machines. */
 export function deleteAdvice(
@@ -70,8 +75,14 @@ export function successorAdvice(
   suggestions: CommandSuggestions,
 ): string {
   return deleteAdvice(
-    "In the new cluster, an incomplete state machine accepts no replicas and prevents trimming. To give up its state, so that replicas start from the initial state, run this after you start the node:",
+    isOnlyStore(rows)
+      ? "In the new cluster, an incomplete store serves no requests and prevents trimming. To give up its keys and leases, run this after you start the node:"
+      : "In the new cluster, an incomplete state machine accepts no replicas and prevents trimming. To give up its state, so that replicas start from the initial state, run this after you start the node:",
     rows,
     suggestions,
   );
+}
+
+function isOnlyStore(rows: readonly StateMachineRow[]): boolean {
+  return rows.every(({ name }) => name === RESERVED_NAME);
 }

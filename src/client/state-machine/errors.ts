@@ -3,7 +3,11 @@
 import { inspect } from "node:util";
 import { messageOf, printable } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { MAX_STATE_MACHINES, type StateMachineRow } from "../../protocol/state-machines.ts";
+import {
+  formatStateMachine,
+  MAX_STATE_MACHINES,
+  type StateMachineRow,
+} from "../../protocol/state-machines.ts";
 import { RaftError, reworded } from "../errors.ts";
 import { outcomeUnknownError } from "../failures.ts";
 
@@ -106,7 +110,7 @@ export function incompleteError(name: string, reason: string): RaftError {
 
 /** Returns the error for a new name while the table is full. */
 export function tooManyError(name: string, existing: readonly string[]): RaftError {
-  const summary = `cannot create state machine "${name}": the cluster already has the maximum of ${MAX_STATE_MACHINES} (${existing.join(", ")})`;
+  const summary = `cannot create ${formatStateMachine(name)}: the cluster already has the maximum of ${MAX_STATE_MACHINES} state machines (${existing.join(", ")})`;
   const advice = "Nothing was changed. Delete a state machine that is no longer needed.";
   return new RaftError("TOO_MANY_STATE_MACHINES", summary, { advice });
 }

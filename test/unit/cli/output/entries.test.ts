@@ -33,6 +33,15 @@ describe("formatEntryLine for a format entry", () => {
   });
 });
 
+describe("formatEntryLine for an entry of the key-value store", () => {
+  it("does not call the store a state machine", () => {
+    const created = { kind: "create", stateMachineChange: { type: "create", name: "kv" } } as const;
+    const deleted = { kind: "delete", stateMachineChange: { type: "delete", id: 2 } } as const;
+    expect(formatEntryLine(entry("", created), "kv")).toBe("7  (key-value store created)");
+    expect(formatEntryLine(entry("", deleted), "kv")).toBe("7  (key-value store deleted)");
+  });
+});
+
 describe("formatAppendSummary", () => {
   it.each([
     [100_000, 45, 100_044, "Appended 100000 entries at indexes 45 to 100044 in 3 ms."],
