@@ -106,6 +106,7 @@ export class StoreRunner {
   #instance: Instance | null = null;
   /** True from a `load` without a store until the next `load`, if no store was deleted. */
   #isStoreMissing = false;
+  /** True once a `load` has named a store. A later `load` without one then means a deletion. */
   #hasSeenStore = false;
   /** True while a request that creates the store or records the cluster's ID is in flight. */
   #isSettingUp = false;
@@ -113,6 +114,7 @@ export class StoreRunner {
   #blockage: { readonly problem: string; readonly entry: UnusableEntryError | null } | null = null;
   #retryDelayMs = MIN_RETRY_DELAY_MS;
   #cancelRetry = (): void => {};
+  /** The size of the records that the service has processed since its last `ack`. */
   #unacknowledgedBytes = 0;
   #isClosed = false;
 

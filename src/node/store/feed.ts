@@ -56,8 +56,11 @@ interface Position {
   index: LogIndex;
   /** The last index of which the service knows. It is lower after records that were left out. */
   reportedIndex: LogIndex;
+  /** The size of the records left out since `reportedIndex`, not counting chunks. */
   otherBytes: number;
+  /** True if a chunk of the store has been left out since `reportedIndex`. */
   hasChunk: boolean;
+  /** True once the feed has reached the commit index, and has sent `loaded`. */
   isLoaded: boolean;
 }
 
@@ -72,8 +75,13 @@ export class StoreFeed {
   readonly #send: (message: NodeMessage) => void;
   readonly #scheduler: Pick<LoopScheduler, "schedule">;
   /**
-   * A feed starts only after the node has reached a read index. A node that has just restarted
-   * would otherwise load an old snapshot, or report that there is no store.
+   * The progress of the start, and then the position of the running feed:
+   *
+   *     idle --> subscribed --> confirming --> confirmed --> Position
+   *
+   * The service subscribes, the node asks for a read index and reaches it, and the feed sends
+   * `load`. Without the read index, a node that has just restarted would load an old snapshot, or
+   * report that there is no store. A rejected read and `restart` lead back to "subscribed".
    */
   #phase: "idle" | "subscribed" | "confirming" | "confirmed" | Position = "idle";
   #nextStartMs: MonotonicMs = 0;
@@ -209,7 +217,8 @@ function isObsolete(
 }
 
 /**
- * Returns the sequences of records in `bytes` that the service needs, and notes the others.
+ * Returns the sequences of records in `bytes` that the service needs, and records the others in
+ * `position.otherBytes` and `position.hasChunk`.
  *
  * @param mayLoad - Whether the records may include chunks of the snapshot that the service loads.
  */
@@ -221,8 +230,8 @@ function selectRuns(bytes: Uint8Array, position: Position, mayLoad: boolean): Ui
     end = offset + recordBytesAt(bytes, offset);
     const kind = recordKindAt(bytes, offset);
     if (kind === RECORD_KIND.chunk) {
-      const isLoaded = (prefix: PayloadPrefix) => prefix.senderId === snapshot?.attemptId;
-      if (mayLoad && hasPayload(bytes, offset, id, isLoaded)) continue;
+      const isOfSnapshot = (prefix: PayloadPrefix) => prefix.senderId === snapshot?.attemptId;
+      if (mayLoad && hasPayload(bytes, offset, id, isOfSnapshot)) continue;
       position.hasChunk ||= hasPayload(bytes, offset, id);
     } else if (kind === RECORD_KIND.command && hasPayload(bytes, offset, id)) continue;
     else if (kind === RECORD_KIND.snapshot && isSnapshotOf(bytes, offset, id)) continue;

@@ -54,9 +54,10 @@ export const nodeMessages = variants({
     },
   ],
   /**
-   * Starts the feed from the beginning, so the service must discard its store. The records from
-   * index S + 1 on follow, unless `row` is null because the cluster has no store, or the log begins
-   * later than that.
+   * Starts the feed from the beginning, so the service must discard its store. The records after
+   * the last index that the snapshot in `row` includes follow. None follow if `row` is null because
+   * the cluster has no store, or if the log lacks some of them. `firstIndex` is the log's oldest
+   * readable index.
    */
   load: [1, { row: nullable(stateMachineRow), firstIndex: uint }],
   /** The store's committed records up to `lastIndex`, after those that were already sent. */
@@ -68,7 +69,7 @@ export const nodeMessages = variants({
       lastIndex: uint,
       /** The term of the entry at `lastIndex`. */
       lastTerm: uint,
-      /** The size of the records that the node has left out, not counting chunks. */
+      /** The size of the records left out since the previous `records`, not counting chunks. */
       otherBytes: uint,
       /** True if the node has left out a chunk of a new snapshot of the store. */
       hasChunk: bool,
@@ -88,7 +89,7 @@ export const nodeMessages = variants({
       leaderTerm: nullable(uint),
     },
   ],
-  /** Asks for the results of `count` commands from `index` on. The service replies likewise. */
+  /** Asks for the results of `count` commands from `index` on. The service sends `replies`. */
   results: [5, { id: uint, index: uint, count: entryCount }],
   /** The response to a `request`. A forwarded request gets none if a datagram is lost. */
   response: [6, { id: uint, response: responses }],
