@@ -218,6 +218,14 @@ export const STORE_BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
   },
   {
+    name: "lease-renewed-by-unconfirmed-leader",
+    description: "A deposed leader renews a lease that the new leader may expire.",
+    file: "src/node/store/relay.ts",
+    find: "reads.confirmLeadership(onConfirmed, nowMs, from)",
+    replace: "link.afterCommitted(relay)",
+    detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
+  },
+  {
     name: "checkpoint-ages-renewed-lease",
     description: "A checkpoint adds to the age of a lease that is renewed in memory.",
     file: "src/kv/store/lease-registry.ts",

@@ -334,6 +334,16 @@ describe("a lease whose expiry is in the leader's log", () => {
 });
 
 describe("a leader that is cut off", () => {
+  it("appends no expiry, which it would commit if it were elected again", async () => {
+    await hold("live", 2);
+    await runFor(1_980);
+    const { id } = leader();
+    const { lastIndex } = fixture.etcd;
+    fixture.etcd.isolate(fixture.services.get(id)!);
+    await runFor(2_000);
+    expect(fixture.sim.scenario.replica(id).log.lastIndex).toBe(lastIndex);
+  });
+
   it("confirms no renewal", async () => {
     const id = await hold("live", 60);
     const server = fixture.services.get(leader().id)!;

@@ -27,7 +27,7 @@ describe("NativeQueries", () => {
     await new NativeQueries(deps).handleBatch({
       body: encodeQueries([query, query]),
       isCurrent: true,
-leaderTerm: null,
+      leaderTerm: null,
     });
     expect(onProgress).toHaveBeenCalledTimes(2);
   });
