@@ -11,7 +11,7 @@ import type { ServiceStatus } from "./service.ts";
 const MIN_RESTART_DELAY_MS = 100;
 /**
  * The longest delay before a service that has exited is restarted. It is short for the key-value
- * store, because leases expire while the store is down.
+ * store, because the node serves neither `client.kv` nor its etcd port without that service.
  */
 const MAX_RESTART_DELAY_MS = { store: 2_000, http: 10_000, ui: 10_000 } as const;
 /** The maximum time for which the node delays its "ready" message while a service starts. */
