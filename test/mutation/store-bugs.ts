@@ -62,7 +62,7 @@ export const STORE_BUGS: readonly Bug[] = [
     file: "src/node/store/feed.ts",
     find: "this.#waiters.push({ index: core.commitIndex,",
     replace: "this.#waiters.push({ index: 0,",
-    detectedBy: [SIMULATOR_WITH_STORE],
+    detectedBy: [FEED_TEST],
   },
   {
     name: "feed-sends-everything",
@@ -111,7 +111,7 @@ export const STORE_BUGS: readonly Bug[] = [
     file: "src/kv/replica/node-link.ts",
     find: "if (delivery.openAttempts.size === 0 && !delivery.mayHaveEffect)\n      return",
     replace: "if (true)\n      return",
-    detectedBy: [SIMULATOR_WITH_STORE],
+    detectedBy: [FEED_TEST],
   },
   {
     name: "commit-report-ignores-term",

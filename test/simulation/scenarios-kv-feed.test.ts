@@ -1,7 +1,8 @@
 /** Tests what a node sends to its store service, and what it does when that service fails. */
 
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { MAX_SERVICE_PAUSE_MS } from "../../src/node/store/link.ts";
 import {
   FEED_WINDOW_BYTES,
@@ -12,6 +13,7 @@ import { RECORD_KIND, recordHeadersOf } from "../../src/protocol/record.ts";
 import type { SimMachine } from "../../src/sim/machine.ts";
 import type { SimStoreService } from "../../src/testing/store-service.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+import { putRequest } from "../support/etcd/store-fixture.ts";
 
 const LARGE_VALUE = "x".repeat(100_000);
 /** The time within which clients must be served again: the node's patience, and a transfer. */
@@ -45,7 +47,7 @@ describe("the feed", () => {
 
   it("keeps no more than its window in the pipe of a service that does not read", async () => {
     const fixture = await SimulatedKvFixture.start();
-    const { sim, etcd, services } = fixture;
+    const { sim, services } = fixture;
     const server = services.get(sim.scenario.follower().id)!;
     server.simClient.process.pause();
     await fill(fixture, 50);
@@ -59,7 +61,16 @@ describe("the feed", () => {
     await sim.runFor(100);
     expect(queuedBytes).toBeGreaterThan(FEED_WINDOW_BYTES / 2);
     expect(queuedBytes).toBeLessThan(2 * FEED_WINDOW_BYTES);
-    vi.restoreAllMocks();
+  });
+
+  it("holds a read back until the records before it have passed the window", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, etcd, services } = fixture;
+    const machine = sim.scenario.follower();
+    const server = services.get(machine.id)!;
+    server.simClient.process.pause();
+    await fill(fixture, 50);
+    slowDown(server.service, machine, 100, () => true);
     server.simClient.process.resume();
     expect(await etcd.list(server)).toHaveLength(50);
   });
@@ -91,6 +102,26 @@ describe("the feed", () => {
     await sim.until("it serves again", () => ![null, server.api].includes(server.service.etcd));
     expect(server.events).toContainEqual({ type: "reloading", cause: "trimmed" });
     expect(await etcd.list({ ...server, api: server.service.etcd! })).toHaveLength(30);
+  });
+});
+
+describe("a write through a follower's service", () => {
+  it("is applied once if its response is lost, and the node then rejects the retries", async () => {
+    const { sim, kv, etcd, services } = await SimulatedKvFixture.start();
+    const { network } = sim.scenario.cluster;
+    const follower = sim.scenario.follower();
+    const leader = sim.scenario.leader()!;
+    const { lastIndex } = etcd;
+    network.cut(leader.host, follower.host);
+    const put = services.get(follower.id)!.api.put(putRequest("a", "1"), DEFAULT_CALL);
+    await sim.until("the leader appends it", () => etcd.lastIndex > lastIndex);
+    const { core } = sim.scenario.replica(follower.id);
+    await sim.until("the follower knows no leader", () => core.leader === null);
+    await sim.runFor(1_000);
+    network.heal(leader.host, follower.host);
+    await sim.wait(put);
+    await sim.runFor(1_000);
+    expect(await sim.wait(kv.get("a"))).toMatchObject({ version: 1 });
   });
 });
 
@@ -156,14 +187,24 @@ async function fill({ sim, kv }: SimulatedKvFixture, count: number): Promise<voi
 async function startSlowly({ etcd }: SimulatedKvFixture, machine: SimMachine, pauseMs: number) {
   const { service } = await etcd.spawnService(machine);
   const loads: NodeMessage[] = [];
+  observe(service, (message) => void (message.type === "load" && loads.push(message)));
+  slowDown(service, machine, pauseMs, () => service.etcd === null);
+  return { service, loads };
+}
+
+/** Makes a service stop for `pauseMs` after each window of records, while `isSlow` returns true. */
+function slowDown(
+  service: SimStoreService,
+  machine: SimMachine,
+  pauseMs: number,
+  isSlow: () => boolean,
+): void {
   const { process } = service.program;
-  observe(service, (message) => {
-    if (message.type === "load") loads.push(message);
-    if (message.type !== "records" || service.etcd !== null || process.paused) return;
+  observeRecords(service, () => {
+    if (!isSlow() || process.paused) return;
     process.pause();
     machine.process!.clock.after(pauseMs, () => process.resume());
   });
-  return { service, loads };
 }
 
 /** Collects the messages with records that a service receives from now on. */
@@ -183,8 +224,8 @@ function observeRecords(
 /** Calls `onMessage` after the service has handled each message of its node. */
 function observe({ runner }: SimStoreService, onMessage: (message: NodeMessage) => void): void {
   const handleMessage = runner.handleMessage.bind(runner);
-  vi.spyOn(runner, "handleMessage").mockImplementation((bytes) => {
+  runner.handleMessage = (bytes) => {
     handleMessage(bytes);
     onMessage(decode(nodeMessages, bytes) as NodeMessage);
-  });
+  };
 }
