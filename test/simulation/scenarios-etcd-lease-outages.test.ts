@@ -261,6 +261,17 @@ describe("the lease of a live holder", () => {
     },
   );
 
+  it("gets a grace period after all services have been far behind the log", async () => {
+    const id = await hold("live", 5);
+    await hold("dead", 5);
+    await fixture.stallFeeds(machines());
+    await runFor(20_000);
+    fixture.resumeFeeds();
+    await runFor(10_000);
+    await renewFor(id, 20_000);
+    expect(await listKeys()).toEqual(["backlog", "live"]);
+  });
+
   it("keeps its grace period if the leader changes again some time after the outage", async () => {
     const id = await hold("live", 2);
     await OUTAGES["a loss of the quorum"](20_000);

@@ -6,12 +6,15 @@ import type { Clock } from "../../os/clock.ts";
 /** The longest pause that does not count as an outage. */
 export const MAX_PAUSE_MS = 1_500;
 
+/** A step that a renewal may need: a write, or the confirmation of the leader by a quorum. */
+type Step = "write" | "confirmation";
+
 /**
  * A monotonic clock that stops during an outage, and never runs faster than the real one.
  *
  * An outage is a time of more than {@link MAX_PAUSE_MS} in which this process is frozen, or waits
- * for one write. The caller must read the clock several times per second, because a longer pause
- * counts as a freeze.
+ * for one write or confirmation. The caller must read the clock several times per second, because a
+ * longer pause counts as a freeze.
  */
 export class LeaseClock {
   readonly #clock: Clock;
@@ -19,8 +22,8 @@ export class LeaseClock {
   #sampledAtMs: MonotonicMs;
   /** The last time at which renewals were known to be possible, as of the last sample. */
   #availableAtMs: MonotonicMs;
-  /** The start of the first write since the last successful one, or Infinity if there is none. */
-  #writingSinceMs: MonotonicMs = Infinity;
+  /** The start of the first attempt of each step since its last success, or Infinity. */
+  readonly #waitingSinceMs: Record<Step, MonotonicMs> = { write: Infinity, confirmation: Infinity };
   /** The longest outage that `takeOutageMs` has not returned yet, or null if there is none. */
   #outageMs: number | null = null;
 
@@ -43,7 +46,8 @@ export class LeaseClock {
     if (realMs > stopMs)
       this.#outageMs = Math.max(this.#outageMs ?? 0, realMs - this.#availableAtMs);
     this.#sampledAtMs = realMs;
-    this.#availableAtMs = Math.min(realMs, this.#writingSinceMs);
+    const { write, confirmation } = this.#waitingSinceMs;
+    this.#availableAtMs = Math.min(realMs, write, confirmation);
     return this.#countedMs;
   }
 
@@ -54,13 +58,13 @@ export class LeaseClock {
     return outageMs;
   }
 
-  /** Notes that a write begins. The wait continues until any write succeeds. */
-  handleWriteStart(): void {
-    this.#writingSinceMs = Math.min(this.#writingSinceMs, this.#clock.monotonicMs());
+  /** Notes that a step begins. The wait continues until any attempt of that step succeeds. */
+  handleStart(step: Step): void {
+    this.#waitingSinceMs[step] = Math.min(this.#waitingSinceMs[step], this.#clock.monotonicMs());
   }
 
-  /** Notes that a write has been committed and applied. */
-  handleWriteSuccess(): void {
-    this.#writingSinceMs = Infinity;
+  /** Notes that a step has succeeded. A write must have been committed and applied. */
+  handleSuccess(step: Step): void {
+    this.#waitingSinceMs[step] = Infinity;
   }
 }

@@ -78,6 +78,7 @@ export class Lessor {
   #stallEndMs = 0;
   #isBusy = false;
   #hasWriteFailed = false;
+  #hasConfirmationFailed = false;
   #isClosed = false;
 
   /** Starts a timer for each lease. `replica` must have applied a read index of this term. */
@@ -217,6 +218,8 @@ export class Lessor {
     // After a failure, only a successful write starts the lease clock again.
     if ((isCheckpointDue || this.#hasWriteFailed) && (await this.#checkpoint(nowMs)) !== null)
       return;
+    // The same holds for a confirmation.
+    if (this.#hasConfirmationFailed) await this.#confirmAvailability();
     await this.#expire();
   }
 
@@ -248,9 +251,12 @@ export class Lessor {
    */
   async #confirmAvailability(): Promise<boolean> {
     const startedMs = this.#clock.monotonicMs();
+    this.#leaseClock.handleStart("confirmation");
     const error = await failureOf(
       this.#replica.confirmLeadership(this.term, CONFIRMATION_TIMEOUT_MS),
     );
+    this.#hasConfirmationFailed = error !== null;
+    if (error === null) this.#leaseClock.handleSuccess("confirmation");
     const waitedMs = this.#clock.monotonicMs() - startedMs;
     if (error !== null || waitedMs > SLOW_CONFIRMATION_MS)
       this.#timers.grantGrace(graceAfter(waitedMs));
@@ -260,12 +266,12 @@ export class Lessor {
 
   /** Returns null once the commands are applied. After an error, they may still be applied. */
   async #write(commands: readonly StoreCommand[]): Promise<ReplicaError | null> {
-    this.#leaseClock.handleWriteStart();
+    this.#leaseClock.handleStart("write");
     const error = await failureOf(
       this.#replica.proposeInTerm(this.term, commands, WRITE_TIMEOUT_MS),
     );
     this.#hasWriteFailed = error !== null;
-    if (error === null) this.#leaseClock.handleWriteSuccess();
+    if (error === null) this.#leaseClock.handleSuccess("write");
     return error;
   }
 }

@@ -6,7 +6,11 @@ import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftError } from "../../../src/client/errors.ts";
 import type { KvClient, KvSelector, KvWatchOptions } from "../../../src/client/kv/types.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
-import { nodeMessages } from "../../../src/protocol/kv/pipe-messages.ts";
+import {
+  FEED_WINDOW_BYTES,
+  nodeMessages,
+  serviceMessages,
+} from "../../../src/protocol/kv/pipe-messages.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
 import type { Invariant } from "../simulator/invariants/invariant.ts";
 import type { JournalFixture, Program } from "../simulator/journal-fixture.ts";
@@ -21,6 +25,8 @@ export class SimulatedKvFixture {
   readonly services = new Map<NodeId, SimulatedServer>();
   /** For each request for replies or results that a node has sent to its service, the node's ID. */
   readonly relayedBy: NodeId[] = [];
+  /** The deliveries of the acknowledgments that `stallFeeds` withholds, by machine. */
+  readonly #withheldAcks = new Map<SimMachine, (() => void)[]>();
 
   private constructor(etcd: SimulatedEtcdFixture, program: Program) {
     this.etcd = etcd;
@@ -65,16 +71,44 @@ export class SimulatedKvFixture {
     await this.sim.until("the node runs", () => machine.node !== null);
     const node = machine.node!;
     const connectStore = node.connectStore.bind(node);
-    const observed: typeof connectStore = (send) =>
-      connectStore((bytes) => {
+    const observed: typeof connectStore = (send) => {
+      const connection = connectStore((bytes) => {
         const message = decode(nodeMessages, bytes);
         if (typeof message === "string") throw new Error(message);
         if (["queries", "results"].includes(message.type)) this.relayedBy.push(machine.id);
         send(bytes);
       });
+      const handleMessage = (bytes: Uint8Array): string | null => {
+        const withheld = this.#withheldAcks.get(machine);
+        const message = withheld && decode(serviceMessages, bytes);
+        if (typeof message !== "object" || message.type !== "ack")
+          return connection.handleMessage(bytes);
+        withheld!.push(() => connection.handleMessage(bytes));
+        return null;
+      };
+      return { ...connection, handleMessage };
+    };
     Object.assign(node, { connectStore: observed });
     this.services.set(machine.id, await this.etcd.startServer(machine));
     Object.assign(node, { connectStore });
+  }
+
+  /**
+   * Keeps the services of some machines behind the log until `resumeFeeds`, as a long backlog of
+   * commands would. They still respond to their nodes. Writes the key "backlog".
+   */
+  async stallFeeds(machines: readonly SimMachine[]): Promise<void> {
+    for (const machine of machines) this.#withheldAcks.set(machine, []);
+    const value = "x".repeat(FEED_WINDOW_BYTES / 8);
+    for (let count = 0; count < 14; count++) this.kv.put("backlog", value).catch(() => {});
+    await this.sim.runFor(500);
+  }
+
+  /** Lets the services catch up that `stallFeeds` has kept behind. */
+  resumeFeeds(): void {
+    for (const [machine, acks] of this.#withheldAcks)
+      for (const deliver of acks) machine.process!.clock.defer(deliver);
+    this.#withheldAcks.clear();
   }
 
   /** Starts a watch, and collects its events as "revision key=value" and its notices as codes. */
