@@ -178,6 +178,28 @@ describe.each(["killed", "frozen", "loading"] as const)("a leader whose service 
   });
 });
 
+describe("a leader whose service responds, but is far behind the log", () => {
+  it("hands over to a voter whose service keeps up, so that renewals continue", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv, etcd } = fixture;
+    const { id } = await sim.wait(kv.grantLease(60_000));
+    await fixture.stallFeeds([sim.scenario.leader()!]);
+    const startMs = etcd.nowMs;
+    await sim.wait(kv.renewLease(id));
+    expect(etcd.nowMs - startMs).toBeLessThan(FAILOVER_MS);
+  });
+
+  it("keeps leading if the other services are behind too", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { scenario } = fixture.sim;
+    const { core } = scenario.replica(scenario.leader()!.id);
+    const { term } = core;
+    await fixture.stallFeeds([...scenario.cluster.machines.values()]);
+    await fixture.sim.runFor(10_000);
+    expect([core.role, core.term]).toEqual(["leader", term]);
+  });
+});
+
 /** Writes `count` keys of 100 kB. */
 async function fill({ sim, kv }: SimulatedKvFixture, count: number): Promise<void> {
   for (let at = 0; at < count; at++) await sim.wait(kv.put(`key ${at}`, LARGE_VALUE));

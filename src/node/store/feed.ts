@@ -62,6 +62,10 @@ interface Position {
   hasChunk: boolean;
   /** True once the feed has reached the commit index, and has sent `loaded`. */
   isLoaded: boolean;
+  /** A commit index that the loaded feed is timed against, and the time at which it was current. */
+  target: { readonly index: LogIndex; readonly sinceMs: MonotonicMs } | null;
+  /** The time that the feed has needed to reach its previous target. */
+  lagMs: number;
 }
 
 interface Waiter {
@@ -121,6 +125,13 @@ export class StoreFeed {
     this.#waiters.push({ index: core.commitIndex, deadlineMs: nowMs + MAX_WAIT_MS, run });
   }
 
+  /** Returns the time for which a committed record waits, once the service has loaded the store. */
+  lagMs(nowMs: MonotonicMs): number {
+    const position = this.#phase;
+    if (typeof position === "string" || position.target === null) return 0;
+    return Math.max(position.lagMs, nowMs - position.target.sinceMs);
+  }
+
   /** Sends newly committed records. Call this method in every iteration of the event loop. */
   tick(source: FeedSource, row: StateMachineRow | null, nowMs: MonotonicMs): void {
     const { core, log } = source;
@@ -139,6 +150,7 @@ export class StoreFeed {
       this.reportPosition(source);
       this.#send({ type: "loaded" });
     }
+    if (position.isLoaded) measureLag(position, core.commitIndex, nowMs);
     if (this.#waiters.length > 0) this.#runWaiters(source, position, nowMs);
   }
 
@@ -162,7 +174,7 @@ export class StoreFeed {
   #start(row: StateMachineRow | null, { firstReadableIndex: firstIndex }: FeedSource["log"]): void {
     const index = row === null ? 0 : lastIncludedIndexOf(row);
     const isUsable = row !== null && incompleteReasonOf(row, firstIndex) === null;
-    const progress = { otherBytes: 0, hasChunk: false, isLoaded: false };
+    const progress = { otherBytes: 0, hasChunk: false, isLoaded: false, target: null, lagMs: 0 };
     this.#phase = { row, isUsable, index, reportedIndex: index, ...progress };
     this.#send({ type: "load", row, firstIndex });
   }
@@ -205,6 +217,14 @@ export class StoreFeed {
   #failWaiters(): void {
     for (const { run } of this.#waiters.splice(0)) run(false);
   }
+}
+
+/** Sets the next target once the feed has reached the previous one, unless it has caught up. */
+function measureLag(position: Position, commitIndex: LogIndex, nowMs: MonotonicMs): void {
+  const { index, target } = position;
+  if (target !== null && index < target.index) return;
+  position.lagMs = target === null ? 0 : nowMs - target.sinceMs;
+  position.target = index < commitIndex ? { index: commitIndex, sinceMs: nowMs } : null;
 }
 
 /** Reports whether the store has been created or deleted, or a trim has overtaken the feed. */

@@ -41,6 +41,14 @@ export const MAX_PENDING_CALLS = 16_384;
 /** The maximum total size of the relayed requests without a reply. */
 export const MAX_PENDING_BYTES = 32 << 20;
 
+/**
+ * Returns the factor by which queries may exceed these limits. Renewals, which name the leader's
+ * term, get more, because leases would expire while watches and reads keep the limits used up.
+ */
+export function limitFactorOf(leaderTerm: Term | null): number {
+  return leaderTerm === null ? 1 : 2;
+}
+
 /** The types of request that a service may send. */
 const SERVICE_REQUESTS = [
   "stateMachineAppend",
@@ -101,14 +109,19 @@ export class StoreLink {
     return this.#unreadySinceMs === null;
   }
 
-  /** Reports whether the service is ready, and has not even begun to fall silent. */
+  /** Reports whether the service is ready, and has not even begun to fall silent or behind. */
   isResponsive(nowMs: MonotonicMs): boolean {
-    return this.isReady && nowMs - this.#service!.silentSinceMs < MAX_RESPONSIVE_PAUSE_MS;
+    if (!this.isReady) return false;
+    const { silentSinceMs, feed } = this.#service!;
+    return Math.max(nowMs - silentSinceMs, feed.lagMs(nowMs)) < MAX_RESPONSIVE_PAUSE_MS;
   }
 
   /** Reports whether the cluster has a store that this node could not serve for a while. */
   isUnavailable(nowMs: MonotonicMs): boolean {
-    return this.#row !== null && nowMs - (this.#unreadySinceMs ?? nowMs) >= MAX_SERVICE_PAUSE_MS;
+    // A service that is far behind the log responds, but serves no renewal or linearizable read.
+    const lagMs = this.#service?.feed.lagMs(nowMs) ?? 0;
+    const unreadyMs = nowMs - (this.#unreadySinceMs ?? nowMs);
+    return this.#row !== null && Math.max(lagMs, unreadyMs) >= MAX_SERVICE_PAUSE_MS;
   }
 
   /**
@@ -193,8 +206,10 @@ export class StoreLink {
     const service = this.#service;
     const bytes = message.type === "queries" ? message.body.length : 0;
     if (service === null || !this.isReady) return onReply(null);
+    const factor = message.type === "queries" ? limitFactorOf(message.leaderTerm) : 1;
     const isFull =
-      service.calls.size >= MAX_PENDING_CALLS || service.pendingBytes + bytes > MAX_PENDING_BYTES;
+      service.calls.size >= factor * MAX_PENDING_CALLS ||
+      service.pendingBytes + bytes > factor * MAX_PENDING_BYTES;
     if (isFull) return onReply(null);
     service.calls.set(message.id, { bytes, onReply });
     service.pendingBytes += bytes;

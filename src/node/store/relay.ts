@@ -6,7 +6,7 @@ import type { Reader } from "../replica/read-queue.ts";
 import type { Replica } from "../replica/replica.ts";
 import { rejection, type Respond } from "../responses.ts";
 import { storeRowOf } from "./feed.ts";
-import { MAX_PENDING_BYTES, type ReplyHandler, type StoreLink } from "./link.ts";
+import { limitFactorOf, MAX_PENDING_BYTES, type ReplyHandler, type StoreLink } from "./link.ts";
 
 const NO_SERVICES = "a node that a program has started with startNode does not serve the store";
 const NOT_SERVING = "the store service is starting, loading, overloaded or down";
@@ -68,9 +68,10 @@ export class StoreRelay {
     }
     if (consistency === "stale")
       return link.query({ body, isCurrent: false, leaderTerm: null }, onReply);
-    if (!link.isReady || this.#heldBytes + body.length > MAX_PENDING_BYTES) return onReply(null);
-    // Obtain a read index (thesis §6.4), and relay the queries after the records up to that index.
     const leaderTerm = consistency === "leader" ? core.term : null;
+    const maxBytes = limitFactorOf(leaderTerm) * MAX_PENDING_BYTES;
+    if (!link.isReady || this.#heldBytes + body.length > maxBytes) return onReply(null);
+    // Obtain a read index (thesis §6.4), and relay the queries after the records up to that index.
     const queries = { body: new Uint8Array(body), isCurrent: true, leaderTerm };
     this.#heldBytes += body.length;
     const relay = (isFed: boolean): void => {

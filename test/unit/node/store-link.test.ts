@@ -31,8 +31,8 @@ function connect() {
     connection.handleMessage(encode(serviceMessages, message));
   receive({ type: "status", isReady: true });
   const replies: (Uint8Array | null)[] = [];
-  const query = (size = 1): void =>
-    link.query({ body: new Uint8Array(size), isCurrent: true, leaderTerm: null }, (reply) =>
+  const query = (size = 1, leaderTerm: number | null = null): void =>
+    link.query({ body: new Uint8Array(size), isCurrent: true, leaderTerm }, (reply) =>
       replies.push(reply),
     );
   return { connection, relayedIds, receive, replies, query };
@@ -50,6 +50,13 @@ describe("StoreLink", () => {
     receive({ type: "replies", id: relayedIds[0]!, body: Uint8Array.of(7) });
     query(size);
     expect([relayedIds.length, replies]).toEqual([count + 1, [null, Uint8Array.of(7)]]);
+  });
+
+  it("relays renewals, up to a limit, although watches have used up the limit of reads", () => {
+    const { relayedIds, replies, query } = connect();
+    for (let i = 0; i < MAX_PENDING_CALLS; i++) query();
+    for (let i = 0; i <= MAX_PENDING_CALLS; i++) query(1, 7);
+    expect([relayedIds.length, replies.length]).toEqual([2 * MAX_PENDING_CALLS, 1]);
   });
 
   it.each(["has exited", "is not ready"])("fails the requests to a service that %s", (fault) => {
