@@ -118,6 +118,37 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(await output(2, `lease timetolive ${id}`)).toContain("already expired");
   });
 
+  it.each(["killed", "frozen"])(
+    "keeps writing and renewing if the leader's service is %s, and loses only a dead lease",
+    async (fault) => {
+      const leader = await fixture.leader();
+      const other = (leader.id % 3) + 1;
+      const live = await grant(10);
+      await output(other, `put ${fault}/live 1 --lease ${live}`);
+      const holder = start(other, `lease keep-alive ${live}`);
+      await holder.waitForLine(/keepalived/);
+      await output(other, `put ${fault}/dead 1 --lease ${await grant(10)}`);
+      if (fault === "killed") await etcd.server(leader.id).kill();
+      else await etcd.server(leader.id).pause();
+      await output(other, `put ${fault}/written 1`);
+      if (fault === "frozen") {
+        await fixture.leader(leader.term);
+        await output(other, `lease keep-alive --once ${live}`);
+        etcd.server(leader.id).resume();
+      }
+      await until(
+        "the dead lease has expired",
+        async () => (await output(other, `get ${fault}/dead`)) === "",
+        60_000,
+      );
+      expect(await output(other, `get ${fault}/live`)).not.toBe("");
+      expect(holder.isRunning).toBe(true);
+      await holder.kill();
+      await etcd.server(leader.id).ready();
+    },
+    90_000,
+  );
+
   it("compacts the history, and then reports an old revision as compacted", async () => {
     const old = await revisionAfter("put compact 1");
     await output(1, "put compact 2");
