@@ -183,7 +183,10 @@ describe("a watch", () => {
     const { stream, handler } = etcd.watch(other, createWatch("a"), LEADER_CALL);
     for (const value of "123") {
       await etcd.sim.runFor(1_900);
-      await etcd.replaceLeader();
+      // Only one partition, because each lengthens the election timeout, until the watch must end.
+      const follower = etcd.sim.scenario.leader() === other.machine ? server : other;
+      if (value === "1") await etcd.replaceLeader();
+      else await wait(etcd.sim.admin.transferLeadership(follower.machine.id));
       await etcd.put(server, "a", value);
       await wait(other.api.defragment({}, DEFAULT_CALL));
       await etcd.list(server);
