@@ -277,9 +277,9 @@ describe("the simulator's check that a new replica can start", () => {
     expect(check(trim(3))).toContain("needs those from 2");
   });
 
-  it("reports a snapshot with a chunk that is missing, out of order, or may be trimmed", () => {
+  it("reports a snapshot with a chunk that is missing, only repeated, or may be trimmed", () => {
     expect(check(chunk(3, 0), snapshot(2))).toContain("chunks [0] with 10 bytes");
-    expect(check(chunk(3, 1), chunk(4, 0), snapshot(2))).toContain("chunks [1, 0]");
+    expect(check(chunk(3, 0), chunk(4, 0), snapshot(2))).toContain("chunks [0] with 10 bytes");
     expect(check(chunk(3, 0), chunk(4, 1), snapshot(3))).toContain("chunks [1]");
   });
 });
