@@ -37,11 +37,12 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
   it("refuses requests after the store is deleted, until it is created again", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
     const { stderr } = await fixture.run(["state-machine", "delete", "kv"]);
-    expect(stderr).toContain("restart all etcd clients");
+    expect(stderr).toContain("Restart all etcd clients");
     expect(stderr).toContain(
       `the key-value store of cluster "${fixture.cluster}", including all keys and leases`,
     );
-    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
+    const deletion = await fixture.run(["state-machine", "delete", "kv", "--yes"]);
+    expect(deletion.stderr).toContain("Restart all etcd clients");
     await fixture.node(1).waitForLine(/kv\.deleted/);
     await expect(server(1).post("kv/put", BLUE)).rejects.toThrow("the key-value store was deleted");
     expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');

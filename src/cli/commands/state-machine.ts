@@ -6,14 +6,18 @@ import { stateMachineJson } from "../../client/json.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
-import { formatStateMachine } from "../../protocol/state-machines.ts";
+import { formatStateMachine, RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { FLAGS } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
 import { CHANGE_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { formatDeletionWarning, formatStateMachineTable } from "../output/state-machines.ts";
+import {
+  formatDeletionWarning,
+  formatStateMachineTable,
+  RESTART_ETCD_CLIENTS,
+} from "../output/state-machines.ts";
 import { terminalColumns } from "../output/terminal.ts";
 
 /** The declaration of `raft state-machine`. */
@@ -120,6 +124,7 @@ async function deleteByName(
     ? JSON.stringify({ cluster, deleted: stateMachineJson(deleted, firstIndex) })
     : `Deleted ${formatStateMachine(name)} (ID ${row.id}).`;
   await terminal.writeOutput(`${text}\n`);
+  if (name === RESERVED_NAME && isConfirmed && !isJson) terminal.printMessage(RESTART_ETCD_CLIENTS);
   return EXIT.success;
 }
 

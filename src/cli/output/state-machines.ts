@@ -59,6 +59,10 @@ export function formatStateMachineTable(
   return [formatTable(columns, rows), ...warnings].join("\n\n");
 }
 
+/** What the user must do after the deletion of the key-value store. */
+export const RESTART_ETCD_CLIENTS =
+  "Restart all etcd clients once there is a new store, because their watches would miss its changes.";
+
 /** Describes what the deletion of a state machine destroys, for the confirmation prompt. */
 export function formatDeletionWarning(
   { name, id, snapshot }: StateMachineStatus,
@@ -69,7 +73,7 @@ export function formatDeletionWarning(
     return lines(
       `This will permanently delete the key-value store of cluster "${cluster}", including all keys and leases.`,
       "The next 'raft kv put', or the next node that starts with --etcd, creates an empty store.",
-      "Then restart all etcd clients, because their watches would miss changes in the new store.",
+      RESTART_ETCD_CLIENTS,
     );
   const contents =
     snapshot === null
