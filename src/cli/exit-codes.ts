@@ -14,7 +14,7 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   2: "Invalid usage",
   3: "Cluster unreachable",
   4: "The request had no effect, for example because there is no leader; safe to retry",
-  5: "Outcome unknown; the change may have been applied. To retry an append safely, use the same --request-id",
+  5: "Outcome unknown; the change may have been applied. To retry 'raft send' safely, use the same --request-id",
   6: "Cluster degraded (status --check)",
   7: "Data corrupt or disk failure",
   8: "The request was rejected; retrying will not help",

@@ -19,6 +19,8 @@ import type { EtcdServer } from "./etcd/server/server.ts";
 import { RequestMeter } from "./request-meter.ts";
 import { type RunnerEvent, StoreRunner } from "./runner.ts";
 
+const PORT_SCOPE = "Only etcd's clients are affected. 'raft kv' does not need the port.";
+
 /** What a {@link StoreService} reports while it runs. */
 export type StoreEvent = PortEvent | RunnerEvent;
 
@@ -93,7 +95,7 @@ export class StoreService implements Service {
       requests: this.#meter.stats(),
     };
     const problem = this.#port?.problem ?? null;
-    if (problem !== null) return { ...status, state: "down", problem };
+    if (problem !== null) return { ...status, state: "down", problem: `${problem}\n${PORT_SCOPE}` };
     return status.state === "serving" && server === null ? { ...status, state: "loading" } : status;
   }
 

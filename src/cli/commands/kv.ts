@@ -55,7 +55,7 @@ export const kvCommand: RaftCommand = {
     ...pickFlags("prefix", "revision", "keys-only"),
     ttl: customFlag(
       "ttl",
-      "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s",
+      "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s. An outage or a leader change extends it",
       "never",
     ),
     ...pickFlags("if-absent", "if-value", "if-revision"),
