@@ -102,6 +102,12 @@ export type NodeEvent =
    * slow, or has shortened it again because the delays have stopped.
    */
   | ({ readonly type: "timeout changed"; readonly previousMs: number } & ElectionTimeoutStatus)
+  /** This leader has begun to transfer its leadership by itself, because it cannot do its job. */
+  | {
+      readonly type: "handing over";
+      readonly cause: "disk full" | "corrupt snapshot" | "store service" | "no commits";
+      readonly term: Term;
+    }
   /** This leader has sent TimeoutNow to node `to`, or has aborted the leadership transfer. */
   | (Extract<CoreEvent, { type: "transfer" }> & { readonly term: Term })
   /** A new configuration was committed. */

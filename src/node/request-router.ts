@@ -355,6 +355,11 @@ export class RequestRouter {
   #handleTransfer(replica: Replica, term: number, to: NodeId | null, nowMs: MonotonicMs): Response {
     if (term !== replica.core.term)
       return rejection("outdated", "the leader changed while the request was in flight");
+    if (to !== null && replica.wouldHandBack(to))
+      return rejection(
+        "bad request",
+        `the store service of node ${to} is down or loading, so that node would pass leadership on`,
+      );
     const transfer = replica.core.transferLeadership(to, nowMs);
     // Also report success if an earlier attempt of this request has already started the transfer.
     const isRequestedTarget = transfer.to !== null && (to === null || to === transfer.to);

@@ -112,9 +112,13 @@ const frames = {
   shutdown: [8, { reason: text(256) }],
   /**
    * The sender's wall clock, the cumulative log size at which its disk will be full, and whether it
-   * could serve the key-value store as the leader.
+   * could serve the key-value store as the leader. With "down", it would pass leadership on.
+   * "uncertain" covers the time before that, and a cluster without a store.
    */
-  resourceReport: [13, { wallMs: uint, fullAtBytes: uint, canServeStore: bool }],
+  resourceReport: [
+    13,
+    { wallMs: uint, fullAtBytes: uint, store: choice("ready", "uncertain", "down") },
+  ],
   /** The index of the oldest entry that the leader retains. */
   trimNotice: [14, { firstEntry: uint }],
 } as const;

@@ -92,7 +92,7 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "leadership-follows-frozen-service",
     description: "A leader hands over to a voter whose service has frozen too.",
     file: "src/node/replica/replica.ts",
-    find: "this.#deps.storeLink.isResponsive(nowMs) && this.#isLogFit",
+    find: "storeLink.isResponsive(nowMs) && this.#isLogFit",
     replace: "this.#isLogFit",
     detectedBy: [FEED_TEST],
   },

@@ -154,12 +154,18 @@ describe.each(["killed", "frozen", "loading"] as const)("a leader whose service 
     const [withoutService, ready] = sim.scenario.cluster.others(leader);
     services.get(withoutService!.id)!.service.kill();
     await sim.runFor(FAILOVER_MS);
+    const causes: string[] = [];
+    sim.scenario.onEvent = (event) =>
+      void (event.type === "handing over" && causes.push(event.cause));
     const startMs = etcd.nowMs;
     await inject(fixture, leader);
     await sim.wait(kv.put("native", "1"));
     await etcd.put(services.get(ready!.id)!, "etcd", "1");
     await sim.until("the ready voter leads", () => sim.scenario.leader() === ready);
     expect(etcd.nowMs - startMs).toBeLessThan(FAILOVER_MS);
+    expect(causes).toEqual(["store service"]);
+    const { message } = await sim.failure(sim.admin.transferLeadership(leader.id));
+    expect(message).toContain(`the store service of node ${leader.id} is down or loading`);
   });
 
   it("keeps leading, and appends entries, if no other service is ready", async () => {

@@ -220,9 +220,21 @@ function describeTimeout({
   return record("leader.timeout_changed", message, fields);
 }
 
+const HANDOVER_CAUSES = {
+  "disk full": "this node's disk is full",
+  "corrupt snapshot": "this node's snapshot is corrupt",
+  "store service": "this node's store service is down, loading or not responding",
+  "no commits": "this node has been unable to commit entries that another voter has synced",
+} as const;
+
 function describeLeadership(
   event: EventOf<
-    "leader changed" | "leader unreachable" | "leadership lost" | "transfer" | "quorum restored"
+    | "leader changed"
+    | "leader unreachable"
+    | "leadership lost"
+    | "handing over"
+    | "transfer"
+    | "quorum restored"
   >,
 ): LogMessage {
   const { term } = event;
@@ -252,6 +264,10 @@ function describeLeadership(
         `this node is no longer the leader: ${event.reason}\nNo acknowledged entry is lost.`,
         { term, reason: event.reason },
       );
+    case "handing over": {
+      const message = `looking for another leader, because ${HANDOVER_CAUSES[event.cause]}`;
+      return record("leader.handing_over", message, { term, cause: event.cause });
+    }
     case "transfer": {
       const fields = { term, peer: event.to };
       if (event.outcome === "ordered")

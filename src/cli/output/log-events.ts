@@ -43,6 +43,7 @@ export const EVENT_LEVELS = {
   "leader.unreachable": "warn",
   "leader.stepped_down": "info",
   "leader.transfer_requested": "info",
+  "leader.handing_over": "warn",
   "leader.transfer_started": "info",
   "leader.transfer_failed": "warn",
   "leader.timeout_changed": "info",

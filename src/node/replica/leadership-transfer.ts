@@ -61,21 +61,23 @@ export class LeadershipTransfer {
    *
    * @param transferees - The voters to try, if this node's disk is full, its snapshot is corrupt or
    *   its store service is not ready. Otherwise null, in which case only a stuck leader transfers.
+   * @returns True if this call has started a transfer.
    */
-  maybeTransfer(core: Leader, transferees: readonly NodeId[] | null, nowMs: MonotonicMs): void {
+  maybeTransfer(core: Leader, transferees: readonly NodeId[] | null, nowMs: MonotonicMs): boolean {
     if (transferees === null && !this.#isStuck(core, nowMs)) {
       this.#backoffMs = MIN_BACKOFF_MS;
       this.#nextAttemptMs = 0;
-      return;
+      return false;
     }
-    if (core.role !== "leader" || nowMs < this.#nextAttemptMs) return;
+    if (core.role !== "leader" || nowMs < this.#nextAttemptMs) return false;
     const isStarted =
       transferees === null
         ? core.transferLeadership(null, nowMs).ok
         : this.#transferToNext(core, transferees, nowMs);
-    if (!isStarted) return;
+    if (!isStarted) return false;
     this.#nextAttemptMs = nowMs + this.#backoffMs;
     this.#backoffMs = Math.min(2 * this.#backoffMs, MAX_BACKOFF_MS);
+    return true;
   }
 
   /**

@@ -109,6 +109,8 @@ export interface ReplicaDependencies {
   readonly traceListener: TraceListener | undefined;
 }
 
+type StoreReadiness = Extract<Frame, { type: "resourceReport" }>["store"];
+
 /**
  * Connects the Raft core to the log store, the other members and the requests of clients. A node
  * has a replica once it has bootstrapped or joined a cluster.
@@ -146,10 +148,10 @@ export class Replica {
   /** The sends to lagging followers that are postponed to the end of the event loop's iteration. */
   #catchUpActions: SendAction[] = [];
   readonly #leadershipTransfer: LeadershipTransfer;
-  /** The other nodes that could serve the store as the leader, according to their last reports. */
-  readonly #storeServers = new Set<NodeId>();
+  /** Whether each other node could serve the store as the leader, according to its last report. */
+  readonly #peerStores = new Map<NodeId, StoreReadiness>();
   /** What this node reports to the others about its own store service. */
-  #canServeStore = false;
+  #ownStore: StoreReadiness = "uncertain";
   #nextPeriodicTasksMs: MonotonicMs = 0;
   /** True if the last leader that this node knew was this node itself. */
   #wasLastLeader = false;
@@ -360,8 +362,7 @@ export class Replica {
       case "resourceReport":
         this.core.reportPeerAlive(peer, nowMs);
         this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
-        if (frame.canServeStore) this.#storeServers.add(peer.id);
-        else this.#storeServers.delete(peer.id);
+        this.#peerStores.set(peer.id, frame.store);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
       case "repairRequest":
         return this.#corruptionTracker.handleRepairRequest(from, frame);
@@ -445,13 +446,28 @@ export class Replica {
     if (nowMs >= this.scrubber.nextDeadlineMs()) this.scrubber.tick();
     if (nowMs >= this.log.headerScrubber.nextDeadlineMs()) this.log.headerScrubber.tick(nowMs);
     this.#updateStoreReport(nowMs);
-    this.#leadershipTransfer.maybeTransfer(this.core, this.#findTransferees(nowMs), nowMs);
+    this.#maybeHandOver(nowMs);
     if (nowMs >= this.#nextPeriodicTasksMs) this.#runPeriodicTasks(nowMs);
   }
 
   /** Whether this node's log would let it do all the work of a leader. */
   get #isLogFit(): boolean {
     return this.log.acceptsEntries && !this.log.isSnapshotCorrupt;
+  }
+
+  /** Reports whether node `id`, as the leader, would at once return the leadership to this node. */
+  wouldHandBack(id: NodeId): boolean {
+    return this.#ownStore === "ready" && this.#peerStores.get(id) === "down";
+  }
+
+  /** Transfers leadership if another voter would lead better, and reports the cause. */
+  #maybeHandOver(nowMs: MonotonicMs): void {
+    const { core, log } = this;
+    const transferees = this.#findTransferees(nowMs);
+    if (!this.#leadershipTransfer.maybeTransfer(core, transferees, nowMs)) return;
+    const logCause = log.acceptsEntries ? "corrupt snapshot" : "disk full";
+    const cause = transferees === null ? "no commits" : this.#isLogFit ? "store service" : logCause;
+    this.#deps.emit({ type: "handing over", cause, term: core.term });
   }
 
   /** Returns the voters that would lead better than this node, or null if it may keep leading. */
@@ -461,7 +477,7 @@ export class Replica {
     if (this.core.role !== "leader" || !this.#deps.storeLink.isUnavailable(nowMs)) return null;
     const ready = this.#diskQuorum
       .votersWithSpace(nowMs)
-      .filter((id) => this.#storeServers.has(id));
+      .filter((id) => this.#peerStores.get(id) === "ready");
     return ready.length > 0 ? ready : null;
   }
 
@@ -489,10 +505,12 @@ export class Replica {
    * gives up on its own.
    */
   #updateStoreReport(nowMs: MonotonicMs): void {
+    const { storeLink } = this.#deps;
     // A node that would pass leadership on must not ask for it, or it would move in a circle.
-    const canServeStore = this.#deps.storeLink.isResponsive(nowMs) && this.#isLogFit;
-    if (canServeStore === this.#canServeStore) return;
-    this.#canServeStore = canServeStore;
+    const isReady = storeLink.isResponsive(nowMs) && this.#isLogFit;
+    const store = isReady ? "ready" : storeLink.isUnavailable(nowMs) ? "down" : "uncertain";
+    if (store === this.#ownStore) return;
+    this.#ownStore = store;
     this.#broadcastResourceReport();
   }
 
@@ -508,7 +526,7 @@ export class Replica {
       type: "resourceReport",
       wallMs: this.#deps.clock.wallMs(),
       fullAtBytes,
-      canServeStore: this.#canServeStore,
+      store: this.#ownStore,
     };
   }
 

@@ -137,7 +137,7 @@ export const frames: readonly WireFrame[] = [
   { type: "repairRequest", from: 5, to: index },
   { type: "repairResponse", firstIndex: index, bytes },
   { type: "shutdown", reason: "stopped by zoë" },
-  { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index, canServeStore: true },
+  { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index, store: "ready" },
   { type: "trimNotice", firstEntry: index },
   { type: "peerInfo", sequence: 5, peerInfo: peerInfoOf(hello) },
   {
