@@ -140,7 +140,8 @@ export class StoreRunner {
       servers === null
         ? !this.#link.hasLeader && this.#instance?.replica.isLoaded !== false
         : !servers.store.leaderMonitor.hasLeader;
-    const state = isWaiting ? "waiting" : servers === null ? "loading" : "serving";
+    const isLoading = servers === null || this.#link.node!.isBehind;
+    const state = isWaiting ? "waiting" : isLoading ? "loading" : "serving";
     return { state, problem: null, stoppedAt: null };
   }
 

@@ -175,7 +175,10 @@ export type StoreUsage = ValueOf<typeof storeUsage>;
 export const serviceStatusFields = {
   /** The URL of the service's TCP port, or null if it has none. */
   address: nullable(messageText),
-  /** A service is "loading" while it reads the store, and "waiting" while it finds no quorum. */
+  /**
+   * A service is "loading" while it reads the store or is seconds behind the log, and "waiting"
+   * while it finds no quorum.
+   */
   state: choice("starting", "loading", "waiting", "serving", "down"),
   /** A message that says why the service is down, with the remedy on further lines, or null. */
   problem: nullable(multilineText),

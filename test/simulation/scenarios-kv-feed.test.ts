@@ -75,6 +75,18 @@ describe("the feed", () => {
     expect(await etcd.list(server)).toHaveLength(50);
   });
 
+  it("does not let a service report that it serves while it is seconds behind", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, services } = fixture;
+    const machine = sim.scenario.follower();
+    const { service } = services.get(machine.id)!;
+    slowDown(service, machine, 900, () => true);
+    await fill(fixture, 70);
+    await sim.runFor(4_000);
+    expect(service.runner.status().state).toBe("loading");
+    await sim.until("it has caught up", () => service.runner.status().state === "serving");
+  });
+
   it("lets a slow service finish loading, although the log is trimmed meanwhile", async () => {
     const fixture = await SimulatedKvFixture.start();
     const { sim, kv, etcd } = fixture;

@@ -290,6 +290,7 @@ export class StoreLink {
       isLeader,
       members: configuration.members,
       isSnapshotNeeded: isLeader && replica.retention.snapshotNeededId === this.#row?.id,
+      isBehind: service.feed.lagMs(nowMs) >= MAX_SERVICE_PAUSE_MS,
       isTableFull: replica.log.state.summary.stateMachines.rows.length >= MAX_STATE_MACHINES,
     };
     service.configuration = configuration;

@@ -49,6 +49,8 @@ export const nodeMessages = variants({
       members: list(struct({ id: nodeId, incarnation: id16 }), MAX_MEMBERS),
       /** True if the node leads, and needs a snapshot of the store in order to trim the log. */
       isSnapshotNeeded: bool,
+      /** True if the service is so far behind the log that its linearizable reads fail. */
+      isBehind: bool,
       /** True if the table of state machines has no room for another one. */
       isTableFull: bool,
     },

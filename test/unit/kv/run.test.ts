@@ -23,7 +23,7 @@ const [CLUSTER_ID, OTHER_CLUSTER_ID] = ["1".repeat(32), "2".repeat(32)];
 const STATE: NodeMessage<"state"> = {
   type: "state",
   ...{ clusterId: CLUSTER_ID, isSuccessor: false, term: 1, leaderId: 2, isLeader: false },
-  ...{ members: [], isSnapshotNeeded: false, isTableFull: false },
+  ...{ members: [], isSnapshotNeeded: false, isBehind: false, isTableFull: false },
 };
 const setClusterId = (clusterId: string): Uint8Array =>
   encodeStorePayload(ROW.id, encodeCommand({ type: "setClusterId", clusterId }));
