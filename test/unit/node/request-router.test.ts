@@ -191,7 +191,9 @@ describe("RequestRouter", () => {
         to: 2,
       };
       const core = { role: "leader" as const, term: 7, transferLeadership: () => inProgress };
-      expect(responseTo({ ...TRANSFER, to }, { replica: { core } })).toMatchObject({ type });
+      expect(
+        responseTo({ ...TRANSFER, to }, { replica: { core, wouldHandBack: () => false } }),
+      ).toMatchObject({ type });
     },
   );
 
