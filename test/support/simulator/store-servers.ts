@@ -60,6 +60,8 @@ export interface RunningServer {
 /** The result of a call that a fault has interrupted. A refused call must have had no effect. */
 export type Outage = "unknown outcome" | "refused call";
 
+/** The faults of a service. A trim rarely overtakes one unless its node lags too. */
+const FAULTS = ["paused", "restarted", "killed", "cut off", "isolated with its node"] as const;
 /** The number of services that can have a fault at the same time. */
 const CONCURRENT_FAULTS = 2;
 /** The longest time between two faults of one server, in election timeouts. */
@@ -161,11 +163,13 @@ export class StoreServers {
       const machine = pick(this.#random, [...cluster.machines.values(), ...cluster.leaders()]);
       const service = this.#services.get(machine);
       if (service?.program.process.alive !== true || this.#down.has(machine)) continue;
-      const fault = pick(this.#random, ["paused", "restarted", "killed", "cut off"] as const);
+      const fault = pick(this.#random, FAULTS);
       cluster.recordFault(`store service ${fault}`);
       cluster.log(`the store service of node ${machine.id} is ${fault}`);
       const { process } = service.program;
+      const others = fault === "isolated with its node" ? cluster.others(machine) : [];
       if (fault === "paused") process.pause();
+      else if (fault === "isolated with its node") cluster.partition([machine], others);
       // If only the pipe is lost, the node keeps sending into it.
       else if (fault === "cut off") service.program.kill();
       else service.kill();
@@ -175,6 +179,7 @@ export class StoreServers {
       this.#trimLog();
       await sleepUpTo(1);
       this.#down.delete(machine);
+      cluster.partition([machine], others, "heal");
       process.resume();
     }
   }
