@@ -65,7 +65,8 @@ export const lockCampaign = defineClusterCampaign({
       stats.holders += new Set(written).size;
       let heldToken = 0;
       for await (const entry of client.log({ all: true, timeoutMs: RECOVERY_TIMEOUT_MS })) {
-        if (entry.change !== undefined)
+        // A checkpoint only records the age of the lock, and leaves it with its holder.
+        if (entry.change !== undefined && entry.change.type !== "checkpoint")
           heldToken = entry.change.type === "acquire" ? entry.index : 0;
         const [, token] = /^under (\d+):/.exec(new TextDecoder().decode(entry.bytes)) ?? [];
         if (token === undefined) continue;
