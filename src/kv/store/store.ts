@@ -168,7 +168,7 @@ export class Store {
     return this.#clusterId;
   }
 
-  /** The registered servers, sorted by ID. */
+  /** etcd's member list: the servers that have an etcd port, sorted by member ID. */
   get members(): readonly StoreMember[] {
     return this.#members;
   }
