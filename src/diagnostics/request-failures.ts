@@ -61,11 +61,15 @@ export function formatRetainerRemedy({ name, isIncomplete }: RetainingStateMachi
     : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes a snapshot once the log has grown enough, or when its program calls snapshot().";
 }
 
-/** Suggests the command that deletes a state machine. */
+/**
+ * Suggests the command that deletes a state machine. Returns false for a complete key-value store,
+ * because its next snapshot releases the log without any loss.
+ */
 export function deleteStateMachineAdvice(
-  { name }: RetainingStateMachine,
+  { name, isIncomplete }: RetainingStateMachine,
   suggestions: CommandSuggestions,
-): string {
+): string | false {
+  if (name === RESERVED_NAME && !isIncomplete) return false;
   return advice(
     name === RESERVED_NAME
       ? "If the store is no longer needed, permanently delete it with all keys and leases:"

@@ -131,8 +131,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: State machine {{ $labels.state_machine }} keeps the log from being trimmed.
-          description: Start a replica so that it writes a snapshot, or see 'raft state-machine -h'.
+          summary: >-
+            {{ if eq $labels.state_machine "kv" }}The key-value store{{ else }}State machine
+            {{ $labels.state_machine }}{{ end }} keeps the log from being trimmed.
+          description: It needs a newer snapshot. Run 'raft status' for the remedy.
 
       # No service works without a leader, which RaftNoLeader reports.
       - alert: RaftServiceDown

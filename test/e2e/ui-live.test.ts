@@ -81,6 +81,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     release();
     await waitForVerdict(page, "Healthy");
     await waitForRegion(page, "Services", "store serving node 1");
+    await waitForRegion(page, "State machines", "None. To write one");
   });
 
   it("shows the nodes, logs and panels of a cluster, and appends an entry", async () => {

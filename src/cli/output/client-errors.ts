@@ -42,7 +42,7 @@ function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): s
   if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, suggestions);
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
   if (error.code === "TRIM_BLOCKED")
-    return deleteStateMachineAdvice(error.details.stateMachine, suggestions);
+    return deleteStateMachineAdvice(error.details.stateMachine, suggestions) || null;
   const diskFull = diskFullOf(error);
   if (diskFull === null) return null;
   // Indent the advice to match the message's paragraph about full disks. An `OUTCOME_UNKNOWN`

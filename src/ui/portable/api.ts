@@ -65,7 +65,7 @@ export interface ClusterUpdate {
   readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
   /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
   readonly locks: readonly LockRow[] | null;
-  /** The state machines. Null if no node has reported them. */
+  /** The state machines, without the key-value store. Null if no node has reported them. */
   readonly stateMachines: readonly StateMachineSummary[] | null;
   /** The services of the nodes that respond. */
   readonly services: readonly ServiceSummary[];

@@ -120,6 +120,10 @@ const EXAMPLES: readonly Diagnostic[] = [
     stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8, isIncomplete: true },
   },
   {
+    type: "retention blocked",
+    stateMachine: { name: "kv", firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
+  },
+  {
     type: "retention unset",
     cause: "user entry",
     logBytes: 3e8,
