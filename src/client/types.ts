@@ -46,7 +46,7 @@ export interface LogEntry {
    * returns only with the `all` option.
    */
   readonly kind:
-    | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format")
+    | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format" | "backup")
     | LeaseChange["type"]
     | (StateMachineChange["type"] | "command" | "chunk");
   /** The entry's payload. */
@@ -67,6 +67,8 @@ export interface LogEntry {
    * 2.3.4. Set only if `kind` is "format".
    */
   readonly format?: number;
+  /** The last index of the backup that was completed. Set only if `kind` is "backup". */
+  readonly backedUpTo?: LogIndex;
   /** The change to a state machine, if `kind` is "create", "snapshot", "upgrade" or "delete". */
   readonly stateMachineChange?: StateMachineChange;
 }

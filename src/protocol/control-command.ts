@@ -29,6 +29,8 @@ export interface ControlCommand {
   readonly format?: number;
   /** A change to the table of state machines. */
   readonly stateMachineChange?: StateMachineChange;
+  /** The last index of a backup that has just been completed. */
+  readonly backedUpTo?: LogIndex;
 }
 
 /** The command of a record for which {@link hasControlCommand} is false. */
@@ -98,6 +100,10 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const format = decode(formatPayload, payload);
     return typeof format === "string" ? null : format;
   }
+  if (kind === RECORD_KIND.backup) {
+    const backup = decode(backupPayload, payload);
+    return typeof backup === "string" ? null : backup;
+  }
   if (isTableChangeKind(kind)) {
     const change = decode(stateMachineChange, payload);
     if (typeof change === "string") return null;
@@ -109,6 +115,7 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
 
 const trimPayload = struct({ firstEntry: integer(1, Number.MAX_SAFE_INTEGER) });
 const formatPayload = struct({ format: u32 });
+const backupPayload = struct({ backedUpTo: integer(1, Number.MAX_SAFE_INTEGER) });
 
 /** Encodes the command to delete all entries before `firstEntry`, which takes effect on commit. */
 export function encodeTrim(firstEntry: LogIndex): Uint8Array {
@@ -118,6 +125,11 @@ export function encodeTrim(firstEntry: LogIndex): Uint8Array {
 /** Encodes the command that raises the log's format version for all later entries. */
 export function encodeFormat(format: number): Uint8Array {
   return encode(formatPayload, { format });
+}
+
+/** Encodes the report that a complete backup has the entries up to the index `backedUpTo`. */
+export function encodeBackup(backedUpTo: LogIndex): Uint8Array {
+  return encode(backupPayload, { backedUpTo });
 }
 
 /** Encodes the command that sets the retention policy. */

@@ -73,6 +73,8 @@ export const RECORD_KIND = {
   successor: 16,
   /** The time for which the holder of a lock or consumer has not renewed it. */
   checkpoint: 17,
+  /** The report that a run of `raft backup` has completed. */
+  backup: 18,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
@@ -98,6 +100,7 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.upgrade]: "upgrade",
   [RECORD_KIND.successor]: "configuration",
   [RECORD_KIND.checkpoint]: "checkpoint",
+  [RECORD_KIND.backup]: "backup",
 } as const satisfies Record<RecordKind, string>;
 
 /**
@@ -457,7 +460,7 @@ export function recordKindAt(bytes: Uint8Array, offset: number): RecordKind {
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.checkpoint;
+  return kind <= RECORD_KIND.backup;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

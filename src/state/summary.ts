@@ -39,6 +39,17 @@ export interface LogSummary {
   readonly format: number;
   /** The state machines and their latest snapshots. The table has at most 16 rows. */
   readonly stateMachines: StateMachineTable;
+  /**
+   * The latest backup entry, or null if there is none. A restored or recovered cluster inherits it,
+   * so that the age keeps growing until that cluster has a backup of its own.
+   */
+  readonly lastBackup: BackupEntry | null;
+}
+
+/** The index and the timestamp of an entry that reports a complete backup. */
+export interface BackupEntry {
+  readonly index: LogIndex;
+  readonly timeMs: WallMs;
 }
 
 /**
@@ -67,6 +78,7 @@ export function copySummary(summary: LogSummary): LogSummary {
     newestTimeMs,
     format,
     stateMachines: summary.stateMachines,
+    lastBackup: summary.lastBackup,
   };
 }
 
@@ -95,5 +107,7 @@ export function summarizeRecord(
       stateMachineChange === undefined
         ? before.stateMachines
         : applyStateMachineChange(before.stateMachines, stateMachineChange, index, header.timeMs),
+    lastBackup:
+      header.kind === RECORD_KIND.backup ? { index, timeMs: header.timeMs } : before.lastBackup,
   };
 }

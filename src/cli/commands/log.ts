@@ -42,12 +42,13 @@ export const logCommand: RaftCommand = {
       ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
       [
         "kind",
-        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
       ],
       ["members", "For the kind configuration: the members of the cluster"],
       ["firstEntry", "For the kind trim: the first index that is kept"],
       ["retention", "For the kind retention: the new retention policy"],
       ["format", "For the kind format: the new version of the log format"],
+      ["backedUpTo", "For the kind backup: the last index in that backup"],
       [
         "change",
         "For the kinds acquire, release, done and offset: the change to a lock, run-once job or consumer",

@@ -88,6 +88,8 @@ function formatEntryBody(entry: LogEntry, name: string | null): string {
       return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
+    case "backup":
+      return `(backup: complete up to index ${entry.backedUpTo})`;
     case "create":
     case "snapshot":
     case "upgrade":

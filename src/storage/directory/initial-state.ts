@@ -25,6 +25,7 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
       newestTimeMs: 0,
       format: FIRST_FORMAT,
       stateMachines: NO_STATE_MACHINES,
+      lastBackup: null,
     },
     termRuns: [],
     configurations: [{ index: 0, members }],

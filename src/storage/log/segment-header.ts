@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *     | fixed (200 bytes) | terms | configurations | state machines | sessions | leases | CRC-32 |
+ *     | fixed (216 bytes) | terms | configurations | state machines | sessions | leases | CRC-32 |
  *     |<---------------------- brief header ----------------------->|
  *
  * A header is also the Raft snapshot (§7), because it contains the replicated state before the
@@ -27,7 +27,7 @@ import type { LogSummary } from "../../state/summary.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 /** The size of the fields that precede the variable-length lists of a segment header. */
-const FIXED_BYTES = 200;
+const FIXED_BYTES = 216;
 /** The offsets of a header's fixed fields. Those from `lastClientIndex` on are in the snapshot. */
 const OFFSET = {
   format: 8,
@@ -53,11 +53,13 @@ const OFFSET = {
   retentionAgeMs: 152,
   recordBytes: 160,
   newestTimeMs: 168,
-  maxReleasedToken: 176,
-  termCount: 184,
-  configurationCount: 188,
-  sessionCount: 192,
-  leasesBytes: 196,
+  backupIndex: 176,
+  backupTimeMs: 184,
+  maxReleasedToken: 192,
+  termCount: 200,
+  configurationCount: 204,
+  sessionCount: 208,
+  leasesBytes: 212,
 } as const;
 /** The stored value for a retention limit that is not set. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
@@ -185,12 +187,18 @@ function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSum
   writeU64(bytes, OFFSET.retentionAgeMs, retention.policy.ageMs ?? NO_LIMIT);
   writeU64(bytes, OFFSET.recordBytes, summary.recordBytes);
   writeU64(bytes, OFFSET.newestTimeMs, summary.newestTimeMs);
+  writeU64(bytes, OFFSET.backupIndex, summary.lastBackup?.index ?? 0);
+  writeU64(bytes, OFFSET.backupTimeMs, summary.lastBackup?.timeMs ?? 0);
 }
 
 function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSummary {
   const readLimit = (offset: number): number | null => {
     const limit = readU64(bytes, offset);
     return limit === NO_LIMIT ? null : limit;
+  };
+  const lastBackup = {
+    index: readU64(bytes, OFFSET.backupIndex),
+    timeMs: readU64(bytes, OFFSET.backupTimeMs),
   };
   return {
     lastClientIndex: readU64(bytes, OFFSET.lastClientIndex),
@@ -207,6 +215,7 @@ function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSu
     newestTimeMs: readU64(bytes, OFFSET.newestTimeMs),
     format: readU32(bytes, OFFSET.format),
     stateMachines,
+    lastBackup: lastBackup.index === 0 ? null : lastBackup,
   };
 }
 
@@ -266,7 +275,7 @@ export function isHeaderOf(bytes: Uint8Array, header: BriefHeader): boolean {
 /**
  * Returns the number of bytes that `decodeBriefHeader` needs.
  *
- * @param start - At least the first 200 bytes of the header.
+ * @param start - At least the first 216 bytes of the header.
  */
 export function briefHeaderBytes(start: Uint8Array): number {
   const size = segmentHeaderBytes(start);

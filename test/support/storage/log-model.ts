@@ -12,6 +12,7 @@ import {
   type ControlCommand,
   readControlCommand,
   encodeRetention,
+  encodeBackup,
   encodeMembers,
   encodeTrim,
 } from "../../../src/protocol/control-command.ts";
@@ -189,6 +190,7 @@ export class LogModel {
     if (choice > 3) return this.leaseRecord();
     const index = 1 + this.pick(this.commitIndex);
     if (choice === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(index) };
+    if (index % 3 === 0) return { kind: RECORD_KIND.backup, payload: encodeBackup(index) };
     const policy = { bytes: this.pick(2) === 0 ? null : index, ageMs: null };
     return { kind: RECORD_KIND.retention, payload: encodeRetention(policy) };
   }
@@ -467,7 +469,10 @@ function summaryOf(
   }
   const recordBytes = records.reduce((sum, { header }) => sum + header.bytes, 0);
   const newestTimeMs = Math.max(0, ...records.map(({ header }) => header.timeMs));
-  return { trim, retention, recordBytes, newestTimeMs, format, stateMachines: NO_STATE_MACHINES };
+  const backup = records.findLast(({ header }) => header.kind === RECORD_KIND.backup)?.header;
+  const lastBackup = backup ? { index: backup.firstIndex, timeMs: backup.timeMs } : null;
+  const stateMachines = NO_STATE_MACHINES;
+  return { trim, retention, recordBytes, newestTimeMs, format, stateMachines, lastBackup };
 }
 
 /** Checks that the client sessions in `state` are those that result from `records`. */

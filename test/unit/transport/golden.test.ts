@@ -16,6 +16,7 @@ import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discove
 import type { Disk } from "../../../src/os/disk.ts";
 import {
   decodeControlCommand,
+  encodeBackup,
   encodeFormat,
   encodeRetention,
   encodeMembers,
@@ -137,6 +138,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ],
   ...changes.map((change) => [change.type, [encode(leaseChange, change)], { change }] as const),
   ["format", [encodeFormat(20_304)], { format: 20_304 }],
+  ["backup", [encodeBackup(index)], { backedUpTo: index }],
 ];
 
 const stateMachineChanges: readonly StateMachineChange[] = [
@@ -185,6 +187,7 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
       newestTimeMs: 1_700_000_000_000,
       format: FIRST_FORMAT,
       stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
+      lastBackup: { index: 610, timeMs: 1_699_999_000_000 },
     },
     termRuns: [{ firstIndex: 650, term: 3 }],
     configurations: [configuration],

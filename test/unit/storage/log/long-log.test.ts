@@ -78,7 +78,10 @@ describe("LogStore with a long log", () => {
     const memoryBefore = heldBytes(log, counted.disk);
     await grow(log, disk, 90);
     const long = measureStart(disk);
-    expect(long.readBytes - short.readBytes).toBeLessThanOrEqual(90 * PAGE_BYTES);
+    // A start reads the whole last segment, which can be fuller in one log than in the other.
+    expect(long.readBytes - short.readBytes).toBeLessThanOrEqual(
+      90 * PAGE_BYTES + LIMITS.minSegmentBytes,
+    );
     expect(long.maxOpenFiles).toBe(short.maxOpenFiles);
     expect(long.heldBytes - short.heldBytes).toBeLessThan(90 * MAX_MEMORY_PER_SEGMENT_BYTES);
     expect(heldBytes(log, counted.disk) - memoryBefore).toBeLessThan(
