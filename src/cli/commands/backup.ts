@@ -14,7 +14,6 @@ import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
 import { ConcurrentBackupError } from "../../storage/offline/backup.ts";
-import { incompleteRows } from "../../storage/offline/inspect.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -22,10 +21,11 @@ import { CommandError } from "../exit-codes.ts";
 import { checkDataFormat } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import {
-  deleteAdvice,
   formatComplete,
   formatIncomplete,
   incompleteBackupAdvice,
+  runningClusterAdvice,
+  storedJson,
 } from "../output/stored-state-machines.ts";
 import { formatRange } from "../output/retained-log.ts";
 
@@ -59,7 +59,7 @@ export const backupCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, stateMachines: [{name, incomplete}]}",
+      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, store: {incomplete}, stateMachines: [{name, incomplete}]}",
     fields: [
       ["first, last", "Indexes of the oldest and newest entry in the backup"],
       [
@@ -67,10 +67,8 @@ export const backupCommand: RaftCommand = {
         "Amount that this run copied, including internal entries such as no-ops; 0 if there was nothing new",
       ],
       ["tookMs", "Duration of this run in milliseconds"],
-      [
-        "stateMachines",
-        "List of {name, incomplete}; incomplete is true if the backup cannot bring back that state machine",
-      ],
+      ["store", "The key-value store, or null if the cluster has none"],
+      ["incomplete", "True if the backup cannot bring back the store or that state machine"],
     ],
   },
   examples: [
@@ -92,11 +90,7 @@ export const backupCommand: RaftCommand = {
         await context.terminal.writeOutput(`${formatResult(result)}\n`);
       const warnings = formatIncomplete(result.stored, "this backup", (rows) => [
         incompleteBackupAdvice(rows),
-        deleteAdvice(
-          "If no replica can start in the cluster either, you can give up the state:",
-          rows,
-          commandClient.suggestions,
-        ),
+        runningClusterAdvice(rows, commandClient.suggestions),
       ]);
       for (const warning of warnings) context.terminal.printMessage(warning);
       return 0;
@@ -119,11 +113,6 @@ function formatEntries(result: BackupResult): string {
 
 function formatJson(cluster: string, directory: string, result: BackupResult): string {
   const { first, last, addedEntries, addedBytes, tookMs, stored } = result;
-  const incomplete = incompleteRows(stored);
-  const stateMachines = stored.stateMachines.map((row) => ({
-    name: row.name,
-    incomplete: incomplete.includes(row),
-  }));
   return JSON.stringify({
     cluster,
     directory,
@@ -132,7 +121,7 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
     addedEntries,
     addedBytes,
     tookMs,
-    stateMachines,
+    ...storedJson(stored),
   });
 }
 

@@ -63,7 +63,9 @@ import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
   formatComplete,
+  formatConsequence,
   formatIncomplete,
+  formatSnapshotSteps,
   formatStateMachineNames,
   successorAdvice,
 } from "../output/stored-state-machines.ts";
@@ -176,7 +178,7 @@ function createHost(
         );
       }
       const warnings = formatIncomplete(stored, `the log of node ${node.id}`, (rows) => [
-        "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` shows the state machines of a backup or a stopped node.",
+        "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` checks whether a backup or a stopped node is complete.",
         successorAdvice(rows, suggestions),
       ]);
       for (const warning of warnings) terminal.printMessage(warning);
@@ -385,12 +387,11 @@ function formatDiscardAdvice(
     ),
     lost.length > 0 &&
       deleteAdvice(
-        `Without the corrupt entries, the log is incomplete for ${formatStateMachineNames(lost)}, so no replica can start. The trim is refused until you give up that state:`,
+        `Without the corrupt entries, the log is incomplete for ${formatStateMachineNames(lost)}, so ${formatConsequence(lost)}. The trim is refused until you delete what is incomplete.`,
         lost,
         suggestions,
       ),
-    blocking.length > 0 &&
-      `The trim is refused until you start a replica of ${formatStateMachineNames(blocking)} and call snapshot() on it.`,
+    blocking.length > 0 && `The trim is refused until you ${formatSnapshotSteps(blocking)}.`,
   );
 }
 

@@ -61,7 +61,7 @@ export const restoreCommand: RaftCommand = {
   notes: [
     "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations`.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
-    "State machines return to their state at that entry, and running replicas stop. If the log lacks a part of a state machine, the command names it. It then accepts no replicas until you give up its state with `raft state-machine delete`.",
+    "The key-value store and all state machines return to their state at that entry, and running replicas stop. If the log lacks a part of one, the command names it, and says how to give up its state.",
     "To let old locks expire, the new cluster grants a lock or consumer only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
     "Indexes, fencing tokens and revisions jump to a number that comes from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
@@ -236,7 +236,7 @@ function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null)
   const { firstIndex: first, lastIndex: last } = record;
   if (last < minIndex)
     throw refusal(
-      "the log lacks the first commands of the key-value store or a state machine, and has no usable snapshot of it up to that index",
+      "the log lacks the first commands of a state that it holds, and has no usable snapshot of that state up to that index",
       useOlder,
     );
   // The first record after a restore or recovery covers all indexes that were skipped then. Its

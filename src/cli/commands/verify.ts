@@ -24,10 +24,10 @@ import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
 import {
-  deleteAdvice,
   formatComplete,
   formatIncomplete,
   incompleteBackupAdvice,
+  runningClusterAdvice,
 } from "../output/stored-state-machines.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
 
@@ -36,7 +36,7 @@ export const verifyCommand: RaftCommand = {
   name: "verify",
   notes: [
     "Verifies the checksums of files on this machine, and exits with code 7 if it finds corruption. It changes nothing, and skips the file to which a running node is writing.",
-    "For a backup or a stopped node, it also warns of each state machine that no replica could start from this log. That does not change the exit code.",
+    "For a backup or a stopped node, it also warns if the log lacks a part of the key-value store or of a state machine. That does not change the exit code.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
   args: {
@@ -109,11 +109,7 @@ function formatStoredStateMachines(
     ? formatIncomplete(stored, "this backup", (rows) => [incompleteBackupAdvice(rows)])
     : formatIncomplete(stored, "this node's log", (rows) => [
         "If the node was still catching up when it stopped, start it, and it receives the rest from the leader. Until then, use another node for a recovery.",
-        deleteAdvice(
-          "If no replica can start in the running cluster either, you can give up the state:",
-          rows,
-          new CommandSuggestions(executable, clusterFlag(cluster)),
-        ),
+        runningClusterAdvice(rows, new CommandSuggestions(executable, clusterFlag(cluster))),
       ]);
   return [...formatComplete(stored), ...warning];
 }

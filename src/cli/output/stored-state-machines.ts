@@ -1,11 +1,12 @@
 /**
  * Tells the user which state machines a backup or a node's log can bring back, for `raft backup`,
- * `raft verify`, `raft restore` and `raft recover`.
+ * `raft verify`, `raft restore` and `raft recover`. A user of `raft kv` need not know that the
+ * key-value store is one of them, so the messages never call it a state machine.
  */
 
 import { formatList } from "../../base/lists.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { advice, labeled } from "../../diagnostics/format.ts";
+import { advice, labeled, lines } from "../../diagnostics/format.ts";
 import {
   formatStateMachine,
   RESERVED_NAME,
@@ -52,21 +53,40 @@ export function formatIncomplete(
 
 /** Explains what incomplete state machines mean for a backup, and how to complete the backup. */
 export function incompleteBackupAdvice(rows: readonly StateMachineRow[]): string {
-  const consequence = isOnlyStore(rows) ? "No node could load the store" : "No replica could start";
-  const steps = rows.map(({ name }) =>
-    name === RESERVED_NAME ? "run 'raft kv defrag'" : "call snapshot() on a replica",
-  );
-  return `${consequence} in a cluster that is restored from this backup. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${formatList([...new Set(steps)])}, and then run the backup again.`;
+  const steps = formatByKind(rows, "run 'raft kv defrag'", "call snapshot() on a replica");
+  return `In a cluster that is restored from this backup, ${formatConsequence(rows)}. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${steps}, and then run the backup again.`;
 }
 
-/** Returns `sentence`, followed by the commands that delete the state machines. */
+/** Returns the clause that says what fails if state machines are incomplete. */
+export function formatConsequence(rows: readonly StateMachineRow[]): string {
+  return formatByKind(rows, "no node can load the store", "no replica can start");
+}
+
+/** Returns `sentence`, followed by the steps that delete the state machines. */
 export function deleteAdvice(
   sentence: string,
   rows: readonly StateMachineRow[],
   suggestions: CommandSuggestions,
 ): string {
-  const commands = rows.map(({ name }) => suggestions.command(`state-machine delete ${name}`));
-  return advice(sentence, ...commands);
+  const commands = rows
+    .filter((row) => !isStore(row))
+    .map(({ name }) => suggestions.command(`state-machine delete ${name}`));
+  const steps = lines(
+    commands.length > 0 &&
+      advice("To give up the state, so that replicas start from the initial state:", ...commands),
+    rows.some(isStore) &&
+      `To give up the keys and leases, see "Delete the store" in '${suggestions.executable} help etcd'.`,
+  );
+  return `${sentence} ${steps}`;
+}
+
+/** Explains what to do if the running cluster lacks the same parts as a backup or a node's log. */
+export function runningClusterAdvice(
+  rows: readonly StateMachineRow[],
+  suggestions: CommandSuggestions,
+): string {
+  const sentence = `If ${formatConsequence(rows)} in the running cluster either, only an older backup can help.`;
+  return deleteAdvice(sentence, rows, suggestions);
 }
 
 /** Explains what an incomplete state machine means for a restored or recovered cluster. */
@@ -74,15 +94,37 @@ export function successorAdvice(
   rows: readonly StateMachineRow[],
   suggestions: CommandSuggestions,
 ): string {
-  return deleteAdvice(
-    isOnlyStore(rows)
-      ? "In the new cluster, an incomplete store serves no requests and prevents trimming. To give up its keys and leases, run this after you start the node:"
-      : "In the new cluster, an incomplete state machine accepts no replicas and prevents trimming. To give up its state, so that replicas start from the initial state, run this after you start the node:",
-    rows,
-    suggestions,
-  );
+  const sentence = `In the new cluster, ${formatConsequence(rows)}, and the log cannot be trimmed. You can change that after you start the node.`;
+  return deleteAdvice(sentence, rows, suggestions);
 }
 
-function isOnlyStore(rows: readonly StateMachineRow[]): boolean {
-  return rows.every(({ name }) => name === RESERVED_NAME);
+/** Returns the steps that write a snapshot of each state machine, as a clause in the present tense. */
+export function formatSnapshotSteps(rows: readonly StateMachineRow[]): string {
+  const names = formatStateMachineNames(rows.filter((row) => !isStore(row)));
+  const replicaStep = `start a replica of ${names} and call snapshot() on it`;
+  return formatByKind(rows, "run 'raft kv defrag'", replicaStep);
+}
+
+/** Returns the fields of `--json` that say which states a log can bring back. */
+export function storedJson(stored: StoredStateMachines | null) {
+  const rows = stored?.stateMachines ?? [];
+  const incomplete = incompleteRows(stored);
+  return {
+    store: rows.some(isStore) ? { incomplete: incomplete.some(isStore) } : null,
+    stateMachines: rows
+      .filter((row) => !isStore(row))
+      .map((row) => ({ name: row.name, incomplete: incomplete.includes(row) })),
+  };
+}
+
+/** Joins the phrase for the store and the phrase for users' state machines, as far as they apply. */
+function formatByKind(rows: readonly StateMachineRow[], ofStore: string, ofOthers: string): string {
+  return formatList([
+    ...(rows.some(isStore) ? [ofStore] : []),
+    ...(rows.every(isStore) ? [] : [ofOthers]),
+  ]);
+}
+
+function isStore({ name }: StateMachineRow): boolean {
+  return name === RESERVED_NAME;
 }
