@@ -100,6 +100,8 @@ interface DataDirectoryOptions extends DirectoryRequest {
   readonly clock: Clock;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
+  /** True if the node runs with a cluster key. */
+  readonly hasKey: boolean;
   readonly storage: StorageEnvironment;
 }
 
@@ -227,7 +229,7 @@ export class DataDirectory {
     this.existingState = existingState;
     this.networkDisk = options.storage.isNetworkDisk(options.path);
     const startMs = options.clock.monotonicMs();
-    this.#saveOrDefer({});
+    this.#saveOrDefer({ requiresKey: options.hasKey });
     this.syncMs = options.clock.monotonicMs() - startMs;
   }
 

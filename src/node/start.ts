@@ -39,6 +39,8 @@ export async function startNodeIn(
     entropy: discovery.entropy,
     clock,
     userHost,
+    // During the rotation to a first key, the node has that key although `auth` is still "none".
+    hasKey: options.key.auth === "key" || options.key.previous !== null,
     suggestions: commandSuggestionsFor(options),
     storage,
   });

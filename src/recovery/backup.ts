@@ -9,18 +9,21 @@ import type { Clock } from "../os/clock.ts";
 import { type Disk, DiskFailure, UnsupportedFormatError } from "../os/disk.ts";
 import { clusterIdOf } from "../protocol/cluster-id.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
-import { maybeWriteClusterName } from "../storage/offline/backup-name.ts";
 import {
   BackupWriter,
+  ConcurrentBackupError,
   OTHER_CLUSTER_REASON,
   PREDECESSOR_REASON,
 } from "../storage/offline/backup.ts";
 import { incompleteRows, type StoredStateMachines } from "../storage/offline/inspect.ts";
+import { type Manifest, readManifest, writeManifest } from "../storage/offline/manifest.ts";
 
 /** The surroundings of one run of {@link backUp}. */
 export interface BackupOptions {
   /** The name of the cluster, which the backup records. */
   readonly cluster: string;
+  /** True if the cluster has a cluster key, which the backup records too. */
+  readonly hasKey: boolean;
   /** A random ID that distinguishes this run from a concurrent one. */
   readonly runId: string;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -82,9 +85,24 @@ export async function backUp(
   if (writer === OTHER_CLUSTER_REASON || writer === PREDECESSOR_REASON)
     return { type: "other cluster", reason: writer, clusterId: clusterIdOf(bootstrapRecord) };
   if (typeof writer === "string") return { type: "unusable directory", reason: writer };
+  const previous = readManifest(disk);
+  const requiresKey = options.hasKey || previous?.requiresKey === true;
+  // Record a new key before the entries that it protects, because the run may be interrupted.
+  if (previous !== null) saveManifest(disk, { ...previous, requiresKey });
   const outcome = await copyLog(writer, client, sources, options);
-  if (outcome.type === "copied") maybeWriteClusterName(disk, options.cluster);
+  if (outcome.type === "copied")
+    saveManifest(disk, { cluster: options.cluster, requiresKey, lastIndex: outcome.last });
   return outcome;
+}
+
+function saveManifest(disk: Disk, manifest: Manifest): void {
+  try {
+    writeManifest(disk, manifest);
+  } catch (error) {
+    // Another run has renamed or deleted the temporary file.
+    const isGone = error instanceof DiskFailure && error.code === "ENOENT";
+    throw isGone ? new ConcurrentBackupError() : error;
+  }
 }
 
 /** Copies the entries that the backup does not have yet. */

@@ -32,7 +32,7 @@ describe("raft backup and raft restore", () => {
     const added = `^Backed up entr(y|ies) ${Number(lastBackedUp) + 1}( to ${index})? .* now contains entries 1 to ${index}\\.\n$`;
     expect(await fixture.mustRun(["backup", directory])).toMatch(new RegExp(added));
     const names = readdirSync(directory).toSorted();
-    expect(names).toEqual(["0000000001.log", "0000000002.log", "cluster-name"]);
+    expect(names).toEqual(["0000000001.log", "0000000002.log", "manifest.json"]);
     const [firstSegment = "", lastSegment = ""] = names.map((name) => join(directory, name));
     expect(readFileSync(firstSegment).equals(before)).toBe(true);
     expect(await fixture.mustRun(["backup", "-q", directory])).toBe("");

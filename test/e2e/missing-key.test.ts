@@ -1,9 +1,11 @@
 /** The advice that an operator gets when a machine lacks the key file of the cluster "prod". */
-import { copyFileSync, mkdirSync, rmSync } from "node:fs";
+import { copyFileSync, cpSync, mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { waitForText, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
+
+const KEY_MISSING = /CLUSTER_KEY_MISSING/;
 
 /** Creates a simulated machine on which only a key file can supply the cluster name. */
 function createMachine(neighbor?: ProcessFixture): ProcessFixture {
@@ -85,8 +87,9 @@ describe("raft restore on a machine without the cluster's key file", () => {
     await fresh.mustRun([...suggestedArgs("wipe", notEmpty), "--yes"]);
 
     const { stdout, stderr } = await fresh.run(restore);
-    expect(stdout).toMatch(/new cluster "prod" \(ID \w+\)\. It has no authentication\./);
+    expect(stdout).toMatch(/new cluster "prod" \(ID \w+\)\. The node needs a cluster key\./);
     expect(stderr).toMatch(/^warning: no cluster key was found/);
+    await expectFailure(fresh, suggestedArgs("up", stdout), 8, KEY_MISSING);
     await fresh.mustRun([...suggestedArgs("key", stderr), "--key-file", keyPath(fresh)]);
     await fresh.start(suggestedArgs("up", stdout)).ready();
     expect(await fresh.mustRun(["log", "--raw"])).toBe("precious\n");
@@ -96,12 +99,52 @@ describe("raft restore on a machine without the cluster's key file", () => {
     expect(withKey.stderr).toBe("");
   });
 
-  it('uses the default cluster name "raft" if the backup contains no name', async () => {
+  it.each(["a backup", "a data directory"])(
+    "creates a node that serves %s without a key only on request",
+    async (kind) => {
+      const { lost, backup } = await backUpAndStopCluster();
+      const source =
+        kind === "a backup" ? backup : join(lost.directory, "state", "raft", "prod", "1");
+      const fresh = createMachine(lost);
+      const trial = ["--id", "1", "--cluster", "trial"];
+      await fresh.mustRun(["restore", source, ...trial]);
+      const refusal = await expectFailure(fresh, ["up", ...trial], 8, KEY_MISSING);
+      const open = suggestedArgs("up", refusal);
+      expect(await fresh.mustRun([...open, "--print-systemd-unit"])).toMatch(
+        /^ExecStart=.* --key-file off$/m,
+      );
+      const node = fresh.start(open);
+      await node.ready();
+      await node.stop();
+      await fresh.start(["up", ...trial]).ready();
+      expect(await fresh.mustRun(["log", "--raw", "--cluster", "trial"])).toBe("precious\n");
+    },
+  );
+
+  it("requires a key if the cluster got its key after the first run of the backup", async () => {
+    const lost = createMachine();
+    const backup = join(lost.directory, "backup");
+    await lost.up(1, "--size", "1").ready();
+    await lost.mustRun(["backup", backup]);
+    const restore = ["restore", backup, "--id", "1", "--cluster"];
+    const fresh = createMachine();
+    expect(await fresh.run([...restore, "before"])).toMatchObject({ code: 0, stderr: "" });
+    await fresh.up(1, "--cluster", "before").ready();
+    await lost.node(1).stop();
+    await lost.mustRun(["key", "new", "--cluster", "raft", "--key-file", keyPath(lost)]);
+    await lost.restart(1).ready();
+    await lost.mustRun(["backup", backup]);
+    await fresh.mustRun([...restore, "after"]);
+    await expectFailure(fresh, ["up", "--id", "1", "--cluster", "after"], 8, KEY_MISSING);
+  });
+
+  it('uses the default cluster name "raft" and requires a key if the backup has no manifest', async () => {
     const { lost, backup, restore } = await backUpAndStopCluster();
-    rmSync(join(backup, "cluster-name"));
+    rmSync(join(backup, "manifest.json"));
     const fresh = createMachine(lost);
     const start = suggestedArgs("up", await fresh.mustRun(restore));
     expect(start).toEqual(["up", "--id", "1", "--cluster", "raft"]);
+    await expectFailure(fresh, start, 8, KEY_MISSING);
 
     copyFileSync(keyPath(lost), keyPath(fresh));
     const empty = fresh.up(1);
@@ -109,5 +152,21 @@ describe("raft restore on a machine without the cluster's key file", () => {
     await empty.stop();
     await fresh.start(start).ready();
     expect(await fresh.mustRun(["log", "--raw", "--cluster", "raft"])).toBe("precious\n");
+  });
+});
+
+describe("a copy of a data directory on a machine without the cluster's key file", () => {
+  it("starts neither before nor after a recovery, even if it lacks the hidden files", async () => {
+    const lost = await createMachineWithKey();
+    const original = join(lost.directory, "data");
+    await lost.up(1, "--size", "1", "--data-dir", original).ready();
+    await lost.node(1).stop();
+    const fresh = createMachine(lost);
+    const copy = join(fresh.directory, "copy");
+    cpSync(original, copy, { recursive: true, filter: (path) => !/\/\.[^/]*$/.test(path) });
+    const flags = ["--cluster", "prod", "--data-dir", copy];
+    await expectFailure(fresh, ["up", "--id", "1", ...flags], 8, KEY_MISSING);
+    await fresh.mustRun(["recover", "--yes", "--timeout", "1s", ...flags]);
+    await expectFailure(fresh, ["up", "--id", "1", ...flags], 8, KEY_MISSING);
   });
 });

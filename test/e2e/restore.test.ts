@@ -38,7 +38,7 @@ describe("a backup directory", () => {
       8,
       /restored or recovered/,
     );
-    expect(readdirSync(realBackup).toSorted()).toEqual(["0000000001.log", "cluster-name"]);
+    expect(readdirSync(realBackup).toSorted()).toEqual(["0000000001.log", "manifest.json"]);
     await fixture.mustRun(["send", "two"]);
     await fixture.mustRun(["backup", realBackup]);
     expect(await fixture.mustRun(["log", "--raw", "--offline", realBackup])).toBe("one\ntwo\n");

@@ -31,7 +31,13 @@ import {
 
 const LIMITS = { ...SMALL_LIMITS, minSegmentBytes: 1_024, maxSegmentBytes: 1_024 };
 const ENTRIES = Array.from({ length: 14 }, (_, i) => `entry ${i + 1}`);
-const NEW_MEMBER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+const NEW_MEMBER = {
+  cluster: "raft",
+  id: 7,
+  incarnation: "7".repeat(32),
+  nowMs: 5,
+  requiresKey: false,
+};
 
 /** Returns the directory of a stopped member with several segments. */
 async function stoppedNode(): Promise<FakeDisk> {

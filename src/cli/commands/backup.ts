@@ -1,6 +1,6 @@
 /**
  * `raft backup` copies the cluster's log to a directory. Each run adds files with the new entries
- * and never changes an existing file.
+ * and never changes an existing log file.
  */
 
 import { isRaftError } from "../../client/errors.ts";
@@ -42,7 +42,7 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
-    "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds files with the new entries and changes no existing file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
+    "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds files with the new entries and changes no existing log file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
     "You can delete the oldest files in DIR, but the store and each state machine need the files from their latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the newest file.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
@@ -135,6 +135,7 @@ async function backUpTo(
   try {
     const outcome = await backUp(commandClient.client, {
       cluster: commandClient.cluster,
+      hasKey: commandClient.keyPath !== null,
       runId: randomId(systemEntropy),
       clock,
       signal,

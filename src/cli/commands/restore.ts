@@ -29,13 +29,13 @@ import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
 import { parseSegmentName } from "../../storage/log/file-names.ts";
-import { readClusterName } from "../../storage/offline/backup-name.ts";
+import { readManifest, requiresKey } from "../../storage/offline/manifest.ts";
 import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-directory.ts";
 import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
-import { parseClusterName, parseIndex, parseNodeId } from "../args/values.ts";
+import { parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
@@ -60,6 +60,7 @@ export const restoreCommand: RaftCommand = {
   name: "restore",
   notes: [
     "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations`.",
+    "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
     "The key-value store and all state machines return to their state at that entry, and running replicas stop. If the log lacks a part of one, the command names it, and says how to give up its state.",
     "To let old locks expire, the new cluster grants a lock or consumer only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
@@ -87,7 +88,7 @@ export const restoreCommand: RaftCommand = {
     ["restore /mnt/nas/raft --id 1 --to 4710", "Return to the state before entry 4711"],
     [
       "restore /mnt/nas/raft --id 1 --cluster trial",
-      "Test a backup while the original cluster is running",
+      "Create a second cluster while the original one is running",
     ],
   ],
   exitCodes: [4, 7, 8, 130],
@@ -178,7 +179,9 @@ async function restoreCluster(
   const name = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
   const access =
     keyPath === null
-      ? "It has no authentication."
+      ? identity.requiresKey
+        ? "The node needs a cluster key."
+        : "It has no authentication."
       : target.key.node === null
         ? `The node needs the cluster key, but ${keyPath} is a client key. Copy raft.key from the machine of a node first.`
         : `Nodes and clients authenticate with the cluster key in ${keyPath}.`;
@@ -190,7 +193,7 @@ async function restoreCluster(
     advice("To start the node:", suggestions.up(node)),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
-  if (keyPath === null)
+  if (keyPath === null && identity.requiresKey)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
 }
@@ -287,20 +290,20 @@ function checkNoPackagedService(
 
 /** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
 function readOriginalName(directory: string): string | null {
-  const name =
-    readLocalIdentity(directory)?.cluster ??
-    orNull(() => readClusterName(openOfflineDisk(directory)));
-  return name !== null && parseClusterName(name).ok ? name : null;
+  const owner =
+    readLocalIdentity(directory) ?? orNull(() => readManifest(openOfflineDisk(directory)));
+  return owner?.cluster ?? null;
 }
 
 function formatMissingKey(cluster: string, suggestions: CommandSuggestions): string {
   return [
-    `no cluster key was found, so anyone on the network will be able to read, write and falsify the data of cluster "${cluster}"`,
-    `A backup does not contain the cluster key. If the original cluster had one, copy its raft.key to this machine before you start the node. ${formatKeyLocation(cluster)} You do not need to restore again.`,
+    `no cluster key was found, so the node of cluster "${cluster}" will refuse to start`,
+    `A backup does not contain the cluster key. Copy the original cluster's raft.key to this machine. ${formatKeyLocation(cluster)} You do not need to restore again.`,
     advice(
       "If that key is lost, create a new one, and copy it to all nodes and clients:",
       suggestions.command("key new"),
     ),
+    "To let anyone on the network read and write the data instead, start the node with --key-file off.",
   ].join("\n");
 }
 
@@ -416,7 +419,11 @@ async function copyLog(
   context: CommandContext,
 ): Promise<Identity> {
   const { clock, terminal, signal } = context;
-  const creation = { incarnation: randomId(systemEntropy), nowMs: clock.wallMs() };
+  const creation = {
+    incarnation: randomId(systemEntropy),
+    nowMs: clock.wallMs(),
+    requiresKey: requiresKey(openOfflineDisk(source.directory)),
+  };
   const steps = restore(source.log, disk, { ...node, ...creation }, lastIndex);
   try {
     for (;;) {

@@ -50,8 +50,6 @@ export interface StoredOptions {
   readonly cluster: string;
   /** The ID of the node, or null for all nodes of `raft up --local`. */
   readonly id: NodeId | null;
-  /** True if the node had a cluster key, from `--key-file` or from a default location. */
-  readonly hasKey: boolean;
   readonly options: OptionValues;
 }
 
@@ -88,17 +86,16 @@ export function writeOptionsFile(directory: string, stored: StoredOptions): void
 }
 
 function validate(content: unknown): StoredOptions | string {
-  const { cluster, id, hasKey, options } = isObject(content) ? content : {};
+  const { cluster, id, options } = isObject(content) ? content : {};
   const hasOwner = isClusterName(cluster) && (id === null || typeof id === "number");
-  if (!hasOwner || typeof hasKey !== "boolean" || !isObject(options))
-    return 'it needs the fields "cluster", "id", "hasKey" and "options"';
+  if (!hasOwner || !isObject(options)) return 'it needs the fields "cluster", "id" and "options"';
   for (const [name, value] of Object.entries(options)) {
     // Do not skip an option of a later release, because it may restrict access to a service.
     if (!REMEMBERED_FLAGS.some((flag) => flag === name))
       return `this release does not know the option ${quoted(name)}`;
     if (typeof value !== "string") return `the value of ${quoted(name)} is not a string`;
   }
-  return { cluster, id, hasKey, options };
+  return { cluster, id, options };
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

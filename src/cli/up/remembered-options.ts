@@ -110,8 +110,8 @@ function addRememberedOptions(
   }
   const notice = used.length === 0 ? null : formatNotice(used);
   const settings = withNotice(notice, () => readUpSettings(args, logging, context, node?.cluster));
-  if (node !== null && settings.keyPath === null && !turnedOff.includes("key-file"))
-    checkNeedsNoKey(node, settings, context);
+  if (settings.keyPath === null && !turnedOff.includes("key-file"))
+    checkNeedsNoKey(settings, context);
   const values = { ...retained, ...readValues(args, context) };
   return { args, settings, notice, values, hasEndedInsecure: false };
 }
@@ -125,12 +125,12 @@ export function saveOptions(
   log: Logger,
   { machine }: CommandContext,
 ): void {
-  const { nodes, isChild, keyPath } = settings;
+  const { nodes, isChild } = settings;
   const [{ id, key, dataDir }] = nodes;
   const { cluster } = key;
   // The nodes of `--local` share one file, which node 1 writes.
   if ((isChild && id !== 1) || belongsToUnit({ cluster, id, directory: dataDir }, machine)) return;
-  const stored = { cluster, id: isChild ? null : id, hasKey: keyPath !== null, options: values };
+  const stored = { cluster, id: isChild ? null : id, options: values };
   try {
     writeOptionsFile(isChild ? join(dataDir, "..") : dataDir, stored);
   } catch (error) {
@@ -236,11 +236,12 @@ function withNotice(notice: string | null, read: () => UpSettings): UpSettings {
 }
 
 /** Refuses to expose the data of a node to the network only because its key file is missing. */
-function checkNeedsNoKey(node: KnownNode, { nodes }: UpSettings, context: CommandContext): void {
-  if (!node.hasKey || nodes.every(({ dataDir }) => readLocalIdentity(dataDir) === null)) return;
+function checkNeedsNoKey({ nodes }: UpSettings, context: CommandContext): void {
+  if (!nodes.some(({ dataDir }) => readLocalIdentity(dataDir)?.requiresKey)) return;
+  const { cluster } = nodes[0].key;
   const message = advice(
-    `cannot start a node of cluster "${node.cluster}", because it last ran with a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
-      `Copy raft.key to this machine, or add --key-file FILE. ${formatKeyLocation(node.cluster)} To run without authentication instead:`,
+    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
+      `Copy raft.key to this machine, or add --key-file FILE. ${formatKeyLocation(cluster)} To let anyone on the network read and write the data instead:`,
     `${formatCommandLine(context)} --key-file ${OFF}`,
   );
   throw new CommandError(message, EXIT.rejected);

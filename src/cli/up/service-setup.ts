@@ -22,7 +22,7 @@ import {
 import { openRealDisk } from "../../os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import type { FlagDefinition, FLAGS } from "../args/options.ts";
+import { type FlagDefinition, type FLAGS, OFF } from "../args/options.ts";
 import { parseEtcdAddress, parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
@@ -97,6 +97,9 @@ export async function printUnit(
     dataDirectory,
     ...specifiedSecrets.flatMap(({ flag, to }) => [flag, to]),
   );
+  // `resolveOptions` accepts such data without a key only if the user has given `--key-file off`.
+  if (keyPath === null && !keepsKey && readLocalIdentity(node.dataDir)?.requiresKey === true)
+    command.push("--key-file", OFF);
   if (command.some((argument) => printable(argument) !== argument))
     throw new UsageError("a systemd unit cannot contain control characters", false);
 

@@ -79,6 +79,11 @@ export const identityFields = struct({
   addresses: stringMap,
   /** The port to use at the next start. Null stands for the default port of the node's ID. */
   port: nullable(uint),
+  /**
+   * True if the node last ran with a cluster key, or has the log of a cluster that did and has not
+   * run yet. `raft up` then starts it without a key only on request.
+   */
+  requiresKey: bool,
   /** The wall-clock time of the node's latest start or clean shutdown. */
   lastUsedMs: finiteNumber,
 });

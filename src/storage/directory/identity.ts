@@ -123,6 +123,7 @@ export function freshIdentity(options: IdentityOptions): Identity {
     successorMembers: [],
     addresses: {},
     port: null,
+    requiresKey: false,
     lastUsedMs: options.nowMs,
   };
 }

@@ -44,7 +44,6 @@ import { SegmentList } from "../log/segment-list.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
 import { replayState } from "../log/state-replay.ts";
 import { LOG_LIMITS, type LogRead } from "../types.ts";
-import { CLUSTER_NAME_FILE } from "./backup-name.ts";
 import { type LogOwner, logOwnerOf } from "./offline-log.ts";
 
 /** The size at which a backup closes its current segment file and starts the next one. */
@@ -62,7 +61,7 @@ const TEMPORARY_NAME = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
  */
 const IGNORED_NAMES = [
   TEMPORARY_NAME,
-  new RegExp(`^${CLUSTER_NAME_FILE}$`),
+  /^manifest\.json(\.new)?$/,
   /^(lost\+found|System Volume Information|\$RECYCLE\.BIN)$/i,
   /^(Thumbs\.db|desktop\.ini|@eaDir|@Recycle|@Recently-Snapshot|[#~](recycle|snapshot))$/i,
   /^\.(_.*|DS_Store|Apple.*|Spotlight-V100|fseventsd|TemporaryItems|Trash.*|recycle|@.*)$/,

@@ -51,6 +51,8 @@ interface InitialMemberOptions {
    * indexes that the old cluster may have used. The caller should check that it is plausible.
    */
   readonly nowMs: WallMs;
+  /** True if the old cluster had a cluster key. */
+  readonly requiresKey: boolean;
 }
 
 /**
@@ -161,7 +163,7 @@ export function recover(
   fresh: Pick<InitialMemberOptions, "incarnation" | "nowMs">,
   limits = LOG_LIMITS,
 ): Identity | StoreProblem {
-  const { bootstrapRecord, logIncarnation, cluster, id } = oldIdentity;
+  const { bootstrapRecord, logIncarnation, cluster, id, requiresKey } = oldIdentity;
   assert(bootstrapRecord !== null, "cannot recover a node that was never bootstrapped");
   const logId = logIdOf(bootstrapRecord);
   const onFatal = ({ message }: DiskError): void => {
@@ -192,7 +194,7 @@ export function recover(
     throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }
   const gaps = indexGaps(bootstrapRecord.predecessor).filter(({ from }) => from <= log.lastIndex);
-  const member = { ...fresh, cluster, id };
+  const member = { ...fresh, cluster, id, requiresKey };
   const identity = successorIdentity(
     successorRecordFor(log, log.lastIndex, gaps, member),
     logIncarnation,
@@ -241,5 +243,6 @@ function successorIdentity(
     bootstrapRecord,
     createdAtMs: node.nowMs,
     member: true,
+    requiresKey: node.requiresKey,
   };
 }

@@ -60,6 +60,7 @@ export async function backUpTo(
   try {
     return await backUp(await program.connect(), {
       cluster: cluster.key.cluster,
+      hasKey: cluster.key.auth === "key",
       runId: String(cluster.clients.length),
       clock: program.process.clock,
       signal: new AbortController().signal,

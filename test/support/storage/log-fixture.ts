@@ -57,6 +57,7 @@ export const FRESH_IDENTITY = {
   successorMembers: [],
   addresses: {},
   port: null,
+  requiresKey: false,
   lastUsedMs: 0,
 };
 

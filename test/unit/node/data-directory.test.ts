@@ -37,6 +37,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     entropy: systemEntropy,
     clock: systemClock,
     userHost: "ana@lab-07",
+    hasKey: false,
     suggestions: new CommandSuggestions("./raft").with({ directoryOf: () => "data" }),
     storage: {
       unsupportedReasonOf: () => null,

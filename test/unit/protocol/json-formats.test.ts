@@ -12,11 +12,7 @@ import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { Identity } from "../../../src/storage/directory/identity-file.ts";
 import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { acquireLock, lockHolder } from "../../../src/storage/directory/lock.ts";
-import {
-  CLUSTER_NAME_FILE,
-  maybeWriteClusterName,
-  readClusterName,
-} from "../../../src/storage/offline/backup-name.ts";
+import { readManifest, writeManifest } from "../../../src/storage/offline/manifest.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
@@ -60,6 +56,7 @@ const IDENTITY: Identity = {
   ],
   addresses: { "1": "10.0.0.7:7401" },
   port: 7402,
+  requiresKey: true,
   lastUsedMs: 1_700_000_000_001,
 };
 
@@ -76,7 +73,7 @@ const IDENTITY_TEXT = [
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
   '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
   '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
-  '"lastUsedMs":1700000000001}}\n5a66637c\n',
+  '"requiresKey":true,"lastUsedMs":1700000000001}}\n5aebb9b5\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -270,10 +267,13 @@ describe("the file lock.holder, which names the process that uses a data directo
 });
 
 describe("the metadata of a backup", () => {
-  it("stores the cluster name, followed by a newline, in a file called cluster-name", () => {
+  it("is one line of JSON in a file called manifest.json", () => {
+    const manifest = { cluster: "test", requiresKey: true, lastIndex: 12 };
+    const text = '{"cluster":"test","requiresKey":true,"lastIndex":12}\n';
     const disk = new FakeDisk();
-    maybeWriteClusterName(disk, "test");
-    expect(readText(disk, CLUSTER_NAME_FILE)).toBe("test\n");
-    expect(readClusterName(diskWith("cluster-name", "test\n"))).toBe("test");
+    writeManifest(disk, manifest);
+    expect(readText(disk, "manifest.json")).toBe(text);
+    expect(readManifest(diskWith("manifest.json", text))).toEqual(manifest);
+    expect(readManifest(diskWith("manifest.json", text.slice(0, 20)))).toBeNull();
   });
 });

@@ -109,6 +109,7 @@ const identity: Identity = {
   successorMembers: [],
   addresses: { 1: "10.0.0.7:7401" },
   port: 7_402,
+  requiresKey: true,
   lastUsedMs: 1_700_000_000_001,
 };
 

@@ -64,6 +64,7 @@ class Machine {
       id,
       bootstrapRecord,
       member: isBootstrapped,
+      requiresKey: key.auth === "key",
       lastUsedMs: ++this.#starts,
     });
     saveOptions(resolved, ({ event }) => void this.events.push(event), resolved.context);

@@ -51,7 +51,13 @@ import {
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
-const NEW_MEMBER = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+const NEW_MEMBER = {
+  cluster: "raft",
+  id: 7,
+  incarnation: "7".repeat(32),
+  nowMs: 5,
+  requiresKey: false,
+};
 /** The end of a successor's gap if the clock is unusable, as that of `NEW_MEMBER` is. */
 const GAP_END = 1_000_000_000;
 const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };

@@ -33,7 +33,13 @@ function backUp(
 
 function restored(backup: FakeDisk, to?: number): OfflineLog {
   const disk = new FakeDisk();
-  const member = { cluster: "raft", id: 7, incarnation: "7".repeat(32), nowMs: 5 };
+  const member = {
+    cluster: "raft",
+    id: 7,
+    incarnation: "7".repeat(32),
+    nowMs: 5,
+    requiresKey: false,
+  };
   runToCompletion(restore(OfflineLog.open(backup)!, disk, member, to));
   return OfflineLog.open(disk)!;
 }
