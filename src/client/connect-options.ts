@@ -19,6 +19,7 @@ import {
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
   PEERS_VARIABLE,
+  readVariable,
 } from "../lookup/variables.ts";
 import { DiskFailure } from "../os/disk.ts";
 import { userAtHost } from "../os/host.ts";
@@ -68,7 +69,7 @@ function describeProgramHost(): HostEnvironment {
 function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOptions {
   const { environment } = machine;
   const read = <T>(variable: string, parse: (text: string) => Parsed<T>): T | undefined => {
-    const text = environment[variable] ?? "";
+    const text = readVariable(environment, variable);
     if (text === "") return undefined;
     const parsed = parse(text);
     if (parsed.ok) return parsed.value;

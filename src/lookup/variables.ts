@@ -24,6 +24,19 @@ export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
 export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
 
 /**
+ * Matches the value of NAME_PORT, which Kubernetes sets in every pod for a service called NAME, and
+ * Docker for a linked container. The services "raft", "raft-ui" and "raft-multicast" thus set
+ * variables of ours. None of the other generated variables has a name that raft reads.
+ */
+const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
+
+/** Returns the value of a variable, or "" if it is unset or was generated for a service link. */
+export function readVariable(environment: Environment, name: string): string {
+  const text = environment[name] ?? "";
+  return name.endsWith("_PORT") && SERVICE_LINK.test(text) ? "" : text;
+}
+
+/**
  * Returns the ID that the cluster called `name` must have, or undefined if any is acceptable.
  *
  * @throws {LookupError} If RAFT_CLUSTER_ID is malformed.

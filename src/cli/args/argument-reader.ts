@@ -3,7 +3,11 @@
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
 import { type Parsed, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
-import { LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE } from "../../lookup/variables.ts";
+import {
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+  readVariable,
+} from "../../lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
 import { FLAG_VARIABLES, type FLAGS } from "./options.ts";
 import { parseSwitch } from "./values.ts";
@@ -109,7 +113,7 @@ export class ArgumentReader {
 
   /** Returns the discovery port, which RAFT_MULTICAST_PORT can override. */
   multicastPort(): number {
-    const text = this.#environment[MULTICAST_PORT_VARIABLE] ?? "";
+    const text = readVariable(this.#environment, MULTICAST_PORT_VARIABLE);
     const parse = (port: string): Parsed<number> => parseInteger(port, "a port", 1, 65_535);
     if (text === "") return DISCOVERY_PORT;
     return this.#parse(

@@ -4,15 +4,13 @@
  */
 
 import type { HostEnvironment } from "../../lookup/paths.ts";
+import { readVariable } from "../../lookup/variables.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAG_VARIABLES, type FLAGS, OFF, variableOf } from "../args/options.ts";
 import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
 import { TLS_FILE_FLAGS, usesTls } from "./port-options.ts";
 
 type FlagName = keyof typeof FLAGS;
-
-/** The value of RAFT_PORT that Kubernetes gives every pod if there is a service named "raft". */
-const SERVICE_LINK = /^(tcp|udp):\/\//;
 
 /**
  * Adds the options of `raft up` that are set by environment variables, such as RAFT_HTTP for
@@ -33,8 +31,7 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   let result = args;
   for (const name of Object.keys(UP_FLAGS) as FlagName[]) {
     const variable = variableOf(name);
-    const text = machine.environment[variable] ?? "";
-    if (name === "port" && SERVICE_LINK.test(text)) continue;
+    const text = readVariable(machine.environment, variable);
     const isAlreadyVisible = args.isSpecified(name) || FLAG_VARIABLES[name] === variable;
     if (text !== "" && !isAlreadyVisible && !excluded.includes(name))
       result = result.with(name, text, `the environment variable ${variable}`);

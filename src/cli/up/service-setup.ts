@@ -10,7 +10,11 @@ import {
   serviceConfigDirectory,
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
-import { LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE } from "../../lookup/variables.ts";
+import {
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+  readVariable,
+} from "../../lookup/variables.ts";
 import { orNull } from "../../os/disk.ts";
 import {
   inaccessibleParentOf,
@@ -106,7 +110,7 @@ export async function printUnit(
   const service = {
     ...{ id, cluster, command, stateDirectory, dataDirectory, configDirectory },
     environment: INHERITED_VARIABLES.flatMap((name) => {
-      const value = machine.environment[name] ?? "";
+      const value = readVariable(machine.environment, name);
       return value === "" ? [] : `${name}=${value}`;
     }),
     closedParent: UNAVAILABLE_PATH.test(dataDirectory) ? null : inaccessibleParentOf(dataDirectory),
