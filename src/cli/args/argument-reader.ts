@@ -69,6 +69,11 @@ export class ArgumentReader {
    */
   isSpecified(name: keyof typeof FLAGS): boolean {
     if (this.#overrides.has(name)) return this.#overrides.get(name) !== null;
+    return this.isOnCommandLine(name);
+  }
+
+  /** Reports whether the user has typed the option. Values from {@link with} do not count. */
+  isOnCommandLine(name: keyof typeof FLAGS): boolean {
     return typeof this.#arguments[name] === "string" || this.#isFlagPresent(name);
   }
 

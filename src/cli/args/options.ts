@@ -208,6 +208,9 @@ export const FLAGS = {
     "Origin of a reverse proxy on this machine that may serve the page, such as https://lab.example. The page still needs its token",
     "none",
   ),
+  "no-remember": booleanFlag(
+    "Use only the options of this start, and remember none. This is automatic if the node is the main process of a container or of a systemd service",
+  ),
   detach: booleanFlag(
     "Run the node in the background, print its process ID, and write its output to a file next to the data directory",
     "d",

@@ -58,7 +58,7 @@ import {
 import { protectOutput } from "../ui/secret-output.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
-import { withVariables } from "../up/option-variables.ts";
+import { withManagerDefaults, withVariables } from "../up/option-variables.ts";
 import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
@@ -71,7 +71,7 @@ export const upCommand: RaftCommand = {
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
-    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, and --ui, --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option or environment variable replaces the remembered value. Except for the first two, the value off removes it. A node with a cluster key does not remember --etcd-insecure.",
+    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, and --ui, --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option replaces the remembered value. Except for the first two, the value off removes it. An environment variable applies only while it is set, and is never remembered. A node with a cluster key does not remember --etcd-insecure.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
   positionals: {
@@ -101,7 +101,9 @@ export const upCommand: RaftCommand = {
   exitCodes: [7, 8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
-  async run(commandLine, context) {
+  async run(commandLine, commandContext) {
+    const machine = withManagerDefaults(commandContext.machine, process.pid);
+    const context = { ...commandContext, machine };
     const given = withVariables(commandLine, context.machine);
     const logging = readLogSettings(given);
     const format = isLocalChild(context.machine) ? "json" : logging.format;
@@ -122,20 +124,32 @@ export const upCommand: RaftCommand = {
     const [{ id, key }] = nodes;
     const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
     const options: LoggerOptions = { ...logging, format, ...source };
+    const logAtAnyLevel = openLogger({ ...options, level: "info" }, context);
     const log = withPageAddress(openLogger(options, context));
     const warning = args.isEnabled("ui") ? protectOutput("stderr") : null;
     if (warning !== null) log({ event: "ui.log_readable", message: warning });
     checkSudoUserData(settings, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
-    if (notice !== null && !settings.isChild)
-      log({ event: "node.options_remembered", message: notice });
-    if (resolved.hasEndedInsecure && !settings.isChild) log(tlsRequiredWarning(settings));
+    if (!settings.isChild) logOptions(resolved, logAtAnyLevel);
     if (!isParent) return runNode(resolved, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);
   },
 };
+
+/** Logs how the options of this start differ from those that the user has given. */
+function logOptions(
+  { settings, notice, discarded, hasEndedInsecure }: ResolvedOptions,
+  log: Logger,
+): void {
+  if (notice !== null) log({ event: "node.options_remembered", message: notice });
+  if (discarded.length > 0) {
+    const message = `forgetting the options of the previous start: ${discarded.join(" ")}\nA container, a service and a node with --no-remember use only the options that they are given. Add those that the node still needs.`;
+    log({ event: "node.option_ignored", message });
+  }
+  if (hasEndedInsecure) log(tlsRequiredWarning(settings));
+}
 
 /**
  * Refuses to start a node under sudo if the invoking user already has data for that node. The node

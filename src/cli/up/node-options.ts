@@ -68,7 +68,7 @@ export const UP_FLAGS = {
   "etcd-insecure": rememberedSwitch("etcd-insecure"),
   ...pickFlags(...TLS_FILE_FLAGS),
   ui: rememberedSwitch("ui"),
-  ...pickFlags("ui-port", "proxy-origin", "detach", "print-systemd-unit"),
+  ...pickFlags("ui-port", "proxy-origin", "no-remember", "detach", "print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };

@@ -13,6 +13,21 @@ import { TLS_FILE_FLAGS, usesTls } from "./port-options.ts";
 type FlagName = keyof typeof FLAGS;
 
 /**
+ * Returns the environment in which `raft up` and its child processes run. It implies
+ * `--no-remember` if this is the main process of a container or of a systemd service, because the
+ * operator expects that deleting an option from their definition takes effect.
+ *
+ * @param pid - The ID of this process.
+ */
+export function withManagerDefaults(machine: HostEnvironment, pid: number): HostEnvironment {
+  const { environment } = machine;
+  const variable = variableOf("no-remember");
+  const isManaged = pid === 1 || environment["SYSTEMD_EXEC_PID"] === String(pid);
+  if (!isManaged || (environment[variable] ?? "") !== "") return machine;
+  return { ...machine, environment: { ...environment, [variable]: "on" } };
+}
+
+/**
  * Adds the options of `raft up` that are set by environment variables, such as RAFT_HTTP for
  * --http. A variable is ignored if it is empty, or if the command line has the same option or a
  * conflicting one.

@@ -2,13 +2,18 @@
  * Completes the options of `raft up` with those of the node's previous start, and saves the result.
  * An option comes from the command line, or else from the environment, or else from the options
  * file. All three are text, and pass through the same validation.
+ *
+ * Only the command line changes what a node remembers. A variable applies while it is set, so
+ * deleting it takes effect at the next start.
  */
 
 import { join } from "node:path";
 import { messageOf, shellQuote } from "../../base/text.ts";
 import { formatKeyLocation } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
+import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { absolutePath, serviceDataDirectory } from "../../lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { DiskFailure } from "../../os/disk.ts";
 import { isDirectory, listDirectories } from "../../os/file-system.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -41,6 +46,8 @@ export interface ResolvedOptions {
   readonly settings: UpSettings;
   /** The message that lists the remembered options in use, or null if there are none. */
   readonly notice: string | null;
+  /** The remembered options that `--no-remember` discards, as on a command line. */
+  readonly discarded: readonly string[];
   /** The options to remember for the next start. */
   readonly values: OptionValues;
   /** True if `--etcd-insecure` was ignored, because it dates from before the cluster key. */
@@ -63,7 +70,7 @@ export function resolveOptions(
   context: CommandContext,
 ): ResolvedOptions {
   const resolved = addRememberedOptions(given, logging, context);
-  const { args, settings, values } = resolved;
+  const { args, settings } = resolved;
   if (settings.keyPath === null) return resolved;
   const [{ id, key, dataDir: directory }] = settings.nodes;
   // A systemd unit repeats its options at every start. If it lacks --key-file, it was generated
@@ -73,12 +80,12 @@ export function resolveOptions(
     given.text("key-file") === null &&
     !given.isEnabled("print-systemd-unit");
   const isDeliberate = given.isEnabled("etcd-insecure") && !isUnitWithoutKey;
-  if (args.isEnabled("etcd-insecure") && !isDeliberate) {
-    const secured = given.with("etcd-insecure", OFF, "--etcd-insecure");
-    return { ...addRememberedOptions(secured, logging, context), hasEndedInsecure: true };
-  }
-  const entries = Object.entries(values).filter(([name]) => name !== "etcd-insecure");
-  return { ...resolved, values: Object.fromEntries(entries) };
+  const hasEndedInsecure = args.isEnabled("etcd-insecure") && !isDeliberate;
+  const secured = hasEndedInsecure
+    ? addRememberedOptions(given.with("etcd-insecure", OFF, "--etcd-insecure"), logging, context)
+    : resolved;
+  const entries = Object.entries(secured.values).filter(([name]) => name !== "etcd-insecure");
+  return { ...secured, values: Object.fromEntries(entries), hasEndedInsecure };
 }
 
 function addRememberedOptions(
@@ -92,28 +99,56 @@ function addRememberedOptions(
   );
   let args = given.without(turnedOff);
   const node = findKnownNode(args, context);
+  const remembers = !given.isEnabled("no-remember");
   const retained = node === null ? {} : retainedOptions(node, given);
   const used: string[] = [];
   if (node !== null) {
-    const { cluster, id, directory } = node;
-    const isFound =
-      args.text("data-dir") === null && !isUserDataDirectory(machine, directory, cluster, id);
-    const values = { ...retained, ...(isFound && { "data-dir": directory }) };
+    const values = { ...(remembers && retained), ...locationOf(node, args, context) };
     for (const name of [...REMEMBERED_FLAGS, "data-dir"] as const) {
       const text = values[name];
       if (text === undefined || isSuspended(name, args, logging, node, context)) continue;
-      args = args.with(name, text, `--${name} in ${optionsPath(directory)}`);
-      used.push(
-        SWITCHES.includes(name) ? `--${name}` : `--${name} ${shellQuote(text, machine.platform)}`,
-      );
+      args = args.with(name, text, `--${name} in ${optionsPath(node.directory)}`);
+      used.push(formatOption(name, text, context));
     }
   }
   const notice = used.length === 0 ? null : formatNotice(used);
   const settings = withNotice(notice, () => readUpSettings(args, logging, context, node?.cluster));
   if (settings.keyPath === null && !turnedOff.includes("key-file"))
     checkNeedsNoKey(settings, context);
-  const values = { ...retained, ...readValues(args, context) };
-  return { args, settings, notice, values, hasEndedInsecure: false };
+  const typed = given.without(REMEMBERED_FLAGS.filter((name) => !given.isOnCommandLine(name)));
+  const values = remembers
+    ? {
+        ...(node && retainedOptions(node, typed)),
+        ...readValues(typed.without(turnedOff), context),
+      }
+    : {};
+  const discarded = Object.entries(remembers ? {} : retained).flatMap(([name, text]) =>
+    text === undefined || name === "cluster" ? [] : formatOption(name, text, context),
+  );
+  return { args, settings, notice, discarded, values, hasEndedInsecure: false };
+}
+
+/**
+ * Returns the options that name an existing node's data, if the user has omitted them and they are
+ * not the defaults. They apply even with `--no-remember`, because an empty node would start instead.
+ */
+function locationOf(
+  { cluster, id, directory }: KnownNode,
+  args: ArgumentReader,
+  { machine }: CommandContext,
+): { readonly cluster?: string; readonly "data-dir"?: string } {
+  // A key file names the cluster too.
+  const hasKey = readLocalIdentity(id === null ? join(directory, "1") : directory)?.requiresKey;
+  const isImplied = hasKey === true || cluster === (id === null ? LOCAL_CLUSTER : DEFAULT_CLUSTER);
+  const isCustom = !isUserDataDirectory(machine, directory, cluster, id);
+  return {
+    ...(args.text("cluster") === null && !isImplied && { cluster }),
+    ...(args.text("data-dir") === null && isCustom && { "data-dir": directory }),
+  };
+}
+
+function formatOption(name: string, text: string, { machine }: CommandContext): string {
+  return SWITCHES.includes(name) ? `--${name}` : `--${name} ${shellQuote(text, machine.platform)}`;
 }
 
 /**
@@ -208,8 +243,6 @@ function readValues(args: ArgumentReader, { machine }: CommandContext): OptionVa
   const entries = REMEMBERED_FLAGS.flatMap((name): [string, string][] => {
     const text = args.text(name);
     if (text === null || (SWITCHES.includes(name) && !args.isEnabled(name))) return [];
-    // `--local` tolerates RAFT_PEERS, but would reject a remembered `--peers`.
-    if (name === "peers" && args.isSpecified("local")) return [];
     return [[name, /-file$|^tls-/.test(name) ? absolutePath(machine, text) : text]];
   });
   return Object.fromEntries(entries);

@@ -43,6 +43,7 @@ const UNAVAILABLE_PATH = /^\/(home|root|run|tmp|var\/tmp|dev)\//;
 /** The options of `raft up` that the service's command line omits or sets to another value. */
 const REPLACED_FLAGS = new Set([
   "print-systemd-unit",
+  "no-remember",
   "cluster",
   "data-dir",
   "key-file",

@@ -174,8 +174,26 @@ describe("the remembered options", () => {
     const machine = new Machine();
     await machine.start("--id 2 --port 1 --http 2 --etcd 3 --peers lab1");
     const environment = { RAFT_PORT: "4", RAFT_HTTP: "5", RAFT_PEERS: "lab2" };
+    expect(await machine.recall("--id 2", environment)).toBe("--etcd 3");
     await machine.start("--id 2 --port 6 --peers off", { environment });
-    expect(await machine.recall("--id 2")).toBe("--port 6 --http 5 --etcd 3");
+    expect(await machine.recall("--id 2")).toBe("--port 6 --http 2 --etcd 3");
+  });
+
+  it("include nothing from variables, but the node's data is found again", async () => {
+    const machine = new Machine();
+    const environment = { RAFT_CLUSTER: "lab", RAFT_PEERS: "lab2", RAFT_UI: "1", RAFT_ETCD: "on" };
+    const directory = await machine.start("--id 2", { environment });
+    expect(JSON.parse(readFileSync(optionsPath(directory), "utf8")).options).toEqual({});
+    expect(await machine.recall("--id 2")).toBe("--cluster lab");
+  });
+
+  it("are discarded by --no-remember, which still requires the cluster key", async () => {
+    const { machine, directory } = await startWithAllOptions();
+    await expect(machine.resolve("--id 2 --no-remember")).rejects.toThrow("CLUSTER_KEY_MISSING");
+    const line = "--id 2 --no-remember --key-file k --http 81";
+    expect((await machine.resolve(line)).discarded).toContain("--listen 10.0.0.2");
+    expect(await machine.start(line)).toBe(directory);
+    expect(await machine.recall("--id 2 --key-file k")).toBe("");
   });
 
   it("keep the port and the proxy of the page while the page is off", async () => {
