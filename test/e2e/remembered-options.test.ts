@@ -72,6 +72,28 @@ describe("raft up without the options of the previous start", () => {
     await waitUntilOpen(http);
   });
 
+  it.each([[[]], [["--cluster", "lab"]]])(
+    "brings back a crashed node of --local, only for this machine (%j)",
+    async (flags) => {
+      const fixture = createMachine();
+      await fixture.start(["up", "--local", "3", ...flags]).ready();
+      await fixture.mustRun(["stop", "2", "--kill"]);
+      const node = fixture.start(["up", "--id", "2"], { env: { RAFT_LOOPBACK: "" } });
+      const started = await node.waitForLine(/starting node 2/);
+      expect(started.input).toContain(`cluster "${flags[1] ?? "local"}" on 127.0.0.1:`);
+      await fixture.waitUntilHealthy();
+    },
+  );
+
+  it("names the cluster of --local if it starts a node of another one", async () => {
+    const fixture = createMachine();
+    const demo = fixture.start(["up", "--local", "1"]);
+    await demo.ready();
+    await waitForText(fixture.up(2), /separate from .* "local"[^]* up --id 2 --cluster local/);
+    await demo.stop();
+    await waitForText(fixture.up(1), /separate from .* "local"[^]* up --local 1 /);
+  });
+
   it("loses nothing to a failed start, a port that is in use or a corrupt file", async () => {
     const fixture = createMachine();
     const up = ["up", "--id", "1"];

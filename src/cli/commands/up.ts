@@ -212,7 +212,7 @@ function warnOfOtherClusters(
   for (const other of findLocalNodes(machine)) {
     const { cluster, directory, lock } = other;
     if (other.id !== id || cluster === key.cluster || lock !== null) continue;
-    // It is normal to try `raft up --local` before starting a real cluster.
+    // `warnOfLocalCluster` covers the nodes of `raft up --local`.
     if (cluster === LOCAL_CLUSTER || readInitialVoters(directory) === null) continue;
     const message = advice(
       `starting node ${id} of cluster "${key.cluster}" with an empty log, although ${directory} contains data of node ${id} of cluster "${cluster}"\n` +
@@ -221,6 +221,32 @@ function warnOfOtherClusters(
     );
     log({ event: "storage.other_data_found", message, fields: { dataDir: directory } });
   }
+}
+
+/**
+ * Warns if a new node of the default cluster starts although the user may mean the cluster of
+ * `raft up --local`, because that cluster is running or has a node with the same ID.
+ */
+function warnOfLocalCluster(
+  { args, settings }: ResolvedOptions,
+  log: Logger,
+  { machine, executable }: CommandContext,
+): void {
+  const [{ id, key, dataDir, dataDirArgument }] = settings.nodes;
+  const isChosen = args.text("cluster") !== null || dataDirArgument !== null;
+  if (isChosen || readLocalIdentity(dataDir) !== null) return;
+  const voters = findLocalNodes(machine)
+    .filter((node) => node.cluster === LOCAL_CLUSTER && (node.id === id || node.lock !== null))
+    .map(({ directory }) => readInitialVoters(directory))
+    .find((ids) => ids !== null);
+  if (voters === undefined || key.cluster === LOCAL_CLUSTER) return;
+  const flag = voters.includes(id) ? `--local ${voters.length}` : `--id ${id}`;
+  const message = advice(
+    `starting a new node ${id} of cluster "${key.cluster}", which is separate from this machine's cluster "${LOCAL_CLUSTER}"\n` +
+      "If you meant that cluster, stop this node and run:",
+    `${executable} up ${flag} --cluster ${LOCAL_CLUSTER}`,
+  );
+  log({ event: "storage.other_data_found", message });
 }
 
 /** Starts the node and its services, logs its events, and waits until it stops. */
@@ -234,6 +260,7 @@ async function runNode(
   if (suggestions.localSize === null) {
     warnOfOtherData(settings, log, context);
     warnOfOtherClusters(settings, log, context);
+    warnOfLocalCluster(resolved, log, context);
   }
   const { terminal, signal, clock } = context;
   const [options] = nodes;

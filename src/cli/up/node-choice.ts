@@ -1,6 +1,6 @@
 /** Decides which of the nodes on this machine a `raft up` command refers to. */
 
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
@@ -15,15 +15,15 @@ import {
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
 import { orNull } from "../../os/disk.ts";
-import { fileIdentity, isSameFile } from "../../os/file-system.ts";
+import { fileIdentity, isSameFile, listDirectories } from "../../os/file-system.ts";
 import { openRealDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { checkDataFormat, readLocalIdentity } from "../host/local-nodes.ts";
+import { checkDataFormat, readLocalIdentity, readLockState } from "../host/local-nodes.ts";
 import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
-import { hasOptionsFile, readOptionsFile } from "./options-file.ts";
+import { hasOptionsFile, readOptionsFile, type StoredOptions } from "./options-file.ts";
 
 /** A node, which need not exist yet. */
 export interface ChosenNode {
@@ -62,7 +62,11 @@ export function chooseNode(
   if (findStateDirectory(machine) === null) return null;
   const matching = listUserNodes(id, machine).filter((node) => {
     if (node.cluster === cluster) return true;
-    if (named !== null || node.cluster === LOCAL_CLUSTER) return false;
+    if (named !== null) return false;
+    // It is normal to try the demo before starting a real cluster. The user means a node of the
+    // demo only if that node is missing while the others run.
+    const isMissing = readLockState(node.directory) === null && hasRunningSibling(node);
+    if (node.cluster === LOCAL_CLUSTER && !isMissing) return false;
     // A key file may name a different cluster than this node's. The node then still matches only if
     // the user had chosen its cluster name explicitly.
     return keyCluster === null || hasChosenCluster(node);
@@ -70,7 +74,9 @@ export function chooseNode(
   const clusters = candidateClusters(matching, []);
   const nodes = matching.filter((node) => clusters.includes(node.cluster));
   // Never guess a node whose options are unknown, because it might start without its cluster key.
-  const known = nodes.find(({ directory }) => hasOptionsFile(directory));
+  const known = nodes.find(
+    (node) => hasOptionsFile(node.directory) || readLocalClusterOptions(node) !== null,
+  );
   if (known === undefined) {
     const directory = userDataDirectory(machine, cluster, id);
     const isNew = !hasOptionsFile(directory) && readLocalIdentity(directory) === null;
@@ -84,6 +90,29 @@ export function chooseNode(
       advice("Choose one:", ...commands.toSorted()),
     false,
   );
+}
+
+/**
+ * Returns the options with which a node of `raft up --local` starts by itself, or null for any
+ * other node. It stays unreachable for other machines, as before. The TCP ports belong to the whole
+ * cluster, so it opens none.
+ */
+export function readLocalClusterOptions(node: ChosenNode): StoredOptions | null {
+  const { cluster, id, directory } = node;
+  const shared = basename(directory) === String(id) ? readOptionsFile(dirname(directory)) : null;
+  if (shared === null || typeof shared === "string") return null;
+  if (shared.id !== null || shared.cluster !== cluster) return null;
+  // The file outlasts a wipe of all nodes, after which the name is free for any other cluster.
+  if (readLocalIdentity(directory) === null && !hasRunningSibling(node)) return null;
+  const keyFile = shared.options["key-file"];
+  const options = { cluster, listen: "127.0.0.1", ...(keyFile && { "key-file": keyFile }) };
+  return { ...shared, id, options };
+}
+
+/** Reports whether a node runs in any directory beside this node's, as those of `--local` do. */
+function hasRunningSibling({ directory }: Pick<ChosenNode, "directory">): boolean {
+  const parent = dirname(directory);
+  return listDirectories(parent).some((name) => readLockState(join(parent, name)) !== null);
 }
 
 /** Returns a command that selects a single node, whatever other nodes this machine has. */

@@ -24,7 +24,13 @@ import { CommandError, EXIT } from "../exit-codes.ts";
 import { readLocalIdentity, readLockState } from "../host/local-nodes.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
 import type { Logger, LogSettings } from "../output/logger.ts";
-import { belongsToUnit, chooseNode, type ChosenNode, formatStartCommand } from "./node-choice.ts";
+import {
+  belongsToUnit,
+  chooseNode,
+  type ChosenNode,
+  formatStartCommand,
+  readLocalClusterOptions,
+} from "./node-choice.ts";
 import { isLocalChild, readUpSettings, type UpSettings } from "./node-options.ts";
 import {
   optionsPath,
@@ -188,7 +194,7 @@ function findKnownNode(args: ArgumentReader, context: CommandContext): KnownNode
   const isInstalled =
     node.id !== null && isDirectory(serviceDataDirectory(machine, node.cluster, node.id));
   if (isInstalled && args.isEnabled("print-systemd-unit")) return null;
-  const stored = readOptionsFile(node.directory);
+  const stored = readOptionsFile(node.directory) ?? readLocalClusterOptions(node);
   if (typeof stored === "string") throw corruptFileError(node, stored, context);
   // A wiped directory may have belonged to another node.
   return stored?.cluster === node.cluster && stored.id === node.id ? { ...node, ...stored } : null;
