@@ -81,7 +81,7 @@ const MIN_CHANGE_RETRY_TIME_MS = 300;
  * The default timeout for the membership change that adds a node. The new node may have just
  * started, and the leader treats a crashed process with the same ID as alive for 2 s.
  */
-const ADD_MEMBER_TIMEOUT_MS = 3_000;
+export const ADD_MEMBER_TIMEOUT_MS = 3_000;
 /**
  * The timeout for one attempt to get the leader's status report while the cluster may have no
  * leader.
@@ -668,10 +668,14 @@ export class AdminClient extends LeaseClientBase {
   ): Promise<Configuration> {
     const first = configurationOf(await this.#leaderReport(callDeadlineMs));
     const deadlineMs = this.changeDeadlineMs(options, callDeadlineMs);
+    // The leader is "busy" while the node to add is not running. Only the commit of a change may
+    // need the longer deadline.
+    const awaitsNode = "incarnation" in change && options.timeoutMs === undefined;
+    const traits = awaitsNode ? { busyDeadlineMs: this.nowMs + ADD_MEMBER_TIMEOUT_MS } : {};
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
-        const { configuration } = await this.rpc.request(request, "leader", deadlineMs);
+        const { configuration } = await this.rpc.request(request, "leader", deadlineMs, { traits });
         return configuration ?? configurationOf(await this.#leaderReport(deadlineMs));
       } catch (error) {
         if (rejectionCodeOf(error) !== "configuration changed") throw error;

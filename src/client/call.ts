@@ -100,6 +100,8 @@ export interface CallTraits {
    * of its next attempt has moved on to another node.
    */
   readonly waitsAtReceiver?: boolean;
+  /** The time from which the rejection "busy" ends the call, if no other attempt is open. */
+  readonly busyDeadlineMs?: MonotonicMs;
 }
 
 const NO_TRAITS: CallTraits = {};

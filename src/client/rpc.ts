@@ -308,6 +308,9 @@ export class RpcClient {
       call.handleResult(null, nowMs);
       return;
     }
+    const isStillBusy =
+      rejection.code === "busy" && nowMs >= (call.traits.busyDeadlineMs ?? Infinity);
+    if (isStillBusy && call.outcome === "not applied") return this.setDeadline(call, nowMs);
     // If an older attempt was rejected, keep waiting for the response to the latest attempt.
     if (attemptId !== call.lastAttemptId) return;
     const { leader } = tracker;

@@ -4,7 +4,7 @@
 
 import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
-import { JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
+import { ADD_MEMBER_TIMEOUT_MS, JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatEntryCount } from "../../diagnostics/format.ts";
@@ -48,7 +48,7 @@ export const membersCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: customFlag(
       "timeout",
-      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${JOIN_STALL_TIMEOUT_MS / 1_000} s without progress`,
+      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${JOIN_STALL_TIMEOUT_MS / 1_000} s without progress, or after ${ADD_MEMBER_TIMEOUT_MS / 1_000} s if the node is not running`,
       CHANGE_TIMEOUT_TEXT,
     ),
   },

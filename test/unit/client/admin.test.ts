@@ -400,3 +400,16 @@ describe("RaftClient.status", () => {
     expect((await status).code).toBe("AMBIGUOUS_CLUSTER");
   });
 });
+
+describe("a membership change for a node that is not running", () => {
+  it.each(["addMember", "replaceMember"] as const)("fails after 3 s in %s", async (method) => {
+    const { cluster, fail } = await setUp();
+    cluster.intercept("members", () => ({ ...rejectionOf("busy"), text: "start the node first" }));
+    const startedMs = cluster.time.nowMs;
+    expect(await fail((client) => client[method](4))).toMatchObject({
+      code: "BUSY",
+      summary: "start the node first",
+    });
+    expect(Math.round((cluster.time.nowMs - startedMs) / 1_000)).toBe(3);
+  });
+});
