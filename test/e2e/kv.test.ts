@@ -361,3 +361,18 @@ describe("raft kv with raft up --local", () => {
     await fixture.start(["up", "--local", "3"]).waitForLine(/kv\.serving/);
   });
 });
+
+describe("raft log on a cluster with only keys", () => {
+  it("names the commands that show the keys, until there is an entry", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    const log = (...flags: string[]) => fixture.run(["log", "--timeout", "20s", ...flags]);
+    const stderr = expect.stringMatching(/No entries[^]* kv list[^]* log --all/);
+    expect(await log()).toMatchObject({ code: 0, stdout: "", stderr });
+    expect(await log("--json")).toMatchObject({ code: 0, stdout: "", stderr: "" });
+    await fixture.start(["log", "--follow"]).waitForLine(/ kv list/);
+    await fixture.mustRun(["send", "hello"]);
+    expect((await log()).stderr).not.toContain("kv list");
+  });
+});

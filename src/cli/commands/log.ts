@@ -1,6 +1,6 @@
 /** `raft log` prints or follows the log. Reads are linearizable unless `--stale` is given. */
 
-import { printableJson } from "../../base/text.ts";
+import { printableJson, shellQuote } from "../../base/text.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
@@ -14,6 +14,7 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type LogSelection, openOfflineLog, readOfflineLog } from "../host/offline-log.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
+import { withEmptyLogHint } from "../output/empty-log-hint.ts";
 import { formatEntryLine } from "../output/entries.ts";
 
 /** The approximate amount of output that is collected before each write. */
@@ -73,7 +74,11 @@ export const logCommand: RaftCommand = {
     args.throwIfInvalid();
     if (offlineDirectory !== null) {
       const pages = readOfflineLog(offlineDirectory, options, context);
-      return printEntries(pages, offlineNameSource(offlineDirectory, context), args, context);
+      const source = offlineNameSource(offlineDirectory, context);
+      const format = (command: string): string =>
+        `${context.executable} ${command} --offline ${shellQuote(offlineDirectory)}`;
+      const shown = withEmptyLogHint(pages, source, format, args, context);
+      return printEntries(shown, source, args, context);
     }
     const show = (commandClient: CommandClient): Promise<ExitCode> => {
       const { client, timeoutMs } = commandClient;
@@ -86,12 +91,11 @@ export const logCommand: RaftCommand = {
         signal: context.signal,
         onUnavailable,
       };
-      return printEntries(
-        client.pages({ ...followOptions, follow: args.isEnabled("follow") }),
-        clusterNameSource(client, followOptions),
-        args,
-        context,
-      );
+      const pages = client.pages({ ...followOptions, follow: args.isEnabled("follow") });
+      const source = clusterNameSource(client, followOptions);
+      const format = (command: string): string => commandClient.suggestions.command(command);
+      const shown = withEmptyLogHint(pages, source, format, args, context);
+      return printEntries(shown, source, args, context);
     };
     return withClient(args, context, show, { targetNodeId: options.node ?? null });
   },
