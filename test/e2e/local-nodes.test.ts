@@ -207,6 +207,9 @@ describe("raft up -d (start in the background)", () => {
     const fixture = createFixture();
     const waiting = await startInBackground(fixture, ["--id", "2"]);
     expect(waiting.stderr).toMatch(/[Ww]aiting for nodes 1 and 3 to start/);
+    const routine = waiting.stderr.split("\n").filter((line) => line.includes(" INFO "));
+    expect(routine.length).toBeLessThanOrEqual(6);
+    expect(waiting.stderr).toMatch(/background.*\n.*No cluster key.*\n.*Log file/);
     const named = ["--cluster", `${fixture.cluster}-3`];
     expect((await startInBackground(fixture, ["--local", "3", ...named])).stderr).toMatch(
       /\bready:/,

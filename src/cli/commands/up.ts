@@ -8,7 +8,7 @@ import { formatAddress } from "../../base/hosts.ts";
 import { printable, shellQuote } from "../../base/text.ts";
 import { CommandSuggestions, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
-import { advice } from "../../diagnostics/format.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
 import { platformPath } from "../../lookup/paths.ts";
@@ -46,8 +46,10 @@ import {
   directoryInUseError,
 } from "../host/local-nodes.ts";
 import { isUserDataDirectory, sudoUserDataDirectory } from "../host/paths.ts";
-import { createEventFormatter } from "../output/event-messages.ts";
+import { createEventFormatter, formatMissingKeyRisk } from "../output/event-messages.ts";
+import { EVENT_LEVELS, type EventName } from "../output/log-events.ts";
 import {
+  classifyLine,
   dropLinesIfBlocked,
   type Logger,
   type LoggerOptions,
@@ -368,6 +370,18 @@ const DUPLICATE_ID_WAIT_MS = 500;
  * long log, or has not determined its state, keeps running in the background.
  */
 const STARTUP_TIMEOUT_MS = 30_000;
+/**
+ * The routine events of which `raft up -d` shows the first line: the options that the user has not
+ * given, the addresses of the services, and the state that the node has reached.
+ */
+const SUMMARY_EVENTS: readonly EventName[] = [
+  "node.options_remembered",
+  "http.listening",
+  "kv.listening",
+  "ui.listening",
+  "bootstrap.waiting",
+  "node.ready",
+];
 /** The maximum amount of a background node's log file that `raft up -d` shows. */
 const MAX_LOG_TAIL_LINES = 30;
 const MAX_LOG_TAIL_BYTES = 16_384;
@@ -443,12 +457,22 @@ async function detach(
   }
   const { pid } = child;
   await terminal.writeOutput(`${pid}\n`);
-  const stopAdvice = isParent
-    ? advice("To stop all nodes:", suggestions.command("stop all"))
-    : advice("To stop the node:", suggestions.command(`stop ${id}`));
-  const message = `running in the background as process ${pid}\n${location}\n${stopAdvice}`;
+  const message = formatDetached(settings, pid!, location);
   log({ event: "node.detached", message, fields: { pid, logFile } });
   return 0;
+}
+
+function formatDetached(
+  { nodes: [{ id, key, loopbackOnly }], isParent, suggestions }: UpSettings,
+  pid: number,
+  location: string,
+): string {
+  return lines(
+    `${isParent ? "" : `node ${id} of `}cluster "${key.cluster}" is running in the background as process ${pid}`,
+    key.auth === "none" && formatMissingKeyRisk(loopbackOnly),
+    location,
+    advice("To stop it:", suggestions.command(`stop ${isParent ? "all" : id}`)),
+  );
 }
 
 /**
@@ -486,14 +510,22 @@ function openLogFile(
   }
 }
 
-/** Returns the last lines in the tail of a log file. The tail may start in the middle of a line. */
+/**
+ * Returns the warnings, the errors and the lines of `SUMMARY_EVENTS` from the tail of a log file.
+ * The tail may start in the middle of a line.
+ */
 export function logTailLines(bytes: Uint8Array): readonly string[] {
   const text = new TextDecoder().decode(bytes).trimEnd();
   // If the log file was longer than the part that was read, drop the first line, which may be
   // incomplete.
-  const lines =
-    text === "" ? [] : text.split("\n").slice(bytes.length < MAX_LOG_TAIL_BYTES ? 0 : 1);
-  return lines.slice(-MAX_LOG_TAIL_LINES).map(printable);
+  const all = text === "" ? [] : text.split("\n").slice(bytes.length < MAX_LOG_TAIL_BYTES ? 0 : 1);
+  return all.filter(isWorthShowing).slice(-MAX_LOG_TAIL_LINES).map(printable);
+}
+
+function isWorthShowing(line: string): boolean {
+  const { event, continues } = classifyLine(line) ?? {};
+  if (event === undefined || ["warn", "error"].includes(EVENT_LEVELS[event])) return true;
+  return SUMMARY_EVENTS.includes(event) && !continues;
 }
 
 /** Returns the command-line arguments without `-d` and `--detach`. `-dv` becomes `-v`. */

@@ -425,13 +425,17 @@ function formatExistingData(
   return `${formatEntryCount(existingState.entries)}, ${created}, last used ${formatDayAndTime(existingState.lastUsedMs)}`;
 }
 
+/** Says who can access a node that has no cluster key. */
+export function formatMissingKeyRisk(isLoopbackOnly: boolean): string {
+  return `No cluster key: anyone on this ${isLoopbackOnly ? "machine" : "network"} can read, write or falsify the data.`;
+}
+
 function formatAuthentication(
   { auth, address, cluster }: EventOf<"started">,
   suggestions: CommandSuggestions,
 ): string {
   if (auth === "key") return "Nodes and clients authenticate with a cluster key.";
-  const scope = isLoopback(address.host) ? "machine" : "network";
-  const risk = `No cluster key: anyone on this ${scope} can read, write or falsify the data.`;
+  const risk = formatMissingKeyRisk(isLoopback(address.host));
   const command = `${suggestions.executable} key new${clusterFlag(cluster)}`;
   return suggestions.localSize === null
     ? `${risk}\nRestart with the raft.key of your other nodes. If they have none: ${command}`

@@ -207,14 +207,25 @@ function formatTimestamp(timeMs: WallMs): string {
   return local.replace("Z", `${offsetMs < 0 ? "-" : "+"}${offset}`);
 }
 
-const PLAIN_LINE = /^\d{4}-\d\d-\d\dT(\d\d:\d\d:\d\d)\S+ ([A-Z]+) +\[[\w.]+\] (node \d+ \| )?(.*)$/;
+const PLAIN_LINE =
+  /^\d{4}-\d\d-\d\dT(\d\d:\d\d:\d\d)\S+ ([A-Z]+) +\[([\w.]+)\] (node \d+ \| )?(.*)$/;
+
+/**
+ * Returns the event of a line in a log file, and whether the line continues a message. Returns null
+ * for any other line, such as a crash report of the runtime.
+ */
+export function classifyLine(line: string): { event: EventName; continues: boolean } | null {
+  const [, , , event = parseChildLine(line).event, , text = ""] = PLAIN_LINE.exec(line) ?? [];
+  if (!isEventName(event) || event === "process.output") return null;
+  return { event, continues: text.startsWith("  ") };
+}
 
 /**
  * Converts a log line from the plain format (for files) to the shorter format for terminals.
  * Returns any other line unchanged.
  */
 export function shortenPlainLine(line: string): string {
-  const [, time, level, node = "", text = ""] = PLAIN_LINE.exec(line) ?? [];
+  const [, time, level, , node = "", text = ""] = PLAIN_LINE.exec(line) ?? [];
   if (time === undefined) return line;
   const prefix = `${node}${time}  `;
   if (text.startsWith("  ")) return " ".repeat(prefix.length) + text;
