@@ -47,3 +47,12 @@ export const DEFAULT_TTL_MS = 5_000;
 
 /** The longest time to live that a client can request. */
 export const MAX_TTL_MS = 600_000;
+
+/** The time for which a certificate from `raft key cert` is valid, which is ten years. */
+export const CLIENT_CERTIFICATE_LIFETIME_MS = 3_653 * 86_400_000;
+
+/**
+ * The difference between two wall clocks from which users are told about it. A smaller one may be
+ * the delay of a message, or the drift of a clock that is not synchronized.
+ */
+export const CLOCK_WARNING_MS = 300_000;

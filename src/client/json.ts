@@ -153,6 +153,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       longestPauseMs: node.longestPauseMs,
       electionTimeoutMs: node.electionTimeoutMs,
       electionTimeoutReason: node.electionTimeoutReason,
+      clockOffsetMs: node.clockOffsetMs,
       address: node.address === null ? null : formatAddress(node.address),
       host: node.host,
       uptimeS: node.uptimeMs === null ? null : Math.floor(node.uptimeMs / 1_000),
@@ -167,7 +168,10 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
     retentionUnset: retentionUnsetOf(status),
     services: listServices(status.reports).map(
-      ({ store: _store, stoppedAt: _stoppedAt, ...service }) => service,
+      ({ store: _store, stoppedAt: _stoppedAt, tls, ...service }) => ({
+        ...service,
+        certificates: tls?.certificates ?? [],
+      }),
     ),
     store: storeJson(status),
   };

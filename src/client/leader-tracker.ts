@@ -11,6 +11,7 @@
 
 import { type Address, externalAddress, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
+import type { Clock } from "../os/clock.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../discovery/discovery.ts";
 import type { LeaderHint, Response } from "../protocol/responses.ts";
@@ -194,7 +195,8 @@ export class LeaderTracker {
   }
 
   /** Records the commit index, the leader or the status report that a response contains. */
-  handleResponse(from: NodeConnection, response: Response, nowMs: MonotonicMs): void {
+  handleResponse(from: NodeConnection, response: Response, clock: Clock): void {
+    const nowMs = clock.monotonicMs();
     const { remote, rttMs } = from;
     // Ignore terms and indexes from other clusters, because they are not comparable.
     if (this.binding.isOwn(from)) {
@@ -209,6 +211,7 @@ export class LeaderTracker {
     const { report } = response;
     const isDirect = remote.identity.id === report.id;
     const measured = {
+      receivedWallMs: clock.wallMs(),
       rttMs: isDirect ? rttMs : null,
       heartbeatMs: isDirect ? remote.hello.timings.heartbeatMs : null,
     };

@@ -252,7 +252,7 @@ export class RpcClient {
     if (frame.type !== "response") return;
     const response = decodeResponse(frame.body);
     if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;
-    this.tracker.handleResponse(from, response, nowMs);
+    this.tracker.handleResponse(from, response, this.clock);
     if (this.#probed.delete(from))
       for (const call of this.#calls) if (isUnsentWrite(call)) this.retryNow(call);
 

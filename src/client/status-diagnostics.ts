@@ -19,6 +19,7 @@ import {
 } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
 import { diagnoseClusterServices } from "./status-services.ts";
+import { diagnoseTime } from "./status-time.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
 /**
@@ -57,6 +58,7 @@ export function diagnoseCluster(
     ...rows.flatMap((row) => diagnoseStorage(row, status)),
     ...diagnoseDisks(status),
     ...diagnoseClusterServices(status.reports),
+    ...diagnoseTime(status),
   );
   for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
     diagnostics.push({ type: "follower link down", ids });

@@ -1,7 +1,7 @@
 /** Draws basic conclusions from the status reports of several nodes, such as which node is the
  *  leader. Performs no I/O. */
 
-import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 
 /** A node's status report, with what the client knows from its own connection to that node. */
@@ -16,6 +16,8 @@ export interface ReceivedReport {
    * The heartbeat interval that the node uses as leader. Null if another node relayed the report.
    */
   readonly heartbeatMs: number | null;
+  /** The time on the client's clock at which the report arrived. */
+  readonly receivedWallMs: WallMs;
 }
 
 /**

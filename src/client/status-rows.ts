@@ -42,7 +42,7 @@ export function memberRow({ id, incarnation, role }: Member, context: MergeConte
 
 /** Builds the row of a node that sent a report. */
 export function reachableRow(
-  { report, rttMs }: ReceivedReport,
+  { report, rttMs, receivedWallMs }: ReceivedReport,
   member: NodeStatus["member"],
   { leader, reports, aliveMs: timeoutMs }: MergeContext,
 ): NodeStatus {
@@ -82,6 +82,7 @@ export function reachableRow(
     longestPauseMs: report.longestPauseMs,
     electionTimeoutMs: report.electionTimeout?.currentMs ?? null,
     electionTimeoutReason: report.electionTimeout?.reason ?? null,
+    clockOffsetMs: report.clock === undefined ? null : report.clock.wallMs - receivedWallMs,
     host: hostOf(report.userHost),
     diskFull: !report.acceptsEntries || (isMember && lacksHeadroom(report, leader)),
     ...(isMember && healthOf(report, leader, timeoutMs)),
@@ -246,6 +247,7 @@ export function emptyRow(
     longestPauseMs: null,
     electionTimeoutMs: null,
     electionTimeoutReason: null,
+    clockOffsetMs: null,
     address: null,
     host: null,
     uptimeMs: null,

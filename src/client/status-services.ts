@@ -4,6 +4,7 @@ import type { NodeId } from "../base/types.ts";
 import type { ServiceDiagnostic } from "../diagnostics/messages/services.ts";
 import {
   diagnoseServices,
+  diagnoseServiceWarnings,
   diagnoseStoreMemory,
   diagnoseStoreSize,
   storeUsageOf,
@@ -28,13 +29,15 @@ export function diagnoseClusterServices(
     ...otherServices.flatMap(diagnoseServices),
     ...diagnoseStoreSize(clusterStoreUsage(reports)),
     ...diagnoseStoreMemory(members, clusterStoreUsage(reports)),
+    ...members.flatMap(diagnoseServiceWarnings),
   ];
 }
 
 /** Returns the most serious problem that makes requests fail, or undefined if there is none. */
 export function findServiceFailure(reports: readonly NodeReport[]): ServiceDiagnostic | undefined {
   return diagnoseClusterServices(reports).find(
-    ({ type }) => type !== "store filling" && type !== "store memory low",
+    ({ type }) =>
+      type !== "store filling" && type !== "store memory low" && type !== "service warning",
   );
 }
 

@@ -29,6 +29,7 @@ import {
   nonMemberRow,
 } from "./status-rows.ts";
 import { findServiceFailure } from "./status-services.ts";
+import { findTimeFailure } from "./status-time.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
 /** Builds the status of the cluster from the reports that the client has received. */
@@ -80,6 +81,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
       dependable === voters.length &&
       !isJoining &&
       findServiceFailure(reports) === undefined &&
+      findTimeFailure({ nodes: rows, reports }) === undefined &&
       intendedVoterCount(voters.length, reports) === voters.length,
     voters: voters.length,
     reachableVoters: reachable.length,

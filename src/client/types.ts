@@ -173,6 +173,11 @@ export interface NodeStatus {
    * commit took 900 ms". Null if it uses the configured timeout.
    */
   readonly electionTimeoutReason: string | null;
+  /**
+   * The time by which the node's wall clock is ahead of the client's, in milliseconds. It is
+   * negative if the clock is behind, and too low by the time that the node's report took to arrive.
+   */
+  readonly clockOffsetMs: number | null;
   readonly address: Address | null;
   /** The name of the node's machine, such as "lab-07". */
   readonly host: string | null;
@@ -230,7 +235,8 @@ export interface ClusterStatus {
   readonly term: Term;
   /** True if there is a leader, no member is still joining, and every voter is connected to the
    *  others, may vote, makes progress, and has an intact log and free disk space. No service of a
-   *  member may be down, and the key-value store, if there is one, must accept reads and writes. */
+   *  member may be down, and the key-value store, if there is one, must accept reads and writes.
+   *  No TLS port may reject its clients because of a wrong clock or an expired certificate. */
   readonly healthy: boolean;
   /** The number of voters in the configuration. */
   readonly voters: number;

@@ -13,6 +13,7 @@ import { NETWORK_MESSAGES, type NetworkDiagnostic } from "./messages/network.ts"
 import { SERVICE_MESSAGES, type ServiceDiagnostic } from "./messages/services.ts";
 import { STORAGE_MESSAGES, type StorageDiagnostic } from "./messages/storage.ts";
 import { SUCCESSOR_MESSAGES, type SuccessorDiagnostic } from "./messages/successor.ts";
+import { TIME_MESSAGES, type TimeDiagnostic } from "./messages/time.ts";
 
 /**
  * A condition of a cluster, a node or the network that a user may need to act on. The field `type`
@@ -30,7 +31,8 @@ export type Diagnostic =
   | MembershipDiagnostic
   | ServiceDiagnostic
   | StorageDiagnostic
-  | SuccessorDiagnostic;
+  | SuccessorDiagnostic
+  | TimeDiagnostic;
 
 /** The function that formats the message of each type of diagnostic. */
 export const MESSAGES: MessageTable<Diagnostic> = {
@@ -41,6 +43,7 @@ export const MESSAGES: MessageTable<Diagnostic> = {
   ...SERVICE_MESSAGES,
   ...STORAGE_MESSAGES,
   ...SUCCESSOR_MESSAGES,
+  ...TIME_MESSAGES,
 };
 
 /**

@@ -41,6 +41,17 @@ export function diagnoseServices(
   });
 }
 
+/** Returns a diagnostic for each problem in spite of which a service of a node still serves. */
+export function diagnoseServiceWarnings(
+  node: PeerName & Pick<NodeReport, "services">,
+): readonly ServiceDiagnostic[] {
+  const { id, userHost, dataDir, address, services = [] } = node;
+  const peer = { id, userHost, dataDir, address };
+  return services.flatMap(({ kind, warnings }) =>
+    warnings.map((text) => ({ type: "service warning", peer, kind, text }) as const),
+  );
+}
+
 /** Returns the size of the store according to the first node that has loaded it, or null. */
 export function storeUsageOf(nodes: readonly Pick<NodeReport, "services">[]): StoreUsage | null {
   const loaded = nodes

@@ -154,6 +154,26 @@ groups:
           summary: The {{ $labels.service }} service of {{ $labels.instance }} keeps restarting.
           description: It crashes or hangs. Check the node's log and the machine's free memory.
 
+      - alert: RaftCertificateExpiring
+        expr: (raft_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            A certificate in --tls-{{ $labels.file }} of {{ $labels.instance }} expires within 30
+            days, or has expired.
+          description: Run 'raft status' to see which one, and replace it in that file.
+
+      - alert: RaftClockWrong
+        expr: abs(raft_clock_timestamp_seconds - timestamp(raft_clock_timestamp_seconds)) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from the clock of Prometheus.
+          description: Run 'raft status' to compare the clocks, and correct the wrong one.
+
       - alert: RaftStoreFillingUp
         expr: max by (job) (raft_store_size_bytes / raft_store_quota_bytes) >= 0.8
         for: 1m

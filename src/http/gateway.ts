@@ -10,7 +10,6 @@ import { sleep } from "../os/clock.ts";
 import { orNull } from "../os/disk.ts";
 import { listen } from "../service/listen.ts";
 import { openRelay, type Relay } from "../service/tls/relay.ts";
-import type { TlsTerminator } from "../service/tls/terminator.ts";
 import { type AccessPolicy, checkAccess } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
@@ -44,8 +43,6 @@ export interface GatewayOptions extends RouteDependencies {
    * log only to programs on this machine or with a client certificate.
    */
   readonly token: string | null;
-  /** The terminator for mutual TLS, which the gateway closes. Without one, the port is plain. */
-  readonly tls?: TlsTerminator | null;
 }
 
 /** A running HTTP gateway, as returned by `openGateway`. */

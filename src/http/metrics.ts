@@ -9,7 +9,7 @@ import { lagOf } from "../client/status-rows.ts";
 import { storeUsageOf } from "../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../node/types.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
-import type { NodeReport } from "../protocol/status-report.ts";
+import type { NodeReport, ServiceReport, TlsReport } from "../protocol/status-report.ts";
 import { type HistogramSeries, RecordedHistogram } from "../service/recorded-histogram.ts";
 import type { ParentStatus } from "./parent-node.ts";
 
@@ -94,12 +94,21 @@ export const UNCOUNTED_DROPS: readonly string[] = [
   "too many clients",
 ];
 
-/** Formats all metrics of a node. If the gateway has no node, there is only `raft_build_info`. */
-export async function formatMetrics(node: ParentStatus | null, version: string): Promise<string> {
+/**
+ * Formats all metrics of a node. If the gateway has no node, they describe only the gateway.
+ *
+ * @param tls - The state of the gateway's own port, or null if that is plain.
+ */
+export async function formatMetrics(
+  node: ParentStatus | null,
+  version: string,
+  tls: TlsReport | null,
+): Promise<string> {
   const builder = new MetricsBuilder();
   builder.gauge("build_info", "Always 1. The version label is the version of the executable.", {
     version: [[node?.report.version ?? version, 1]],
   });
+  addCertificateMetrics(builder, node === null ? [{ kind: "http", tls }] : node.report.services);
   if (node === null) return builder.registry.metrics();
   addClusterMetrics(builder, node);
   addLogMetrics(builder, node);
@@ -138,6 +147,13 @@ function addClusterMetrics(
     "The number of times this node has become the leader or started to follow one.",
     measures.leaderChanges,
   );
+  if (report.clock !== undefined) {
+    builder.gauge(
+      "clock_timestamp_seconds",
+      "The Unix time that this node's clock shows.",
+      report.clock.wallMs / 1_000,
+    );
+  }
   builder.gauge("voters", "The number of voters in the cluster.", voters.length);
   if (metrics !== undefined) {
     builder.gauge(
@@ -230,6 +246,26 @@ function addServiceMetrics(builder: MetricsBuilder, { services = [] }: NodeRepor
       service: services.map(({ kind, restarts }) => [kind, restarts]),
     },
   );
+}
+
+function addCertificateMetrics(
+  builder: MetricsBuilder,
+  services: readonly Pick<ServiceReport, "kind" | "tls">[] = [],
+): void {
+  const series = services.flatMap(({ kind, tls }) =>
+    [...Map.groupBy(tls?.certificates ?? [], ({ file }) => file)].map(([file, certificates]) => ({
+      labels: { service: kind, file },
+      expiryMs: Math.min(...certificates.map(({ validToMs }) => validToMs)),
+    })),
+  );
+  if (series.length === 0) return;
+  const expiry = new Gauge({
+    name: "raft_tls_certificate_expiry_timestamp_seconds",
+    help: "The Unix time at which the first certificate in one of the operator's files expires.",
+    labelNames: ["service", "file"],
+    registers: [builder.registry],
+  });
+  for (const { labels, expiryMs } of series) expiry.set(labels, expiryMs / 1_000);
 }
 
 function addStoreMetrics(

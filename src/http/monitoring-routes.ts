@@ -34,7 +34,7 @@ const SNAPSHOT_TIMEOUT_MS = 2_000;
 /** Registers the handlers of the monitoring paths on `app`. */
 export function addMonitoringRoutes(
   app: HttpRouter,
-  { client, node, version, clock }: RouteDependencies,
+  { client, node, version, clock, tls }: RouteDependencies,
 ): void {
   const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));
   const checkReady = coalesce(clock, async () => {
@@ -45,7 +45,7 @@ export function addMonitoringRoutes(
   });
   const getMetrics = coalesce(clock, async () => {
     const state = node && (await requestSnapshot(node, "metrics", clock));
-    return Buffer.from(await formatMetrics(state, version));
+    return Buffer.from(await formatMetrics(state, version, tls?.report() ?? null));
   });
   const checkServices = coalesce(clock, async () => {
     if (node !== null)

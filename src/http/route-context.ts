@@ -3,6 +3,7 @@
 import type { Context, Hono } from "hono";
 import type { RaftClient } from "../client/client.ts";
 import type { Clock } from "../os/clock.ts";
+import type { TlsTerminator } from "../service/tls/terminator.ts";
 import type { ParentNode } from "./parent-node.ts";
 import type { HttpExchange } from "./transfer-budget.ts";
 
@@ -14,6 +15,8 @@ export interface RouteDependencies {
   /** The version of this executable, which `GET /metrics` reports if the gateway has no node. */
   readonly version: string;
   readonly clock: Clock;
+  /** The terminator for mutual TLS, which the gateway closes. Without one, the port is plain. */
+  readonly tls?: TlsTerminator | null;
 }
 
 /** The Hono application that routes requests. Each request carries its `HttpExchange` in `env`. */

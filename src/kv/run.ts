@@ -11,7 +11,13 @@ import type { Clock } from "../os/clock.ts";
 import { systemEntropy } from "../os/entropy.ts";
 import { memoryLimitBytes } from "../os/memory.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
-import type { Service, ServiceStatus, StorePipe } from "../service/service.ts";
+import {
+  type Service,
+  type ServiceStatus,
+  servingAt,
+  type StorePipe,
+  withFindings,
+} from "../service/service.ts";
 import { ApiGate } from "./etcd/gate.ts";
 import { EtcdPort, type PortEvent, type PortOptions } from "./etcd/port.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";
@@ -88,14 +94,20 @@ export class StoreService implements Service {
 
   status(): ServiceStatus {
     const server = this.#server;
-    const status = {
-      ...this.#runner!.status(),
-      store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
-      address: this.#port?.address ?? null,
-      requests: this.#meter.stats(),
-    };
-    const problem = this.#port?.problem ?? null;
-    if (problem !== null) return { ...status, state: "down", problem: `${problem}\n${PORT_SCOPE}` };
+    const findings = (this.#port?.findings() ?? []).map(({ isFailure, text }) => ({
+      isFailure,
+      text: isFailure ? `${text}\n${PORT_SCOPE}` : text,
+    }));
+    const status = withFindings(
+      {
+        ...servingAt(this.#port?.address ?? null),
+        ...this.#runner!.status(),
+        tls: this.#options.port?.tls?.report() ?? null,
+        store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
+        requests: this.#meter.stats(),
+      },
+      findings,
+    );
     return status.state === "serving" && server === null ? { ...status, state: "loading" } : status;
   }
 

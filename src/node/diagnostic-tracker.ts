@@ -60,6 +60,8 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "trimBefore",
   "dataBytes",
   "problem",
+  "clockMs",
+  "logTimeMs",
 ]);
 
 /** A problem that exists now, and the state of its reporting. */

@@ -14,10 +14,12 @@ import { formatHost } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import {
   diagnoseServices,
+  diagnoseServiceWarnings,
   diagnoseStoreMemory,
   diagnoseStoreSize,
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
+import { diagnoseCertificates, diagnoseClockSetback } from "../diagnostics/time-problems.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Clock } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
@@ -198,6 +200,7 @@ export class SelfDescription {
       stateMachines:
         replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
+      clock: replica?.clusterClock.report(),
       services: options.services?.reports(),
       retentionUnset: this.#retentionUnset(),
     };
@@ -213,6 +216,11 @@ export class SelfDescription {
       ...(this.#entrySpaceBytes() > 0 ? [] : diagnoseFullDisks([{ ...this.#diskUsage(), peer }])),
       ...(unset === undefined ? [] : [{ type: "retention unset", ...unset } as const]),
       ...diagnoseServices({ ...peer, services, leaderSinceMs: this.#leaderSinceMs() }),
+      ...diagnoseServiceWarnings({ ...peer, services }),
+      ...diagnoseCertificates([{ id: self.id, services }], this.#deps.clock.wallMs()),
+      ...diagnoseClockSetback([
+        { id: self.id, clock: this.#deps.replica()?.clusterClock.report() },
+      ]),
       ...diagnoseStoreSize(storeUsageOf([{ services }])),
       ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
     ];

@@ -32,6 +32,8 @@ const MAX_SERVICES = 16;
 const MAX_LABEL_VALUES = 64;
 /** The maximum number of warnings in one status report. */
 export const MAX_WARNINGS = 8;
+/** The maximum number of certificates in the report of one service. */
+export const MAX_CERTIFICATES = 8;
 /** The maximum length of a text field in a request, a response or a status report. */
 export const MAX_TEXT_CHARACTERS = 4_096;
 /** The schema for one line of text that is safe to print on a terminal. */
@@ -171,6 +173,28 @@ const storeUsage = struct({
 /** The size of the key-value store, according to one node's replica of it. */
 export type StoreUsage = ValueOf<typeof storeUsage>;
 
+const certificateReport = struct({
+  /** "cert" for the file of `--tls-cert`, and "ca" for that of `--tls-ca`. */
+  file: choice("cert", "ca"),
+  subject: messageText,
+  validFromMs: finiteNumber,
+  validToMs: finiteNumber,
+  /** True if every client depends on the certificate, and false for one of several trusted CAs. */
+  isRequired: bool,
+});
+/** The dates of one certificate from an operator's files, as Unix time in milliseconds. */
+export type CertificateReport = ValueOf<typeof certificateReport>;
+
+/** The facts about a TLS port that can be judged only with a correct clock. */
+const tlsReport = struct({
+  /** The operator's certificates that are most urgent. Empty if the server issues its own. */
+  certificates: list(certificateReport, MAX_CERTIFICATES),
+  /** The reason if the port has recently rejected a client's certificate for its dates. */
+  dateRejection: nullable(choice("expired", "premature")),
+});
+/** The part of a service's report that describes its TLS port. */
+export type TlsReport = ValueOf<typeof tlsReport>;
+
 /** The fields of a service's report that the service supplies itself. */
 export const serviceStatusFields = {
   /** The URL of the service's TCP port, or null if it has none. */
@@ -182,6 +206,10 @@ export const serviceStatusFields = {
   state: choice("starting", "loading", "waiting", "serving", "down"),
   /** A message that says why the service is down, with the remedy on further lines, or null. */
   problem: nullable(multilineText),
+  /** Messages like `problem`, about problems in spite of which the service serves its clients. */
+  warnings: list(multilineText, MAX_WARNINGS),
+  /** Null unless the service has a port with TLS. */
+  tls: nullable(tlsReport),
   /** Null unless the service has loaded the key-value store. */
   store: nullable(storeUsage),
   /** Set if the store service is down because it cannot use a command or a snapshot in the log. */
@@ -323,6 +351,15 @@ export const nodeReport = struct({
    * from the append to the commit. Undefined for a non-member.
    */
   commitLatency: optional(struct({ count: uint, sumMs: finiteNumber })),
+  /** The node's wall clock. Undefined for a non-member. */
+  clock: optional(
+    struct({
+      /** The time at which the node made this report, as Unix time in milliseconds. */
+      wallMs: finiteNumber,
+      /** The newest timestamp in the log if it suggests that the clock was set back, or null. */
+      laterLogTimeMs: nullable(finiteNumber),
+    }),
+  ),
   /** The node's services. Undefined for a node inside a program. */
   services: optional(list(serviceReport, MAX_SERVICES)),
   /** Set if the log grows without a limit, although the operator has not asked for that. */

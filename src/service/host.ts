@@ -5,7 +5,7 @@ import { messageOf } from "../base/text.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { type ServiceReport, toReportText } from "../protocol/status-report.ts";
 import { type ProcessListener, ServiceProcess } from "./process.ts";
-import type { ServiceStatus } from "./service.ts";
+import { type ServiceStatus, servingAt } from "./service.ts";
 
 /** The delay before a restart starts at this minimum and doubles after each exit. */
 const MIN_RESTART_DELAY_MS = 100;
@@ -71,14 +71,7 @@ export class ServiceHost {
     const { kind, address } = this.#options;
     const problem = this.#problem;
     const state = problem === null ? "starting" : "down";
-    const absent: ServiceStatus = {
-      address,
-      state,
-      problem,
-      store: null,
-      stoppedAt: null,
-      requests: [],
-    };
+    const absent: ServiceStatus = { ...servingAt(address), state, problem };
     const { requests: _, ...status } = this.#process?.status ?? absent;
     const report = { kind, ...status, restarts: this.#restarts };
     // A process that starts or loads is expected to be busy, and its state already shows that.

@@ -1,10 +1,18 @@
 /** Defines the interface that the store, the HTTP gateway and the server of the page implement. */
 
 import { list, rawText, struct, transform, type ValueOf, nullable } from "../base/schema.ts";
-import { serviceStatusFields, storeRequestStats, toReportText } from "../protocol/status-report.ts";
+import {
+  MAX_WARNINGS,
+  serviceStatusFields,
+  storeRequestStats,
+  toReportText,
+} from "../protocol/status-report.ts";
 
 /** The limit on the methods for which a service reports statistics. The store has about 40. */
 const MAX_METHODS = 256;
+
+/** The time for which a service keeps reporting an event, such as a rejected client. */
+export const FINDING_MEMORY_MS = 300_000;
 
 /** The schema for a text that may quote a long path or error. The text is cut, not rejected. */
 const anyText = nullable(transform(rawText(Infinity), toReportText, (text) => text));
@@ -40,7 +48,38 @@ export interface Service {
   close(): Promise<void>;
 }
 
+/** A problem that a part of a service has found, such as its port or its certificates. */
+export interface Finding {
+  /** True if clients fail because of it, so that the service counts as down. */
+  readonly isFailure: boolean;
+  /**
+   * One line that says what is wrong, and further lines with the remedy. The text should stay the
+   * same while the problem lasts, because the node logs each new text as a new problem.
+   */
+  readonly text: string;
+}
+
 /** Returns the status of a service that needs nothing but its open port, given its URL. */
-export function servingAt(address: string): ServiceStatus {
-  return { address, state: "serving", problem: null, store: null, stoppedAt: null, requests: [] };
+export function servingAt(address: string | null): ServiceStatus {
+  return {
+    address,
+    state: "serving",
+    problem: null,
+    warnings: [],
+    tls: null,
+    store: null,
+    stoppedAt: null,
+    requests: [],
+  };
+}
+
+/** Adds findings to a status. The first failure becomes its problem, and the others warnings. */
+export function withFindings(status: ServiceStatus, findings: readonly Finding[]): ServiceStatus {
+  const failure = findings.find(({ isFailure }) => isFailure);
+  const others = findings.filter((finding) => finding !== failure);
+  return {
+    ...status,
+    ...(failure && { state: "down", problem: failure.text }),
+    warnings: others.slice(0, MAX_WARNINGS).map(({ text }) => toReportText(text)),
+  };
 }

@@ -6,7 +6,13 @@ import { existsSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
-import { sleep, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
+import {
+  sleep,
+  type ProcessFixture,
+  createFixture,
+  until,
+} from "../support/e2e/cluster-fixture.ts";
+import { freePort } from "../support/sockets.ts";
 
 const HOUR_MS = 3_600_000;
 const HOURS_PER_YEAR = 8_766;
@@ -86,6 +92,54 @@ describe("a cluster with wrong wall clocks", () => {
       expect(fixture.formatNodeOutput()).not.toMatch(/a bug in raft|corrupt|NaN|Invalid/);
     },
   );
+});
+
+describe.skipIf(library === null || Bun.which("curl") === null)("a node with a wrong clock", () => {
+  const withClock = (fixture: ProcessFixture, hours: number) => ({
+    env: { LD_PRELOAD: library ?? "", NO_FAKE_STAT: "1", ...fakeClockEnv(fixture, 1, hours) },
+  });
+
+  it("serves clients over TLS as long as it can, and raft status names the clock", async () => {
+    const fixture = createFixture();
+    const port = await freePort();
+    fixture.env["RAFT_KEY_FILE"] = join(fixture.directory, "raft.key");
+    await fixture.mustRun(["key", "new"]);
+    const options = withClock(fixture, -56 * HOURS_PER_YEAR);
+    await fixture.mustRun(["key", "cert", "app", "--out", fixture.directory]);
+    await fixture.mustRun(["key", "cert", "early", "--out", fixture.directory], options);
+    fixture.start(["up", "--id", "1", "--size", "1", "--etcd", `0.0.0.0:${port}`], options);
+    const serves = async (name: string) => {
+      const files = ["--cacert", "ca.crt", "--cert", `${name}.crt`, "--key", `${name}.key`];
+      const args = ["--noproxy", "*", "-sf", ...files, `https://127.0.0.1:${port}/health`];
+      return (await fixture.run(args, { program: "curl", cwd: fixture.directory })).code === 0;
+    };
+    await until("a certificate that was issued in 1970 works", () => serves("early"));
+    for (const [years, code, message] of [
+      [-56, 0, /^healthy[^]*The clock of node 1 is \d+ days behind/m],
+      [2, 0, /^healthy[^]*The clock of node 1 is 730 days ahead/m],
+      [20, 6, /^degraded.* wrong clock[^]*certificates are rejected/m],
+    ] as const) {
+      setClock(fixture, 1, years * HOURS_PER_YEAR);
+      expect(await fixture.runUntil(["status", "--check"], code)).toMatch(message);
+      expect(await serves("app")).toBe(code === 0);
+    }
+    setClock(fixture, 1, 0);
+    expect(await serves("app")).toBe(true);
+    expect(await fixture.mustRun(["status", "--check"])).not.toContain("clock");
+  });
+
+  it("is found out by its log if the command has the same wrong clock", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    await fixture.node(1).stop();
+    const options = withClock(fixture, -200 * 24);
+    const node = fixture.start(["up", "--id", "1"], options);
+    const message = /clock of node 1 is earlier than an entry of the log/;
+    await node.waitForLine(message);
+    expect(await fixture.mustRun(["status", "--check"], options)).toMatch(message);
+    setClock(fixture, 1, 0);
+    expect(await fixture.mustRun(["status"], options)).not.toContain("clock");
+  });
 });
 
 describe.skipIf(library === null)("raft restore and raft recover with a wrong clock", () => {

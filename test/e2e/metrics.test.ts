@@ -116,7 +116,12 @@ describe("the metrics of a healthy cluster", () => {
     });
     await consumer.stop();
     const exported = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \1 (\w+)\n\w+(\{.*\})?/gm)];
-    const items = page.replaceAll("\n  ", " ").split("\n");
+    // Only a port with an operator's certificates has this metric, so tls.test.ts checks it.
+    const tlsMetric = "raft_tls_certificate_expiry_timestamp_seconds";
+    const items = page
+      .replaceAll("\n  ", " ")
+      .split("\n")
+      .filter((item) => !item.includes(tlsMetric));
     expect(items.filter((item) => /^- `(raft|process)_/.test(item))).toHaveLength(exported.length);
     expect(text.match(/^# HELP/gm)).toHaveLength(exported.length);
     for (const [, name, help, type, labelText = ""] of exported) {
@@ -130,7 +135,7 @@ describe("the metrics of a healthy cluster", () => {
       valuesIn(text, /(?<=\{(reason|kind)=")\w+/g),
     );
     for (const name of valuesIn(alerts, /raft_\w+/g))
-      expect(text).toMatch(RegExp(`^${name}\\b`, "m"));
+      if (name !== tlsMetric) expect(text).toMatch(RegExp(`^${name}\\b`, "m"));
   });
 
   it.skipIf(!hasPromtool)("pass promtool check metrics", async () => {

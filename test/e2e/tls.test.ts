@@ -13,6 +13,7 @@ import { createFixture, until, waitForText } from "../support/e2e/cluster-fixtur
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
 import { checkInstalled } from "../support/programs.ts";
 import {
+  certify,
   clientOf,
   KEY_A,
   KEY_B,
@@ -179,6 +180,57 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     expect(await statuses()).toEqual([200, 0]);
     writeFileSync(paths.ca, readFileSync(other.ca));
     await until("only the other CA is trusted", async () => String(await statuses()) === "0,200");
+  });
+
+  it("warns before a certificate expires, fails the check afterward, and notices a renewal", async () => {
+    const { fixture, directory, port, up } = await createMachine();
+    const httpPort = await freePort();
+    const root = await certify("root");
+    const { keys } = await certify("middle");
+    const install = async (serverDays: number, middleDays: number) => {
+      const issuer = await certify("middle", { issuer: root, keys, days: [-9, middleDays] });
+      const hosts = ["127.0.0.1"];
+      const server = await certify("server", { issuer, hosts, days: [-9, serverDays] });
+      return writeCredentials(directory, { ...server, cert: server.cert + issuer.cert });
+    };
+    const waitForCheck = (code: number, isExpected: (text: string) => boolean) =>
+      until(`the check exits with ${code}`, async () => {
+        const result = await fixture.run(["status", "--check"]);
+        return result.code === code && isExpected(result.stdout);
+      });
+    const paths = await install(10, 900);
+    const node = up(
+      ...["--etcd", `0.0.0.0:${port}`, "--http", `0.0.0.0:${httpPort}`, "--http-tls"],
+      ...["--tls-cert", paths.cert, "--tls-key", paths.key, "--tls-ca", paths.ca],
+    );
+    const warning = '"CN=server" in --tls-cert of node 1 expires at';
+    await waitForCheck(0, (text) => text.split(warning).length === 2);
+    await waitForText(node, RegExp(warning));
+    const client = await certify("app", { issuer: root, hosts: [] });
+    const flags = flagsOf(writeCredentials(temporaryDirectory("tls"), client));
+    const scrape = ["--noproxy", "*", "-s", ...flags, `https://127.0.0.1:${httpPort}/metrics`];
+    const metrics = await fixture.mustRun(scrape, { program: "curl" });
+    const series =
+      /^raft_tls_certificate_expiry_timestamp_seconds\{service="(\w+)",file="(\w+)"\} (.*)/gm;
+    const daysLeft = [...metrics.matchAll(series)].map(
+      ([, service, file, time]) =>
+        `${service} ${file} ${Math.round((Number(time) - Date.now() / 1_000) / 86_400)}`,
+    );
+    expect(daysLeft.sort()).toEqual([
+      "http ca 900",
+      "http cert 10",
+      "store ca 900",
+      "store cert 10",
+    ]);
+
+    await install(900, -1);
+    await waitForCheck(6, (text) =>
+      /a certificate is not valid[^]*"CN=middle" .* expired/.test(text),
+    );
+    await install(900, 900);
+    await waitForCheck(0, (text) => !text.includes("certificate"));
+    writeFileSync(paths.key, root.key);
+    await waitForCheck(0, (text) => /is not the key of[^]*keeps its previous/.test(text));
   });
 
   it("serves the HTTP API to clients with a certificate, and to no others", async () => {

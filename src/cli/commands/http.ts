@@ -10,7 +10,7 @@ import { Problem } from "../../http/problem.ts";
 import { localHosts } from "../../os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { endpointUrls } from "../../service/endpoint.ts";
-import { type ServiceStatus, servingAt } from "../../service/service.ts";
+import { type ServiceStatus, servingAt, withFindings } from "../../service/service.ts";
 import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
@@ -89,8 +89,7 @@ export const httpCommand: RaftCommand = {
       });
       const status = (): ServiceStatus => {
         if (tls === null) return servingAt(`http://${formatAddress(address)}`);
-        const { problem } = tls;
-        return { ...servingAt(tlsUrls()[0]!), ...(problem !== null && { state: "down", problem }) };
+        return withFindings({ ...servingAt(tlsUrls()[0]!), tls: tls.report() }, tls.findings());
       };
       await runService({ ended, status, close: () => gateway.close() }, parent, signal);
       return 0;

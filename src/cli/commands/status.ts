@@ -24,7 +24,7 @@ export const statusCommand: RaftCommand = {
   name: "status",
   notes: [
     `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it.`,
-    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, or the store is full or unavailable.",
+    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, a clock or a certificate makes a port reject its clients, or the store is full or unavailable.",
     "LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since its last message, RTT is the network round-trip time, and FSYNC is the duration of its recent disk syncs. A narrow terminal omits some columns.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -39,7 +39,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset, services: [{node, kind, address, state, problem, restarts}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset, services: [{node, kind, address, state, problem, warnings, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -49,6 +49,7 @@ export const statusCommand: RaftCommand = {
         "electionTimeoutReason",
         "The delay because of which the node has lengthened its election timeout; null if it uses --election-timeout",
       ],
+      ["clockOffsetMs", "Time by which the node's clock is ahead of this machine's clock"],
       [
         "stalledMs",
         "Time for which the node has had entries to store but has stored none; null if it is making progress",
@@ -64,6 +65,11 @@ export const statusCommand: RaftCommand = {
         "Null unless user entries or a consumer keep a large log from being trimmed automatically; then {cause, logBytes, suggestedLimitBytes, trimBefore}",
       ],
       ["state", "A service is starting, loading, waiting (for a quorum), serving or down"],
+      ["warnings", "Problems in spite of which the service serves its clients"],
+      [
+        "certificates",
+        "The most urgent ones in --tls-cert and --tls-ca, each as {file, subject, validFromMs, validToMs, isRequired}",
+      ],
       ["store", "The key-value store; null unless a node has loaded it"],
       ["nearlyFull", "True if the store holds at least 80% of its quota"],
       ["full", "True if the largest valid write no longer fits into the store"],

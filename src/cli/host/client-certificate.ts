@@ -16,6 +16,11 @@ import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { readUserFile } from "./user-file.ts";
 
 const MAX_CA_FILE_BYTES = 1 << 20;
+/**
+ * A time before this program was written. If the clock shows an earlier one, a certificate's
+ * lifetime is counted from this time, because the certificate might otherwise have expired already.
+ */
+const EARLIEST_ISSUE_MS = Date.UTC(2026, 0);
 
 /** The arguments of `raft key cert`. */
 export interface CertificateRequest {
@@ -72,7 +77,8 @@ export async function createClientCertificate(
   }
   const { Authority } = await import("../../service/tls/authority.ts");
   const authority = await Authority.derive(secret);
-  const credentials = await authority.issueClient(name, clock.wallMs());
+  const nowMs = clock.wallMs();
+  const credentials = await authority.issueClient(name, Math.max(nowMs, EARLIEST_ISSUE_MS));
   const parent = absolutePath(machine, directory);
   const pathOf = (file: string): string => platformPath(machine).join(parent, file);
   const paths = { ca: pathOf("ca.crt"), cert: pathOf(`${name}.crt`), key: pathOf(`${name}.key`) };
@@ -97,6 +103,8 @@ export async function createClientCertificate(
       `curl ${flags} ${url}/health`,
     ),
   ];
+  if (nowMs < EARLIEST_ISSUE_MS)
+    lines.push("This machine's clock is in the past, so the ten years are counted from 2026.");
   if (found.key.previous !== null)
     lines.push("A key rotation is in progress. Only servers with the new key accept these files.");
   terminal.printMessage(lines.join("\n"));

@@ -16,6 +16,7 @@ import {
   listServices,
   type ServiceRow,
 } from "../../client/status-services.ts";
+import { findTimeFailure } from "../../client/status-time.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
@@ -350,6 +351,9 @@ function formatTolerance(status: ClusterStatus): string {
   if (failure?.type === "store loading") return "but a node is still loading the key-value store";
   if (failure?.type === "store unavailable") return "but its key-value store is unavailable";
   if (failure?.type === "store full") return "but its key-value store is full";
+  const timeFailure = findTimeFailure(status);
+  if (timeFailure?.type === "clock offset") return "but a wrong clock keeps clients out";
+  if (timeFailure !== undefined) return "but a certificate is not valid";
   if (failureTolerance === 0) return "and cannot tolerate a failure";
   return `and can tolerate ${formatCount(failureTolerance, "failure")}`;
 }

@@ -4,7 +4,6 @@ import { hostname } from "node:os";
 import { formatAddress } from "../../base/hosts.ts";
 import { printable } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
-import type { Clock } from "../../os/clock.ts";
 import { localHosts } from "../../os/host.ts";
 import { certificateHosts } from "../../service/endpoint.ts";
 import type { CredentialSource } from "../../service/tls/credentials.ts";
@@ -38,7 +37,7 @@ export async function startTls(
   if (!isChildService(context)) checkCredentials(port, target);
   // Import lazily, so that a service without TLS does not load node:tls.
   const { TlsTerminator } = await import("../../service/tls/terminator.ts");
-  const source = chooseSource(port, target, log, context.clock);
+  const source = chooseSource(port, target, log);
   return TlsTerminator.start(source, context.clock, (event) =>
     log(formatEvent(event, port, target)),
   );
@@ -55,17 +54,12 @@ export function tlsRequiredWarning({
   return { event: "tls.required", message };
 }
 
-function chooseSource(
-  port: PortSettings,
-  target: ClusterTarget,
-  log: Logger,
-  clock: Clock,
-): CredentialSource {
+function chooseSource(port: PortSettings, target: ClusterTarget, log: Logger): CredentialSource {
   if (port.files !== null) return fileCredentials(port.files);
   let { key } = target;
   const currentKey = () => (key = target.reloadKey() ?? key);
   const currentHosts = () => certificateHosts(port, hostname(), localHosts(false));
-  const issued = issuedCredentials(currentKey, currentHosts, clock);
+  const issued = issuedCredentials(currentKey, currentHosts);
   let isInsecure = port.security === "insecure";
   return async () => {
     // End --etcd-insecure once the cluster has a key. This service starts to use that key, so its
@@ -96,9 +90,10 @@ function formatEvent(event: TlsEvent, port: PortSettings, target: ClusterTarget)
       const names = authorities.map(({ subject }) => `"${subject}"`.replaceAll("\n", ", "));
       if (names.length > MAX_LISTED_AUTHORITIES)
         names.splice(MAX_LISTED_AUTHORITIES, Infinity, "others");
+      const until = port.files === null ? "" : ` until ${expires.slice(0, 10)}`;
       const lines = [
         `${title} requires a client certificate from ${names.join(" or ")}`,
-        `Its own certificate is valid until ${expires.slice(0, 10)} for ${hosts}.`,
+        `Its own certificate is valid${until} for ${hosts}.`,
       ];
       if (closedConnections > 0)
         lines.push(`Connections closed because they are no longer trusted: ${closedConnections}.`);

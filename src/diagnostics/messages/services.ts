@@ -11,6 +11,7 @@ import type { MessageTable } from "../message-context.ts";
 /** Any of the service diagnostics that this file describes. */
 export type ServiceDiagnostic =
   | ServiceDownDiagnostic
+  | ServiceWarningDiagnostic
   | StoreLoadingDiagnostic
   | StoreUnavailableDiagnostic
   | StoreStoppedDiagnostic
@@ -22,6 +23,14 @@ export type ServiceDiagnostic =
 export interface ServiceDownDiagnostic extends Pick<ServiceReport, "kind" | "problem"> {
   readonly type: "service down";
   readonly peer: PeerName;
+}
+
+/** Reports a problem that a service has found, and in spite of which it serves its clients. */
+export interface ServiceWarningDiagnostic extends Pick<ServiceReport, "kind"> {
+  readonly type: "service warning";
+  readonly peer: PeerName;
+  /** One line that says what is wrong, and further lines with the remedy. */
+  readonly text: string;
 }
 
 /** Reports a store service that does not serve requests yet. */
@@ -83,6 +92,12 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       `the ${kind} service of node ${peer.id} is down`,
       problem !== null && problem.replace(/^.*/, asParagraph),
       self !== peer.id && `For details, see the node's log ${onHost(peer, false)}.`,
+    ),
+
+  "service warning": ({ peer, kind, text }) =>
+    lines(
+      `the ${kind} service of node ${peer.id} needs attention`,
+      text.replace(/^.*/, asParagraph),
     ),
 
   "store loading": ({ peer }) =>

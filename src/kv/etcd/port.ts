@@ -12,6 +12,7 @@ import { localHosts } from "../../os/host.ts";
 import { type ServiceEndpoint, endpointUrls } from "../../service/endpoint.ts";
 import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
 import { ListenError } from "../../service/listen.ts";
+import type { Finding } from "../../service/service.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { EtcdApi } from "./api.ts";
@@ -79,9 +80,12 @@ export class EtcdPort {
     return isElsewhere ? null : this.#urls()[0]!;
   }
 
-  /** The reason why clients cannot use the port, with its remedy, or null. */
-  get problem(): string | null {
-    return this.#error?.message ?? this.#options.tls?.problem ?? null;
+  /** Returns the current problems of the port. */
+  findings(): readonly Finding[] {
+    return [
+      ...(this.#error === null ? [] : [{ isFailure: true, text: this.#error.message }]),
+      ...(this.#options.tls?.findings() ?? []),
+    ];
   }
 
   /**

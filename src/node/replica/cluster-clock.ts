@@ -9,6 +9,7 @@
  * hour behind the newest record, because new entries would then expire too soon.
  */
 
+import { CLOCK_WARNING_MS } from "../../base/limits.ts";
 import type { Incarnation, MonotonicMs, WallMs, NodeIdentity } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { Core } from "../../raft/core.ts";
@@ -25,6 +26,11 @@ const MAX_CLOCK_SKEW_MS = 3_600_000;
  * clock that has just been set may be wrong and may soon be corrected.
  */
 const MIN_STEADY_DURATION_MS = 3_600_000;
+/**
+ * The time for which a node reports a clock that is earlier than its log, after the node starts or
+ * the log's time jumps. The report must end, because the clock may be right and the log wrong.
+ */
+const SETBACK_REPORT_MS = 7 * 86_400_000;
 
 /** The dependencies of `ClusterClock`. */
 export interface ClusterClockDependencies {
@@ -45,12 +51,33 @@ export class ClusterClock {
   #offsetMs: number;
   /** When this node started, or the log's time last jumped by more than `MAX_CLOCK_SKEW_MS`. */
   #steadySinceMs: MonotonicMs;
+  /**
+   * The lowest offset of the local wall clock that agrees with both the clock and the log at the
+   * start of this node.
+   */
+  readonly #lowestOffsetMs: number;
 
   constructor(deps: ClusterClockDependencies) {
     this.#deps = deps;
     const { clock } = deps;
     this.#steadySinceMs = clock.monotonicMs();
     this.#offsetMs = clock.wallMs() - this.#steadySinceMs;
+    const { newestTimeMs } = deps.log.state.summary;
+    this.#lowestOffsetMs = Math.max(this.#offsetMs, newestTimeMs - this.#steadySinceMs);
+  }
+
+  /**
+   * Returns the local time, and the log's newest timestamp if the local clock seems to have been
+   * set back behind it. A clock that was set forward and then corrected does not count.
+   */
+  report(): { readonly wallMs: WallMs; readonly laterLogTimeMs: WallMs | null } {
+    const { clock, log } = this.#deps;
+    const [wallMs, nowMs] = [clock.wallMs(), clock.monotonicMs()];
+    const { newestTimeMs } = log.state.summary;
+    const isSetBack =
+      wallMs + CLOCK_WARNING_MS < Math.min(newestTimeMs, nowMs + this.#lowestOffsetMs) &&
+      nowMs - this.#steadySinceMs < SETBACK_REPORT_MS;
+    return { wallMs, laterLogTimeMs: isSetBack ? newestTimeMs : null };
   }
 
   /** Returns the log's time, which is the timestamp for a record that is appended now. */

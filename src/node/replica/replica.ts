@@ -130,7 +130,7 @@ export class Replica {
   readonly #deps: ReplicaDependencies;
   readonly #store: OpenedStore;
   readonly #diskQuorum: DiskQuorum;
-  readonly #clusterClock: ClusterClock;
+  readonly clusterClock: ClusterClock;
   readonly #trimmer: LogTrimmer;
   readonly #leases: LeaseManager;
   readonly #formatUpgrade: FormatUpgrade;
@@ -194,7 +194,7 @@ export class Replica {
     const clusterClock = new ClusterClock({ self, clock, core, log });
     this.reads = reads;
     this.#diskQuorum = diskQuorum;
-    this.#clusterClock = clusterClock;
+    this.clusterClock = clusterClock;
     this.#replication = new Replication({ core, log, recorder, endpoint, maxDatagramBytes });
     this.appends = new AppendQueue({
       core,
@@ -361,7 +361,7 @@ export class Replica {
         return this.#divergenceCheck.handleTrimNotice(frame.firstEntry);
       case "resourceReport":
         this.core.reportPeerAlive(peer, nowMs);
-        this.#clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
+        this.clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
         this.#peerStores.set(peer.id, frame.store);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
       case "repairRequest":
@@ -488,7 +488,7 @@ export class Replica {
    */
   #runPeriodicTasks(nowMs: MonotonicMs): void {
     this.#nextPeriodicTasksMs = nowMs + PERIODIC_TASKS_INTERVAL_MS;
-    this.#clusterClock.update(nowMs);
+    this.clusterClock.update(nowMs);
     this.#diskQuorum.update(nowMs);
     this.#store.hardStateStore.scrub();
     this.#broadcastResourceReport();
@@ -769,7 +769,7 @@ export class Replica {
       firstIndex === lastIndex + 1,
       `internal entry ${firstIndex} does not follow the last index ${lastIndex}`,
     );
-    const timeMs = this.#clusterClock.timeMs();
+    const timeMs = this.clusterClock.timeMs();
     const fields = { firstIndex, term, kind, timeMs, clientId: NO_CLIENT, firstSequence: 0 };
     this.log.append(encodeRecord(fields, encodePayloads([payload]), lastChecksum));
     this.recorder.recordAppend(firstIndex);

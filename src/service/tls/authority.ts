@@ -10,30 +10,28 @@ import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { createECDH, createHash, KeyObject } from "node:crypto";
 import { isIP } from "node:net";
+import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../base/limits.ts";
 import { hkdf } from "../../transport/crypto.ts";
-import {
-  BACKDATE_MS,
-  CLIENT_LIFETIME_MS,
-  type Credentials,
-  SERVER_LIFETIME_MS,
-} from "./credentials.ts";
+import type { Credentials } from "./credentials.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 /** The number of points on the curve P-256. A private key is a positive number below it. */
 const CURVE_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 /** The HKDF label of the CA's key. Changing it would invalidate every client's certificate. */
 const KEY_LABEL = "certificate authority";
-/** The validity of a CA. The end is the value for "no expiration" (RFC 5280 §4.1.2.5). */
-const CA_VALIDITY = {
-  notBefore: new Date("2000-01-01T00:00:00Z"),
-  notAfter: new Date("9999-12-31T23:59:59Z"),
-};
+/**
+ * The start of every certificate's validity. It is the earliest time that a clock can show, so a
+ * machine that boots in the past accepts the certificate. A later start would protect nothing,
+ * because no certificate is issued in advance.
+ */
+const NOT_BEFORE = new Date(0);
+/** The end of the validity that stands for "no expiration" (RFC 5280 §4.1.2.5). */
+const NO_EXPIRATION = new Date("9999-12-31T23:59:59Z");
 
 /** The fields of a certificate that do not depend on its issuer. */
 interface Template {
   readonly name: string;
   readonly publicKey: CryptoKey;
-  readonly notBefore: Date;
   readonly notAfter: Date;
   readonly extensions: readonly x509.Extension[];
 }
@@ -73,25 +71,23 @@ export class Authority {
 
   /** Issues a certificate with a new private key. It is valid for a client and not for a server. */
   issueClient(name: string, nowMs: number): Promise<Credentials> {
-    return this.#issue(name, nowMs, CLIENT_LIFETIME_MS, [
+    return this.#issue(name, new Date(nowMs + CLIENT_CERTIFICATE_LIFETIME_MS), [
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]),
     ]);
   }
 
   /**
-   * Issues a server's certificate with a new private key.
+   * Issues a server's certificate with a new private key. It does not expire, so it is valid
+   * whatever the clocks of the server and its clients show. An expiration would protect little,
+   * because the key exists only in the memory of a process that also holds the cluster key.
    *
    * @param hosts - The host names and IP addresses by which clients reach the server.
    * @param previous - The CA of the previous key during a rotation, or else null. The server then
    *   trusts both CAs. Its chain includes this CA signed by the previous one, so that clients that
    *   know only the previous CA also accept it.
    */
-  async issueServer(
-    hosts: readonly string[],
-    nowMs: number,
-    previous: Authority | null,
-  ): Promise<Credentials> {
-    const own = await this.#issue("raft server", nowMs, SERVER_LIFETIME_MS, [
+  async issueServer(hosts: readonly string[], previous: Authority | null): Promise<Credentials> {
+    const own = await this.#issue("raft server", NO_EXPIRATION, [
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
       new x509.SubjectAlternativeNameExtension(
         hosts.map((value) => ({ type: isIP(value) === 0 ? "dns" : "ip", value })),
@@ -112,8 +108,7 @@ export class Authority {
 
   async #issue(
     name: string,
-    nowMs: number,
-    lifetimeMs: number,
+    notAfter: Date,
     extensions: readonly x509.Extension[],
   ): Promise<Credentials> {
     const { publicKey, privateKey } = await crypto.subtle.generateKey(ALGORITHM, true, [
@@ -123,8 +118,7 @@ export class Authority {
     const cert = await this.#sign({
       name,
       publicKey,
-      notBefore: new Date(nowMs - BACKDATE_MS),
-      notAfter: new Date(nowMs + lifetimeMs),
+      notAfter,
       extensions: [
         new x509.BasicConstraintsExtension(false, undefined, true),
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
@@ -141,7 +135,7 @@ export class Authority {
     return this.#sign({
       name: subject.#name,
       publicKey: subject.#keys.publicKey,
-      ...CA_VALIDITY,
+      notAfter: NO_EXPIRATION,
       extensions: [
         new x509.BasicConstraintsExtension(true, undefined, true),
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
@@ -152,6 +146,7 @@ export class Authority {
   async #sign({ name, extensions, ...fields }: Template): Promise<string> {
     const certificate = await x509.X509CertificateGenerator.create({
       ...fields,
+      notBefore: NOT_BEFORE,
       subject: [{ CN: [name] }],
       issuer: [{ CN: [this.#name] }],
       signingKey: this.#keys.privateKey,

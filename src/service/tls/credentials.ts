@@ -2,14 +2,6 @@
 
 import { acceptedKeys, type ClusterKey, unauthenticatedKey } from "../../transport/key.ts";
 
-const DAY_MS = 86_400_000;
-/** The time for which a client's certificate is valid, which is ten years. */
-export const CLIENT_LIFETIME_MS = 3_653 * DAY_MS;
-/** The time for which a server's certificate is valid. */
-export const SERVER_LIFETIME_MS = 90 * DAY_MS;
-/** The time by which a certificate's validity starts early, because clocks differ. */
-export const BACKDATE_MS = DAY_MS;
-
 /** The PEM texts that one party needs for mutual TLS, named like the options of `node:tls`. */
 export interface Credentials {
   /** The party's own certificate, followed by any intermediate certificates. */
@@ -20,12 +12,18 @@ export interface Credentials {
   readonly ca: string;
 }
 
+/** The credentials of a server. */
+export interface ServerCredentials extends Credentials {
+  /** True if the server has issued its certificate itself, so that nothing in it expires. */
+  readonly isIssued?: boolean;
+}
+
 /**
  * Returns the credentials that a server should use now, or null if it should serve plain text.
  *
  * @throws {CredentialsError} If there are no usable credentials.
  */
-export type CredentialSource = () => Promise<Credentials | null> | Credentials;
+export type CredentialSource = () => Promise<ServerCredentials | null> | ServerCredentials;
 
 /** The lack of usable credentials. Its message is for the user, and ends with the remedy. */
 export class CredentialsError extends Error {

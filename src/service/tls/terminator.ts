@@ -4,7 +4,15 @@ import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { messageOf } from "../../base/text.ts";
 import type { Clock } from "../../os/clock.ts";
-import { type Credentials, CredentialsError, type CredentialSource } from "./credentials.ts";
+import type { TlsReport } from "../../protocol/status-report.ts";
+import { type Finding, FINDING_MEMORY_MS } from "../service.ts";
+import {
+  type Credentials,
+  CredentialsError,
+  type CredentialSource,
+  type ServerCredentials,
+} from "./credentials.ts";
+import { CertificateDates } from "./expiry.ts";
 import { parseCertificates } from "./files.ts";
 import { Handshakes } from "./handshakes.ts";
 import { type TlsRejection, RejectionLog } from "./rejections.ts";
@@ -46,6 +54,15 @@ export class TlsTerminator {
   /** The admitted connections with their clients' certificates. A plain one has none. */
   readonly #connections = new Map<Socket, X509Certificate | undefined>();
   #loaded: Loaded | null = null;
+  /** The dates of the operator's files that are in use, or else of those that were refused. */
+  #dates: CertificateDates | null = null;
+  /** The last rejection of a client for the dates of its certificate. */
+  #dateRejection: {
+    readonly reason: "expired" | "premature";
+    readonly client: string;
+    readonly atMs: number;
+    readonly wallMs: number;
+  } | null = null;
   #isPlain = false;
   /** The message of the last refresh if it failed, or else null. */
   #failure: string | null = null;
@@ -55,9 +72,12 @@ export class TlsTerminator {
     this.#source = source;
     this.#clock = clock;
     this.#onEvent = onEvent;
-    this.#rejections = new RejectionLog(clock, (rejection) =>
-      onEvent({ type: "rejected", ...rejection }),
-    );
+    this.#rejections = new RejectionLog(clock, (rejection) => {
+      const { reason, client } = rejection;
+      if (reason === "expired" || reason === "premature")
+        this.#dateRejection = { reason, client, atMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+      onEvent({ type: "rejected", ...rejection });
+    });
   }
 
   /** Loads the first credentials. If that fails, the result has a `problem` and keeps trying. */
@@ -81,6 +101,33 @@ export class TlsTerminator {
     return this.#loaded === null ? this.#failure : this.#checkDates(this.#loaded);
   }
 
+  /** Returns the problems of the port that are evident without a correct clock. */
+  findings(): readonly Finding[] {
+    const { problem } = this;
+    if (problem !== null) return [{ isFailure: true, text: problem }];
+    const texts: string[] = [];
+    if (this.#failure !== null)
+      texts.push(`${this.#failure}\nUntil then, the port keeps its previous certificates.`);
+    const rejection = this.#recentDateRejection;
+    if (rejection !== null) {
+      const defect = rejection.reason === "expired" ? "has expired" : "is not valid yet";
+      const date = new Date(rejection.wallMs).toISOString().slice(0, 10);
+      texts.push(
+        `it has rejected a client at ${rejection.client}, because the client's certificate or its CA ${defect}\nThe server's clock shows the date ${date}. Correct that clock if it is wrong, and otherwise replace the certificate.`,
+      );
+    }
+    return texts.map((text) => ({ isFailure: false, text }));
+  }
+
+  /** Returns the facts that `raft status` judges by its own clock, or null if the port is plain. */
+  report(): TlsReport | null {
+    if (this.#isPlain) return null;
+    return {
+      certificates: this.#dates?.report(this.#clock.wallMs()) ?? [],
+      dateRejection: this.#recentDateRejection?.reason ?? null,
+    };
+  }
+
   /** Calls `serve` with the decrypted connection if its client is allowed, or else closes it. */
   accept(socket: Socket, serve: (socket: Socket) => void): void {
     socket.on("error", () => undefined);
@@ -102,6 +149,17 @@ export class TlsTerminator {
     this.#loaded?.handshakes.close();
   }
 
+  /** The last rejection for dates, unless it is old or the clock has been set since. */
+  get #recentDateRejection() {
+    const rejection = this.#dateRejection;
+    if (rejection === null) return null;
+    const agesMs = [
+      this.#clock.monotonicMs() - rejection.atMs,
+      Math.abs(this.#clock.wallMs() - rejection.wallMs),
+    ];
+    return Math.max(...agesMs) < FINDING_MEMORY_MS ? rejection : null;
+  }
+
   async #refresh(): Promise<void> {
     if (this.#isClosed) return;
     try {
@@ -116,17 +174,24 @@ export class TlsTerminator {
     this.#clock.after(REFRESH_INTERVAL_MS, () => void this.#refresh());
   }
 
-  #load(credentials: Credentials): void {
+  #load(credentials: ServerCredentials): void {
     const unchanged = Bun.deepEquals(credentials, this.#loaded?.credentials) ? this.#loaded : null;
     const certificate = unchanged?.certificate ?? parseCertificates(credentials.cert)[0];
     const authorities = unchanged?.authorities ?? parseCertificates(credentials.ca);
     const problem = this.#checkDates({ certificate, authorities });
+    if (unchanged === null && (problem === null || this.#loaded === null) && !credentials.isIssued)
+      this.#dates = new CertificateDates(parseCertificates(credentials.cert), authorities);
     if (problem !== null) throw new CredentialsError(problem);
     if (unchanged !== null) return;
     // Pass `node:tls` only the CA certificates that were parsed above. Given the original text, its
-    // own parser might find additional ones, or none.
-    const ca = authorities.join("\n");
-    const handshakes = new Handshakes({ ...credentials, ca }, this.#clock, this.#rejections);
+    // own parser might find additional ones, or none. It uses the first version of a renewed CA
+    // that it finds, so the versions that are valid now come first.
+    const nowMs = this.#clock.wallMs();
+    const rank = (authority: X509Certificate): number =>
+      nowMs < authority.validFromDate.getTime() ? 0 : authority.validToDate.getTime();
+    const ca = authorities.toSorted((a, b) => rank(b) - rank(a)).join("\n");
+    const { cert, key } = credentials;
+    const handshakes = new Handshakes({ cert, key, ca }, this.#clock, this.#rejections);
     const closedConnections = this.#replace({ credentials, certificate, authorities, handshakes });
     this.#onEvent({ type: "loaded", certificate, authorities, closedConnections });
   }
@@ -148,6 +213,7 @@ export class TlsTerminator {
     const previous = this.#loaded;
     this.#loaded = next;
     this.#isPlain = false;
+    this.#dateRejection = null;
     previous?.handshakes.close();
     const authorities = next?.authorities ?? [];
     const isStillTrusted = ({ publicKey }: X509Certificate): boolean =>
@@ -168,13 +234,15 @@ export class TlsTerminator {
   }: Pick<Loaded, "certificate" | "authorities">): string | null {
     const { validFromDate, validToDate } = certificate;
     const nowMs = this.#clock.wallMs();
-    const remedy = "Replace the file of --tls-cert, or correct this machine's clock.";
+    const remedy = "Replace the file of --tls-cert, or correct the server's clock.";
     if (nowMs > validToDate.getTime())
       return `the server's TLS certificate expired at ${validToDate.toISOString()}\n${remedy}`;
     if (nowMs < validFromDate.getTime())
       return `the server's TLS certificate is not valid before ${validFromDate.toISOString()}\n${remedy}`;
     if (authorities.every((authority) => nowMs > authority.validToDate.getTime()))
-      return "every CA certificate in the file of --tls-ca has expired\nReplace that file, or correct this machine's clock.";
+      return "every CA certificate in the file of --tls-ca has expired\nReplace that file, or correct the server's clock.";
+    if (authorities.every((authority) => nowMs < authority.validFromDate.getTime()))
+      return "no CA certificate in the file of --tls-ca is valid yet\nReplace that file, or correct the server's clock.";
     return null;
   }
 }

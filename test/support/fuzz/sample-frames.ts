@@ -440,6 +440,7 @@ export const REPORT: NodeReport = {
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
+  clock: undefined,
   services: undefined,
   retentionUnset: undefined,
   isInLocalCluster: undefined,

@@ -1,7 +1,11 @@
 /** Creates cluster keys and certificates for the tests of TLS. */
 
-import { X509Certificate } from "node:crypto";
+// The X.509 library needs this polyfill while it loads.
+import "reflect-metadata";
+import * as x509 from "@peculiar/x509";
+import { KeyObject, X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { join } from "node:path";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import type { Credentials } from "../../../src/service/tls/credentials.ts";
@@ -19,8 +23,8 @@ export async function clientOf(key: ClusterKey, nowMs = Date.now()): Promise<Cre
 }
 
 /** Issues the files of a server at 127.0.0.1. */
-export async function serverOf(key: ClusterKey, nowMs = Date.now()): Promise<Credentials> {
-  return (await Authority.derive(key.node!.secret)).issueServer(["127.0.0.1"], nowMs, null);
+export async function serverOf(key: ClusterKey): Promise<Credentials> {
+  return (await Authority.derive(key.node!.secret)).issueServer(["127.0.0.1"], null);
 }
 
 /** Returns credentials whose certificate names the right issuer, but has a wrong signature. */
@@ -38,4 +42,53 @@ export function writeCredentials(directory: string, credentials: Credentials): C
     return path;
   };
   return { cert: write("cert"), key: write("key"), ca: write("ca") };
+}
+
+const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+const DAY_MS = 86_400_000;
+
+/** A certificate from an operator's own CA. Its `ca` is the certificate of the root. */
+export interface OperatorCertificate extends Credentials {
+  readonly name: string;
+  readonly keys: CryptoKeyPair;
+}
+
+/** The choices for {@link certify}. */
+export interface CertifyOptions {
+  /** The CA that signs the certificate. The default is a self-signed certificate. */
+  readonly issuer?: OperatorCertificate;
+  /** The start and the end of the validity, in days from now. */
+  readonly days?: readonly [from: number, to: number];
+  /** The names and addresses of a server, or none for a client. The default makes a CA. */
+  readonly hosts?: readonly string[];
+  /** The keys of an earlier certificate that this one renews. */
+  readonly keys?: CryptoKeyPair;
+}
+
+/** Issues a certificate as an operator's own tools would. */
+export async function certify(
+  name: string,
+  { issuer, days = [-1, 900], hosts, keys: earlierKeys }: CertifyOptions = {},
+): Promise<OperatorCertificate> {
+  const keys =
+    earlierKeys ?? (await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]));
+  const names = (hosts ?? []).map(
+    (value) => ({ type: isIP(value) ? "ip" : "dns", value }) as const,
+  );
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: `CN=${name}`,
+    issuer: `CN=${issuer?.name ?? name}`,
+    notBefore: new Date(Date.now() + days[0] * DAY_MS),
+    notAfter: new Date(Date.now() + days[1] * DAY_MS),
+    publicKey: keys.publicKey,
+    signingKey: (issuer?.keys ?? keys).privateKey,
+    signingAlgorithm: ALGORITHM,
+    extensions: [
+      new x509.BasicConstraintsExtension(hosts === undefined, undefined, true),
+      ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
+    ],
+  });
+  const cert = `${certificate.toString("pem")}\n`;
+  const key = KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" });
+  return { name, keys, cert, key, ca: issuer?.ca ?? cert };
 }

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/http/readiness.ts";
-import type { NodeReport, ServiceReport } from "../../../src/protocol/status-report.ts";
+import type { NodeReport, ServiceReport, TlsReport } from "../../../src/protocol/status-report.ts";
 import { KEY, nodeReportOf, peerReportOf } from "../../support/client/sample-messages.ts";
 
 const USAGE = {
@@ -17,6 +17,8 @@ const USAGE = {
   memoryLimitBytes: 8e9,
 };
 const STORE = { name: "kv", id: 2, version: 1, snapshot: null, retainedBytes: 0 };
+const NOW_MS = Date.UTC(2030, 0);
+const DAY_MS = 86_400_000;
 const address = "http://127.0.0.1:2379";
 
 type Fields = Partial<NodeReport>;
@@ -28,6 +30,8 @@ const running = (service: Partial<ServiceReport> = {}): Fields => ({
       state: "serving",
       restarts: 0,
       problem: null,
+      warnings: [],
+      tls: null,
       stoppedAt: null,
       store: USAGE,
       ...service,
@@ -59,7 +63,7 @@ function reportsOf(first: Fields, others: Fields): NodeReport[] {
 
 const merge = (reports: NodeReport[]) =>
   mergeStatus(
-    reports.map((report) => ({ report, rttMs: 1, heartbeatMs: 50 })),
+    reports.map((report) => ({ report, rttMs: 1, heartbeatMs: 50, receivedWallMs: NOW_MS })),
     KEY,
   );
 
@@ -67,6 +71,7 @@ describe("the status of a cluster with services", () => {
   it.each<[string, Fields, Fields, string[]]>([
     ["the store is 79% full", SERVING, SERVING, []],
     ["the store is 80% full", FILLING, FILLING, ["store filling"]],
+    ["a service has a warning", running({ warnings: ["x"] }), SERVING, ["service warning"]],
     ["two followers have too little memory", SERVING, SMALL, ["store memory low"]],
     ["there is no store", NO_STORE, NO_STORE, []],
     ["a service without a port loads while others serve", LOADING, SERVING, []],
@@ -148,5 +153,60 @@ describe("the readiness of a gateway", () => {
     const reports = reportsOf(FULL, FULL);
     const expected = { failures: [], warnings: [expect.stringContaining("store is full")] };
     expect([nodeReadiness(reports[0]!), clusterReadiness(reports)]).toEqual([expected, expected]);
+  });
+});
+
+describe("the status of a cluster with wrong clocks or certificates", () => {
+  /** Returns the fields of a node whose clock is `days` ahead of the client's. */
+  const at = (days: number, tls: TlsReport | null = null, logDays: number | null = null) => ({
+    ...running({ tls }),
+    clock: {
+      wallMs: NOW_MS + days * DAY_MS,
+      laterLogTimeMs: logDays === null ? null : NOW_MS + logDays * DAY_MS,
+    },
+  });
+  const own = (dateRejection: TlsReport["dateRejection"] = null) => ({
+    certificates: [],
+    dateRejection,
+  });
+  const dated = (from: number, to: number, isRequired = true, tls: TlsReport = own()) => {
+    const [validFromMs, validToMs] = [NOW_MS + from * DAY_MS, NOW_MS + to * DAY_MS];
+    const certificate = { file: "ca", subject: "", validFromMs, validToMs, isRequired } as const;
+    return { ...tls, certificates: [certificate] };
+  };
+  const RIGHT = at(0);
+
+  it.each<[string, Fields, Fields, boolean, string[]]>([
+    ["a clock is a minute ahead", at(1 / 1_440), RIGHT, true, []],
+    ["a clock is an hour ahead", at(1 / 24, own()), RIGHT, true, ["clock offset 1"]],
+    ["two clocks are behind", RIGHT, at(-200, own(), 0), true, ["clock offset 2,3"]],
+    ["all clocks differ", at(9), at(-9), true, ["clock offset 1", "clock offset 2,3"]],
+    ["all clocks were set back", at(0, null, 9), at(0, null, 9), true, ["clock set back 1,2,3"]],
+    ["a plain port is 20 years ahead", at(7_305), RIGHT, true, ["clock offset 1"]],
+    ["a TLS port is 20 years ahead", at(7_305, own()), RIGHT, false, ["clock offset 1"]],
+    ["two are 20 years ahead", RIGHT, at(7_305, own()), false, ["clock offset 2,3"]],
+    ["the client is 20 years behind", at(7_305, own()), at(7_305), true, ["clock offset 1,2,3"]],
+    ["a fast clock has rejected a client", at(9, own("expired")), RIGHT, false, ["clock offset 1"]],
+    ["a slow clock is not the cause", at(-9, own("expired")), RIGHT, true, ["clock offset 1"]],
+    ["a certificate has 31 days left", at(0, dated(-1, 31)), RIGHT, true, []],
+    ["all have 29 days left", at(0, dated(-1, 29)), at(0, dated(-1, 29)), true, ["expiring 1,2,3"]],
+    ["a certificate has expired", at(0, dated(-9, -1)), RIGHT, false, ["expired 1"]],
+    ["a certificate is not valid yet", at(0, dated(1, 99)), RIGHT, false, ["premature 1"]],
+    ["a spare CA has expired", at(0, dated(-9, -1, false)), RIGHT, true, ["expired 1"]],
+    ["it had clients", at(0, dated(-9, -1, false, own("expired"))), RIGHT, false, ["expired 1"]],
+    [
+      "a clock hides an expiry",
+      at(-5, dated(-9, -1)),
+      RIGHT,
+      false,
+      ["clock offset 1", "expired 1"],
+    ],
+    ["only the client sees one", at(-99, dated(-999, -1)), at(-99), true, ["clock offset 1,2,3"]],
+  ])("is right if %s", (_, first, others, isHealthy, expected) => {
+    const status = merge(reportsOf(first, others));
+    const found = diagnoseCluster(status).map(
+      (each) => `${"state" in each ? each.state : each.type} ${"ids" in each && each.ids.join()}`,
+    );
+    expect([status.healthy, found]).toEqual([isHealthy, expected]);
   });
 });

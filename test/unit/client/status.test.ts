@@ -20,7 +20,7 @@ const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
 const WAITING = { state: "waiting", configuration: null, clusterId: null, term: 0 } as const;
 
 const asReceived = (reports: readonly NodeReport[], heartbeatMs = 50): readonly ReceivedReport[] =>
-  reports.map((nodeReport) => ({ report: nodeReport, rttMs: 1, heartbeatMs }));
+  reports.map((nodeReport) => ({ report: nodeReport, rttMs: 1, heartbeatMs, receivedWallMs: 0 }));
 const merge = (...reports: NodeReport[]): ClusterStatus => mergeStatus(asReceived(reports), KEY);
 const isCompleteWith = (...reports: NodeReport[]): boolean => isComplete(asReceived(reports));
 const formatRows = (...reports: NodeReport[]) =>

@@ -112,3 +112,21 @@ tests:
           - { labels: '{alertname="RaftNoLeader",job="leaderless"}', value: 1 }
           - { labels: '{alertname="RaftStoreFillingUp",job="filling"}', value: 1 }
           - { labels: '{alertname="RaftStoreFull",job="full"}', value: 1 }
+  - interval: 1m
+    input_series:
+      - { series: 'raft_tls_certificate_expiry_timestamp_seconds{job="31d"}', values: 2678400x15 }
+      - { series: 'raft_tls_certificate_expiry_timestamp_seconds{job="29d"}', values: 2505600x15 }
+      - { series: 'raft_tls_certificate_expiry_timestamp_seconds{job="expired"}', values: 1x15 }
+      - series: 'raft_tls_certificate_expiry_timestamp_seconds{job="renewed"}'
+        values: 86400x8 9000000x6
+      - { series: 'raft_clock_timestamp_seconds{job="right"}', values: 2+60x15 }
+      - { series: 'raft_clock_timestamp_seconds{job="ahead"}', values: 3600+60x15 }
+      - { series: 'raft_clock_timestamp_seconds{job="behind"}', values: -3600+60x15 }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RaftCertificateExpiring",job="29d"}', value: 1 }
+          - { labels: '{alertname="RaftCertificateExpiring",job="expired"}', value: 1 }
+          - { labels: '{alertname="RaftClockWrong",job="ahead"}', value: 1 }
+          - { labels: '{alertname="RaftClockWrong",job="behind"}', value: 1 }

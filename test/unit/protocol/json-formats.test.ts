@@ -174,6 +174,7 @@ const REPORT: NodeReport = {
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
+  clock: undefined,
   services: undefined,
   retentionUnset: undefined,
   isInLocalCluster: undefined,

@@ -14,12 +14,14 @@ import { fileCredentials, parseCertificates } from "../../../src/service/tls/fil
 import { HANDSHAKE_TIMEOUT_MS, MAX_HANDSHAKES } from "../../../src/service/tls/handshakes.ts";
 import { issuedCredentials } from "../../../src/service/tls/issued.ts";
 import { REPORT_INTERVAL_MS } from "../../../src/service/report-limiter.ts";
+import { FINDING_MEMORY_MS } from "../../../src/service/service.ts";
 import { type TlsEvent, TlsTerminator } from "../../../src/service/tls/terminator.ts";
 import { toHex } from "../../../src/transport/bytes.ts";
 import { formatKeyFile, parseKeyFile } from "../../../src/transport/key-file.ts";
 import { toClientKey, unauthenticatedKey, withPreviousKey } from "../../../src/transport/key.ts";
 import { until } from "../../support/e2e/wait.ts";
 import {
+  certify,
   clientOf,
   forge,
   KEY_A,
@@ -58,7 +60,6 @@ class Port {
     const issued = issuedCredentials(
       () => this.key,
       () => this.hosts,
-      this.#clock,
     );
     this.tls = await TlsTerminator.start(source ?? issued, this.#clock, (event) =>
       this.events.push(event),
@@ -155,7 +156,6 @@ describe("TlsTerminator", () => {
     it.each([
       ["no certificate", "missing", () => Promise.resolve({})],
       ["an expired certificate", "expired", () => clientOf(KEY_A, Date.now() - 3_654 * DAY_MS)],
-      ["a future certificate", "premature", () => clientOf(KEY_A, Date.now() + 2 * DAY_MS)],
       ["another cluster's certificate", "foreign", () => clientOf(KEY_B)],
       ["a certificate from the public secret", "foreign", () => clientOf(OPEN_KEY)],
       ["a certificate from the client key", "foreign", fromClientKey],
@@ -235,7 +235,7 @@ describe("TlsTerminator", () => {
     expect(port.rejections).toMatchObject([{ reason: "flood", client: "127.0.0.2" }]);
   });
 
-  it("renews its certificate after 30 days and for a new name, and keeps its clients", async () => {
+  it("renews its certificate only for a new name, and keeps its clients", async () => {
     const port = await new Port().start();
     const client = await clientOf(KEY_A);
     const socket = port.connect(client);
@@ -243,32 +243,28 @@ describe("TlsTerminator", () => {
     port.hosts = ["127.0.0.1", "etcd"];
     await port.advance();
     expect(await port.serves({ ...client, servername: "etcd" })).toBe(true);
-    for (const [days, certificates] of [
-      [29, 2],
-      [31, 3],
-    ] as const) {
-      port.clockErrorMs = days * DAY_MS;
-      await port.advance();
-      expect(port.events).toHaveLength(certificates);
-    }
+    port.clockErrorMs = 400 * DAY_MS;
+    await port.advance();
+    expect(port.events).toHaveLength(2);
     expect(await echoes(socket)).toBe(true);
   });
 
-  it.each([-20_000, 400])("recovers when a clock error of %i days is corrected", async (days) => {
-    const port = new Port();
-    port.clockErrorMs = days * DAY_MS;
-    await port.start();
-    expect(await port.serves(await clientOf(KEY_A))).toBe(false);
-    port.clockErrorMs = 0;
-    await port.advance();
-    expect(await port.serves(await clientOf(KEY_A))).toBe(true);
-  });
+  it.each([-20_000, 400])(
+    "issues a valid certificate with a clock error of %i days",
+    async (days) => {
+      const port = new Port();
+      port.clockErrorMs = days * DAY_MS;
+      await port.start();
+      expect(await port.serves(await clientOf(KEY_A))).toBe(true);
+      expect(port.tls.report()).toEqual({ certificates: [], dateRejection: null });
+    },
+  );
 
   it("accepts an intermediate CA without its root, as etcd does", async () => {
     const [root, intermediate] = await Promise.all(
       [KEY_A, KEY_B].map(({ node }) => Authority.derive(node!.secret)),
     );
-    const server = await intermediate!.issueServer(["127.0.0.1"], Date.now(), root!);
+    const server = await intermediate!.issueServer(["127.0.0.1"], root!);
     const ca = parseCertificates(server.cert)[1]!.toString();
     const port = await new Port().start(() => ({ ...server, ca }));
     expect(await port.serves(await clientOf(KEY_B))).toBe(true);
@@ -284,8 +280,7 @@ describe("TlsTerminator", () => {
   });
 
   it("reports a problem once the last of its CAs has expired", async () => {
-    // The CAs of cluster keys never expire, so two other certificates stand in for CAs.
-    const older = [89, 80].map((days) => serverOf(KEY_A, Date.now() - days * DAY_MS));
+    const older = [1, 10].map((days) => certify(`ca${days}`, { days: [-1, days] }));
     const ca = (await Promise.all(older)).map(({ cert }) => cert).join("");
     const server = await serverOf(KEY_A);
     const port = await new Port().start(() => ({ ...server, ca }));
@@ -307,9 +302,11 @@ describe("TlsTerminator", () => {
       [{ key: second.key }, /is not the key of/],
       // The runtime cannot parse every revocation list, which must not end the process.
       [{ ca: "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n" }, /--tls-ca .* not valid/],
-      [await serverOf(KEY_A, Date.now() - 91 * DAY_MS), /expired at/],
+      [await certify("old", { days: [-9, -1], hosts: [] }), /expired at/],
+      [await certify("early", { days: [1, 9], hosts: [] }), /not valid before/],
       [await clientOf(KEY_A), /--tls-cert .* not valid for a server/],
-      [{ ca: (await serverOf(KEY_A, Date.now() - 91 * DAY_MS)).cert }, /--tls-ca has expired/],
+      [{ ca: (await certify("old", { days: [-9, -1] })).cert }, /--tls-ca has expired/],
+      [{ ca: (await certify("early", { days: [1, 9] })).cert }, /--tls-ca is valid yet/],
     ] as const;
     for (const [files, message] of mistakes) {
       writeCredentials(directory, { ...first, ...files });
@@ -318,13 +315,70 @@ describe("TlsTerminator", () => {
       expect(port.events.splice(1)).toMatchObject([
         { message: expect.stringMatching(message), isServing: true },
       ]);
+      expect(port.tls.findings()).toEqual([
+        { isFailure: false, text: expect.stringMatching(message) },
+      ]);
       expect(await port.serves(await clientOf(KEY_A))).toBe(true);
     }
     writeCredentials(directory, second);
     await port.advance();
     expect(await port.serves(await clientOf(KEY_B))).toBe(true);
-    port.clockErrorMs = 91 * DAY_MS;
-    expect(port.tls.problem).toMatch(/expired at/);
+    expect(port.tls.findings()).toEqual([]);
+  });
+
+  it("fails once its certificate has expired", async () => {
+    const server = await certify("server", { days: [-1, 9], hosts: [] });
+    const port = await new Port().start(() => server);
+    port.clockErrorMs = 10 * DAY_MS;
+    expect(port.tls.findings()).toEqual([
+      { isFailure: true, text: expect.stringMatching(/expired at/) },
+    ]);
+  });
+
+  it("reports a client whose certificate is not valid yet, for five minutes", async () => {
+    const issuer = await certify("root");
+    const server = await certify("server", { issuer, hosts: ["127.0.0.1"] });
+    const port = await new Port().start(() => server);
+    const { cert, key, ca } = await certify("app", { issuer, days: [2, 9], hosts: [] });
+    expect(await port.serves({ cert, key, ca })).toBe(false);
+    expect(port.tls.report()?.dateRejection).toBe("premature");
+    expect(port.tls.findings()[0]?.text).toMatch(/at 127.0.0.1, .* is not valid yet/);
+    await port.advance(FINDING_MEMORY_MS);
+    expect([port.tls.report()?.dateRejection, port.tls.findings()]).toEqual([null, []]);
+  });
+
+  it("uses a renewed CA whose expired version is still in the file", async () => {
+    const old = await certify("root", { days: [-9, -1] });
+    const issuer = await certify("root", { keys: old.keys });
+    const server = await certify("server", { issuer, hosts: ["127.0.0.1"] });
+    const port = await new Port().start(() => ({ ...server, ca: old.cert + issuer.cert }));
+    const { cert, key, ca } = await certify("app", { issuer, hosts: [] });
+    expect(await port.serves({ cert, key, ca })).toBe(true);
+    const expiries = port.tls.report()!.certificates.map(({ validToMs }) => validToMs);
+    expect(Math.min(...expiries)).toBeGreaterThan(Date.now());
+  });
+
+  it("reports the whole chain and the most urgent CAs of a large bundle", async () => {
+    const root = await certify("root");
+    const issuer = await certify("middle", { issuer: root, days: [-9, -1] });
+    const renewed = await certify("middle", { issuer: root, keys: issuer.keys });
+    const server = await certify("server", { issuer, days: [-1, 5], hosts: [] });
+    const stray = await certify("stray", { days: [-9, -1] });
+    const bundle = await Promise.all(
+      [9, 8, 7, 6, 5, 4].map((days) => certify(`ca${days}`, { days: [-1, days] })),
+    );
+    const early = await certify("early", { days: [1, 900] });
+    const join = (...parts: { cert: string }[]) => parts.map(({ cert }) => cert).join("");
+    const cert = join(server, issuer, root, stray);
+    const ca = join(...bundle, early, root, renewed);
+    const port = await new Port().start(() => ({ ...server, cert, ca }));
+    const reported = port.tls.report()!.certificates;
+    const names = (isRequired: boolean) =>
+      reported.flatMap((each) =>
+        each.isRequired === isRequired ? `${each.file} ${each.subject.slice(3)}` : [],
+      );
+    expect(names(true).sort()).toEqual(["ca middle", "ca root", "cert middle", "cert server"]);
+    expect(names(false)).toEqual(["ca early", "ca ca4", "ca ca5", "ca ca6"]);
   });
 });
 

@@ -32,6 +32,21 @@ function createLeader(voterCount: number) {
 }
 
 describe("ClusterClock", () => {
+  it("reports a clock that was set back behind the log, for a week", () => {
+    const { clocks, log, time } = createLeader(1);
+    time.wallMs = -YEAR_MS;
+    clocks.update(0);
+    expect(clocks.report().laterLogTimeMs).toBe(log.state.summary.newestTimeMs);
+    time.nowMs = 7 * 24 * HOUR_MS;
+    expect(clocks.report().laterLogTimeMs).toBeNull();
+  });
+
+  it("does not report a clock that was set forward and then corrected", () => {
+    const { clocks, log } = createLeader(1);
+    log.state.summary.newestTimeMs = YEAR_MS;
+    expect(clocks.report().laterLogTimeMs).toBeNull();
+  });
+
   it("timestamps entries with the leader's clock, unless that clock is far from the clocks of most voters", () => {
     const { clocks, receiveReport, time } = createLeader(3);
     time.wallMs = YEAR_MS;
