@@ -35,7 +35,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   lookup: ["storage", "transport", ...FOUNDATION],
   client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
-  recovery: ["node", "client", "storage", ...FOUNDATION],
+  recovery: ["kv", "node", "client", "storage", "state", ...FOUNDATION],
   library: ["node", "client", "transport", ...FOUNDATION],
   http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
   ui: ["sim", "playground", "service", "client", ...FOUNDATION],

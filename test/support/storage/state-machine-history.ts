@@ -44,7 +44,7 @@ export class StateMachineHistory {
   #checksum = 0;
 
   constructor() {
-    this.#append(RECORD_KIND.noop, new Uint8Array(0));
+    this.append(RECORD_KIND.noop, new Uint8Array(0));
   }
 
   get lastIndex(): number {
@@ -74,12 +74,12 @@ export class StateMachineHistory {
 
   /** Appends a user entry, and returns its index. */
   send(): number {
-    return this.#append(RECORD_KIND.client, Uint8Array.of(1));
+    return this.append(RECORD_KIND.client, Uint8Array.of(1));
   }
 
   /** Appends a create, snapshot, upgrade or delete record, and returns its index. */
   change(change: StateMachineChange): number {
-    return this.#append(RECORD_KIND[change.type], encode(stateMachineChange, change));
+    return this.append(RECORD_KIND[change.type], encode(stateMachineChange, change));
   }
 
   /** Appends a command, and returns its index. */
@@ -90,7 +90,7 @@ export class StateMachineHistory {
       { id, senderId: 1, version: this.versionAt(id), counter: index },
       encodeValue("command", index),
     );
-    return this.#append(RECORD_KIND.command, payload);
+    return this.append(RECORD_KIND.command, payload);
   }
 
   /** Appends the chunks and the record of a snapshot, and returns the index of that record. */
@@ -100,13 +100,14 @@ export class StateMachineHistory {
     let [counter, bytes] = [0, 0];
     for (const chunk of captureSnapshot({}, this.stateAt(id, lastIncludedIndex), 16)) {
       const prefix = { id, senderId: attemptId, version, counter: counter++ };
-      this.#append(RECORD_KIND.chunk, encodePrefixed(prefix, chunk));
+      this.append(RECORD_KIND.chunk, encodePrefixed(prefix, chunk));
       bytes += chunk.length;
     }
     return this.change({ type: "snapshot", id, attemptId, lastIncludedIndex, bytes, version });
   }
 
-  #append(kind: RecordKind, payload: Uint8Array): number {
+  /** Appends a record of any kind, and returns its index. */
+  append(kind: RecordKind, payload: Uint8Array): number {
     const index = this.lastIndex + 1;
     const clientId = isSessionKind(kind) ? CLIENT_ID : NO_CLIENT;
     const fields = {
