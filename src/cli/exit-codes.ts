@@ -16,7 +16,7 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   4: "The request had no effect, for example because there is no leader; safe to retry",
   5: "Outcome unknown; the change may have been applied. To retry 'raft send' safely, use the same --request-id",
   6: "Cluster degraded (status --check)",
-  7: "Data corrupt or disk failure",
+  7: "Data corrupt or incomplete, or disk failure",
   8: "The request was rejected; retrying will not help",
   9: "The key does not exist (kv)",
   10: "The condition does not hold; nothing was changed (kv)",

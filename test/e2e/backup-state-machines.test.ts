@@ -10,8 +10,7 @@ import { type ProcessFixture, startCluster, until } from "../support/e2e/cluster
 const LARGE_SNAPSHOT_BYTES = 36e6;
 const [FIRST_FILE, SECOND_FILE] = ["0000000001.log", "0000000002.log"];
 const COMPLETE = 'The log has the complete state of state machine "counter".';
-const INCOMPLETE =
-  /warning: state machine "counter" is incomplete in .*: the log begins at index \d+/;
+const INCOMPLETE = /[Ss]tate machine "counter" is incomplete in .*: the log begins at index \d+/;
 
 interface State {
   value: number;
@@ -50,12 +49,17 @@ async function trimToSnapshot(client: RaftClient): Promise<void> {
 }
 
 /** Replaces node 1 with a restored node 2. Returns the output of the restore, and a new client. */
-async function restore(fixture: ProcessFixture, backup: string) {
+async function restore(fixture: ProcessFixture, backup: string, ...flags: string[]) {
   await fixture.node(1).kill();
-  const result = await fixture.run(["restore", backup, "--id", "2"]);
+  const result = await fixture.run(["restore", backup, "--id", "2", ...flags]);
   expect(result.code, result.stderr).toBe(0);
   await fixture.up(2).ready();
   return { ...result, client: await connect(fixture) };
+}
+
+async function expectIncomplete(fixture: ProcessFixture, directory: string): Promise<void> {
+  const stdout = expect.stringMatching(INCOMPLETE);
+  expect(await fixture.run(["verify", directory])).toMatchObject({ code: 7, stdout });
 }
 
 async function readCounter(client: RaftClient, name?: string): Promise<number> {
@@ -124,10 +128,10 @@ describe("a backup with state machines", () => {
     padding = LARGE_SNAPSHOT_BYTES;
     await counter.snapshot();
     await fixture.mustRun(["backup", backup]);
-    // This is what a run leaves behind if it is killed while it writes its second file.
+    // This is the log that a run leaves if it is killed while it writes its second file.
     rmSync(join(backup, SECOND_FILE));
 
-    const restored = await restore(fixture, backup);
+    const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stdout).toContain(COMPLETE);
     expect(await readCounter(restored.client)).toBe(7);
   });
@@ -140,11 +144,11 @@ describe("a backup with state machines", () => {
     await trimToSnapshot(client);
     await fixture.mustRun(["backup", backup]);
     rmSync(join(backup, SECOND_FILE));
-    expect(await fixture.mustRun(["verify", backup])).toMatch(INCOMPLETE);
+    await expectIncomplete(fixture, backup);
     expect(await fixture.mustRun(["backup", backup])).toContain(COMPLETE);
 
     rmSync(join(backup, SECOND_FILE));
-    const restored = await restore(fixture, backup);
+    const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stderr).toMatch(INCOMPLETE);
     await expect(startCounter(restored.client)).rejects.toMatchObject({
       code: "STATE_MACHINE_INCOMPLETE",
@@ -160,12 +164,15 @@ describe("a backup with state machines", () => {
     await fixture.mustRun(["backup", backup]);
     renameSync(join(backup, FIRST_FILE), join(fixture.directory, FIRST_FILE));
 
-    expect(await fixture.mustRun(["verify", backup])).toMatch(INCOMPLETE);
+    await expectIncomplete(fixture, backup);
     const quiet = await fixture.run(["backup", "-q", backup]);
-    expect(quiet).toMatchObject({ code: 0, stdout: "", stderr: expect.stringMatching(INCOMPLETE) });
-    expect(JSON.parse(await fixture.mustRun(["backup", backup, "--json"])).stateMachines).toEqual([
-      { name: "counter", incomplete: true },
-    ]);
+    expect(quiet).toMatchObject({ code: 7, stdout: "", stderr: expect.stringMatching(INCOMPLETE) });
+    const json = await fixture.run(["backup", backup, "--json"]);
+    expect(json.code).toBe(7);
+    expect(JSON.parse(json.stdout)).toMatchObject({
+      error: expect.stringMatching(INCOMPLETE),
+      stateMachines: [{ name: "counter", incomplete: true }],
+    });
     await counter.snapshot();
     expect(await fixture.run(["backup", "-q", backup])).toMatchObject({ code: 0, stderr: "" });
     expect(await readCounter((await restore(fixture, backup)).client)).toBe(7);
@@ -204,14 +211,16 @@ describe("an incomplete state machine", () => {
     await fixture.mustRun(["backup", backup]);
     rmSync(join(backup, FIRST_FILE));
 
-    const restored = await restore(fixture, backup);
+    await fixture.node(1).kill();
+    await expectFailure(fixture, ["restore", backup, "--id", "2"], 8, INCOMPLETE);
+    const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stderr).toMatch(INCOMPLETE);
     expect(restored.stdout).toContain('the complete state of state machine "intact".');
     await expect(startCounter(restored.client)).rejects.toMatchObject({
       code: "STATE_MACHINE_INCOMPLETE",
     });
     await fixture.node(2).stop();
-    expect(await fixture.mustRun(["verify", fixture.dataDirOf(2)])).toMatch(INCOMPLETE);
+    await expectIncomplete(fixture, fixture.dataDirOf(2));
     const recovered = await recover(fixture, 2);
     expect(recovered).toMatchObject({ code: 0, stderr: expect.stringMatching(INCOMPLETE) });
     await fixture.restart(2).ready();

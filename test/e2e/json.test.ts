@@ -13,6 +13,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   retention: [],
   trim: ["--before", "2"],
   backup: ["copy"],
+  verify: ["copy"],
   clusters: [],
   version: [],
   simulate: [],

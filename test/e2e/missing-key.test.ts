@@ -138,11 +138,11 @@ describe("raft restore on a machine without the cluster's key file", () => {
     await expectFailure(fresh, ["up", "--id", "1", "--cluster", "after"], 8, KEY_MISSING);
   });
 
-  it('uses the default cluster name "raft" and requires a key if the backup has no manifest', async () => {
+  it('uses the name "raft" and requires a key if the backup has no manifest', async () => {
     const { lost, backup, restore } = await backUpAndStopCluster();
     rmSync(join(backup, "manifest.json"));
     const fresh = createMachine(lost);
-    const start = suggestedArgs("up", await fresh.mustRun(restore));
+    const start = suggestedArgs("up", await fresh.mustRun([...restore, "--ignore-incomplete"]));
     expect(start).toEqual(["up", "--id", "1", "--cluster", "raft"]);
     await expectFailure(fresh, start, 8, KEY_MISSING);
 

@@ -125,7 +125,15 @@ describe("raft restore of a corrupt backup", () => {
     await fixture.node(1).stop();
     let directories = 0;
     const newDirectory = (): string => join(fixture.directory, `copy-${(directories += 1)}`);
-    const restore = (from: string) => ["restore", from, "--id", "2", "--data-dir", newDirectory()];
+    const restore = (from: string) => [
+      "restore",
+      from,
+      "--id",
+      "2",
+      "--ignore-incomplete",
+      "--data-dir",
+      newDirectory(),
+    ];
     const read = async (args: string[]) => (await fixture.mustRun([...args, "--raw"])).trim();
 
     /**

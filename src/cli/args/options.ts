@@ -320,6 +320,9 @@ export const FLAGS = {
   "ignore-clock": booleanFlag(
     "Continue even if this machine's clock seems wrong. Revisions and fencing tokens may then repeat",
   ),
+  "ignore-incomplete": booleanFlag(
+    "Restore even if the backup lacks its newest files, or a part of the key-value store or of a state machine",
+  ),
   out: valueFlag("DIR", "For `key cert`: directory for the three files", "the working directory"),
   // Options of `raft ui`.
   "no-open": booleanFlag("Print the address of the page, but do not open a browser"),

@@ -6,7 +6,7 @@
 import { isRaftError } from "../../client/errors.ts";
 import { formatCorruption, formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
+import { advice, lines, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
@@ -14,15 +14,16 @@ import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
 import { ConcurrentBackupError } from "../../storage/offline/backup.ts";
+import { incompleteRows } from "../../storage/offline/inspect.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
 import { checkDataFormat } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import {
   formatComplete,
-  formatIncomplete,
+  formatIncompleteSummary,
   incompleteBackupAdvice,
   runningClusterAdvice,
   storedJson,
@@ -43,6 +44,7 @@ export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
     "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds files with the new entries and changes no existing log file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
+    "The command exits with code 7 if the backup lacks a part of the key-value store or of a state machine. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
     "You can delete the oldest files in DIR, but the store and each state machine need the files from their latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the newest file.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
@@ -68,7 +70,10 @@ export const backupCommand: RaftCommand = {
       ],
       ["tookMs", "Duration of this run in milliseconds"],
       ["store", "The key-value store, or null if the cluster has none"],
-      ["incomplete", "True if the backup cannot bring back the store or that state machine"],
+      [
+        "incomplete",
+        "True if the backup cannot bring back the store or that state machine. The object then also has the field error",
+      ],
     ],
   },
   examples: [
@@ -82,18 +87,21 @@ export const backupCommand: RaftCommand = {
     checkDataFormat(directory, `back up to ${directory}`, context.executable);
     return withClient(args, context, async (commandClient) => {
       const result = await backUpTo(directory, commandClient, context);
-      if (args.isEnabled("json"))
-        await context.terminal.writeOutput(
-          `${formatJson(commandClient.cluster, directory, result)}\n`,
-        );
-      else if (!args.isEnabled("quiet"))
+      const json = resultJson(commandClient.cluster, directory, result);
+      const isJson = args.isEnabled("json");
+      if (!isJson && !args.isEnabled("quiet"))
         await context.terminal.writeOutput(`${formatResult(result)}\n`);
-      const warnings = formatIncomplete(result.stored, "this backup", (rows) => [
-        incompleteBackupAdvice(rows),
-        runningClusterAdvice(rows, commandClient.suggestions),
-      ]);
-      for (const warning of warnings) context.terminal.printMessage(warning);
-      return 0;
+      const incomplete = incompleteRows(result.stored);
+      if (incomplete.length > 0) {
+        const message = lines(
+          formatIncompleteSummary(result.stored, "this backup"),
+          incompleteBackupAdvice(incomplete),
+          runningClusterAdvice(incomplete, commandClient.suggestions),
+        );
+        throw new CommandError(message, EXIT.corrupt, json);
+      }
+      if (isJson) await context.terminal.writeOutput(`${JSON.stringify(json)}\n`);
+      return EXIT.success;
     });
   },
 };
@@ -111,9 +119,9 @@ function formatEntries(result: BackupResult): string {
   return firstAdded === first ? added : `${added} The backup now contains ${contents}.`;
 }
 
-function formatJson(cluster: string, directory: string, result: BackupResult): string {
+function resultJson(cluster: string, directory: string, result: BackupResult) {
   const { first, last, addedEntries, addedBytes, tookMs, stored } = result;
-  return JSON.stringify({
+  return {
     cluster,
     directory,
     first,
@@ -122,7 +130,7 @@ function formatJson(cluster: string, directory: string, result: BackupResult): s
     addedBytes,
     tookMs,
     ...storedJson(stored),
-  });
+  };
 }
 
 /** Starts or extends the backup in `directory`, and shows the progress. */

@@ -9,6 +9,7 @@ import {
 import {
   advice,
   abbreviateList,
+  asParagraph,
   labeled,
   type PeerName,
   formatPeer,
@@ -25,6 +26,7 @@ import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { startsSuccessorCluster } from "../../protocol/record.ts";
+import { checkCompleteness } from "../../recovery/completeness.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
@@ -34,10 +36,10 @@ import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-
 import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, formatCommandLine, type RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import {
   checkDataFormat,
@@ -46,14 +48,16 @@ import {
   readLocalIdentity,
   lockDataDirectory,
 } from "../host/local-nodes.ts";
-import { type OfflineSource, openOfflineLog, withCorruptionReport } from "../host/offline-log.ts";
+import {
+  type OfflineSource,
+  openOfflineLog,
+  runLogSteps,
+  withCorruptionReport,
+} from "../host/offline-log.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
-import {
-  formatComplete,
-  formatIncomplete,
-  successorAdvice,
-} from "../output/stored-state-machines.ts";
+import { formatRestoreDefect } from "../output/log-defects.ts";
+import { formatComplete } from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {
@@ -62,7 +66,7 @@ export const restoreCommand: RaftCommand = {
     "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations`.",
     "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
-    "The key-value store and all state machines return to their state at that entry, and running replicas stop. If the log lacks a part of one, the command names it, and says how to give up its state.",
+    "The key-value store and all state machines return to their state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
     "To let old locks expire, the new cluster grants a lock or consumer only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
     "Indexes, fencing tokens and revisions jump to a number that comes from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
@@ -75,7 +79,7 @@ export const restoreCommand: RaftCommand = {
       "Directory in which to store the restored node's data. It must be empty or not exist yet",
       `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service`,
     ),
-    "ignore-clock": FLAGS["ignore-clock"],
+    ...pickFlags("ignore-clock", "ignore-incomplete"),
     ...CLIENT_FLAGS,
     cluster: customFlag(
       "cluster",
@@ -159,7 +163,8 @@ async function restoreCluster(
     if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
     const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
     sourceLastIndex = source.log.lastIndex;
-    warnOfIncomplete(source, suggestions, context);
+    const isIgnored = args.isEnabled("ignore-incomplete");
+    await checkSource(source, to === null ? null : end, isIgnored, suggestions, context);
     identity = await copyLog(source, end, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
@@ -254,19 +259,36 @@ function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null)
   );
 }
 
-/** Names the state machines that the source cannot bring back. */
-function warnOfIncomplete(
-  { log, directory }: OfflineSource,
+/**
+ * Checks that the source is complete up to `to`, or to its end if that is null.
+ *
+ * @param isIgnored - True to warn of the defects instead of failing.
+ * @throws {CommandError} With exit code 8 if it is incomplete, or 7 if it is corrupt.
+ */
+async function checkSource(
+  source: OfflineSource,
+  to: LogIndex | null,
+  isIgnored: boolean,
   suggestions: CommandSuggestions,
-  { terminal }: CommandContext,
-): void {
-  // The copy fails for a corrupt log, and reports the corruption.
-  if (log.corruption !== null) return;
-  const warnings = formatIncomplete(inspectStateMachines(directory), directory, (rows) => [
-    "To keep the state, do not start the restored node. Wipe it, and restore from a complete backup or from another node's data. If you deleted the oldest backup files, put them back first.",
-    successorAdvice(rows, suggestions),
-  ]);
-  for (const warning of warnings) terminal.printMessage(warning);
+  context: CommandContext,
+): Promise<void> {
+  const { log, directory } = source;
+  const steps = checkCompleteness(log, openOfflineDisk(directory), to);
+  const { defects } = await runLogSteps(steps, "Loading the store", source, context);
+  const messages = defects.map((defect) => formatRestoreDefect(defect, directory, suggestions));
+  if (isIgnored || messages.length === 0) {
+    for (const message of messages) context.terminal.printMessage(labeled("warning", message));
+    return;
+  }
+  const nextStep = advice(
+    "Nothing was restored. If you have moved files out of the backup, put them back. Otherwise, use another backup or another node's data. To restore this log as it is:",
+    `${formatCommandLine(context)} --ignore-incomplete`,
+  );
+  const reasons = messages.map(asParagraph);
+  throw new CommandError(
+    [`cannot restore ${directory}, because it is incomplete`, ...reasons, nextStep].join("\n"),
+    EXIT.rejected,
+  );
 }
 
 /** Refuses to restore into the user's `directory` if the node's service would then start empty. */
@@ -370,7 +392,7 @@ function formatCorruptBackupAdvice(
   lines.push(
     groups.length === 0
       ? "Otherwise, this backup cannot be restored, because none of its files is intact."
-      : "Restore cannot use any part of a corrupt file. Without an intact copy, you can restore one range of consecutive intact files, and the restored cluster will have only that range. Copy the files of one range to an empty directory, and restore from that directory. The intact ranges are:",
+      : "Restore cannot use any part of a corrupt file. Without an intact copy, you can restore one range of consecutive intact files, and the restored cluster will have only that range. Copy the files of one range and manifest.json to an empty directory, and restore from that directory with --ignore-incomplete. The intact ranges are:",
     ...groups,
   );
   const log = `    ${executable} log --offline ${shellQuote(directory)}`;

@@ -1,45 +1,60 @@
 /**
- * `raft verify` checks data directories and backups on this machine for corruption. For a running
- * node, it skips the files that the node is still writing.
+ * `raft verify` checks data directories and backups on this machine for corruption, and checks that
+ * their logs are complete. For a running node, it checks only the files that are no longer written.
  */
 
-import { shellQuote } from "../../base/text.ts";
+import { printableJson, shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { rejoinAdvice } from "../../diagnostics/directory-errors.ts";
-import { advice } from "../../diagnostics/format.ts";
+import { formatCorruption, rejoinAdvice } from "../../diagnostics/directory-errors.ts";
+import { advice, labeled } from "../../diagnostics/format.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
+import { CorruptionError, type Disk } from "../../os/disk.ts";
+import { openOfflineDisk } from "../../os/real-disk.ts";
+import { RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { checkCompleteness, type Completeness } from "../../recovery/completeness.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
-import { inspectStateMachines } from "../../storage/offline/real-directory.ts";
+import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import {
   type DirectoryReport,
   type FileReport,
-  verifyDirectory,
+  verifyInSteps,
 } from "../../storage/offline/verify.ts";
+import { LOG_LIMITS } from "../../storage/types.ts";
 import { customFlag } from "../args/options.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
-import type { RaftCommand } from "../command.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { EXIT } from "../exit-codes.ts";
 import { findNodesWithData } from "../host/data-search.ts";
 import type { LocalNode } from "../host/local-nodes.ts";
-import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
+import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
-import {
-  formatComplete,
-  formatIncomplete,
-  incompleteBackupAdvice,
-  runningClusterAdvice,
-} from "../output/stored-state-machines.ts";
+import { formatStoreSummary, formatVerifyDefect } from "../output/log-defects.ts";
+import { formatComplete, storedJson } from "../output/stored-state-machines.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
+
+/** The result for one directory. */
+interface Verification {
+  readonly node: LocalNode;
+  readonly report: DirectoryReport;
+  /** The contents of the log. Null if it is empty or corrupt, or if its node is running. */
+  readonly contents: Completeness | null;
+  /** The messages for the problems that the reports of the single files do not show. */
+  readonly problems: readonly string[];
+}
 
 /** The declaration of `raft verify`. */
 export const verifyCommand: RaftCommand = {
   name: "verify",
   notes: [
-    "Verifies the checksums of files on this machine, and exits with code 7 if it finds corruption. It changes nothing, and skips the file to which a running node is writing.",
-    "For a backup or a stopped node, it also warns if the log lacks a part of the key-value store or of a state machine. That does not change the exit code.",
+    "Verifies the checksums of files on this machine, and changes nothing. For a backup or a stopped node, it also loads the key-value store into memory as a node would, and prints its keys, size and revision.",
+    "It exits with code 7 if a file is corrupt, if the store cannot be loaded, or if the log lacks a part of the store or of a state machine. It also does so for a backup whose first run has not finished, that lacks its newest files, or that ends during a `raft kv import`.",
+    "For a running node, it skips the file to which the node is writing, and does not load the store. It exits with code 8 if that leaves nothing to check.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
   args: {
+    quiet: customFlag("quiet", "Print only the directories that fail, and the output of --json"),
+    json: customFlag("json", "Print the result, or the error, as one JSON object"),
     ...TARGET_FLAGS,
     cluster: customFlag(
       "cluster",
@@ -52,16 +67,28 @@ export const verifyCommand: RaftCommand = {
       "the data directories of all nodes on this machine",
     ),
   },
+  json: {
+    shape:
+      "{ok, directories: [{directory, kind, ok, files: [{file, status, first, last, reason}], store: {keys, leases, dataBytes, revision}, stateMachines: [{name, incomplete}], problems}]}",
+    fields: [
+      ["ok", "True if the command exits with code 0; in a directory, true if it has no problem"],
+      ["kind", '"backup", "stopped node" or "running node"'],
+      ["first, last", "Indexes of the entries in the file, or null if it has none"],
+      ["store", "The key-value store, or null if there is none or it was not loaded"],
+      ["dataBytes", "Size of the keys, values and leases, as it counts toward the quota"],
+      ["problems", "One message for each problem other than a corrupt file"],
+    ],
+  },
   examples: [
     ["verify", "Check every node that has data on this machine"],
     [
       "verify DIR",
       "Check DIR, which can be a data directory, a backup, or a directory that contains several of them",
     ],
+    ["verify -q /mnt/nas/raft", "Check a backup and print only problems (for cron)"],
   ],
   exitCodes: [7, 8, 130],
   async run(args, context) {
-    const { terminal, machine } = context;
     const [argument] = args.positionals;
     if (argument !== undefined && args.isSpecified("data-dir"))
       args.problems.push(
@@ -69,22 +96,101 @@ export const verifyCommand: RaftCommand = {
       );
     const cluster = readSpecifiedCluster(args, context);
     const specifiedDirectory = argument ?? args.text("data-dir");
-    let isIntact = true;
-    for (const node of findNodesWithData(specifiedDirectory, cluster, context)) {
-      const report = verifyDirectory(node.directory, node.lock !== null);
-      isIntact &&= report.ok;
-      const text = formatDirectoryReport(
-        node,
-        report,
-        context.executable,
-        formatDataDirFlag(node, machine),
-      );
-      const stateMachines = formatStoredStateMachines(node, report, context.executable);
-      await terminal.writeOutput(`${[text, ...stateMachines].join("\n")}\n`);
-    }
-    return isIntact ? 0 : 7;
+    const results: Verification[] = [];
+    for (const node of findNodesWithData(specifiedDirectory, cluster, context))
+      results.push(await verifyNode(node, context));
+    const isUnchecked = results.every(({ report }) => isNothingChecked(report));
+    const ok = !isUnchecked && results.every(isPassed);
+    const shown = results.filter(
+      (each) => !args.isEnabled("quiet") || isUnchecked || !isPassed(each),
+    );
+    // Print only at the end. If the reader closed the pipe earlier, as in `raft verify | head`, the
+    // command would exit with code 0 before it has checked the other directories.
+    const output = args.isEnabled("json")
+      ? [printableJson({ ok, directories: results.map(verificationJson) })]
+      : shown.map((each) => formatVerification(each, context));
+    await context.terminal.writeOutput(output.map((text) => `${text}\n`).join(""));
+    return ok ? EXIT.success : isUnchecked ? EXIT.rejected : EXIT.corrupt;
   },
 };
+
+/** Checks the files of a directory, and then its log if the files are intact and not in use. */
+async function verifyNode(node: LocalNode, context: CommandContext): Promise<Verification> {
+  const { cluster, directory, lock } = node;
+  const disk = openOfflineDisk(directory);
+  const report = await runWithProgress(
+    verifyInSteps(disk, LOG_LIMITS, lock !== null),
+    (fraction) => `Checking the files: ${Math.floor(fraction * 100)}%`,
+    context,
+  );
+  const result = { node, report, contents: null, problems: [] };
+  const hasEntries = report.files.some(({ entries }) => entries > 0);
+  if (!report.ok || lock !== null || !(hasEntries || report.isBackup)) return result;
+  try {
+    const contents = await checkLog(disk, context);
+    const suggestions = new CommandSuggestions(context.executable, clusterFlag(cluster));
+    const problems = (contents?.defects ?? []).map((defect) =>
+      formatVerifyDefect(defect, report.isBackup, suggestions),
+    );
+    return { node, report, contents, problems };
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error;
+    return { ...result, problems: [formatCorruption(directory, error, error.message)] };
+  }
+}
+
+async function checkLog(disk: Disk, context: CommandContext): Promise<Completeness | null> {
+  const log = OfflineLog.open(disk);
+  if (log === null) return null;
+  try {
+    const formatProgress = (index: number) =>
+      `Loading the store: index ${index} of ${log.lastIndex}`;
+    return await runWithProgress(checkCompleteness(log, disk), formatProgress, context);
+  } finally {
+    log.close();
+  }
+}
+
+function isPassed({ report, problems }: Verification): boolean {
+  return report.ok && problems.length === 0;
+}
+
+function isNothingChecked({ files }: DirectoryReport): boolean {
+  return files.every(({ state }) => state === "in use" || state === "prepared");
+}
+
+function verificationJson(verification: Verification): object {
+  const { node, report, contents, problems } = verification;
+  return {
+    directory: node.directory,
+    kind: report.isBackup ? "backup" : node.lock === null ? "stopped node" : "running node",
+    ok: isPassed(verification),
+    files: report.files.map(({ file, state, entries, firstIndex, lastIndex, reason }) => ({
+      file,
+      status: STATUS_NAMES[state],
+      first: entries > 0 ? firstIndex : null,
+      last: entries > 0 ? lastIndex : null,
+      reason,
+    })),
+    store: contents?.store ?? null,
+    stateMachines: storedJson(contents?.stored ?? null).stateMachines,
+    problems,
+  };
+}
+
+function formatVerification(
+  { node, report, contents, problems }: Verification,
+  { executable, machine }: CommandContext,
+): string {
+  const lines = [formatDirectoryReport(node, report, executable, formatDataDirFlag(node, machine))];
+  if (contents !== null) {
+    const { store, stored } = contents;
+    if (store !== null) lines.push(formatStoreSummary(store));
+    const stateMachines = stored.stateMachines.filter(({ name }) => name !== RESERVED_NAME);
+    lines.push(...formatComplete({ ...stored, stateMachines }));
+  }
+  return [...lines, ...problems.map((problem) => labeled("error", problem))].join("\n");
+}
 
 /**
  * Returns the `--data-dir` option that selects the node's directory in a suggested command, or ""
@@ -96,22 +202,6 @@ function formatDataDirFlag(
 ): string {
   if (isUserDataDirectory(machine, directory, cluster, id)) return "";
   return ` --data-dir ${shellQuote(directory, machine.platform)}`;
-}
-
-/** Formats the state machines of an intact backup or stopped node. */
-function formatStoredStateMachines(
-  { cluster, directory, lock }: LocalNode,
-  { isBackup, ok }: DirectoryReport,
-  executable: string,
-): readonly string[] {
-  const stored = ok && lock === null ? inspectStateMachines(directory) : null;
-  const warning = isBackup
-    ? formatIncomplete(stored, "this backup", (rows) => [incompleteBackupAdvice(rows)])
-    : formatIncomplete(stored, "this node's log", (rows) => [
-        "If the node was still catching up when it stopped, start it, and it receives the rest from the leader. Until then, use another node for a recovery.",
-        runningClusterAdvice(rows, new CommandSuggestions(executable, clusterFlag(cluster))),
-      ]);
-  return [...formatComplete(stored), ...warning];
 }
 
 const STATUS_NAMES: Readonly<Record<FileReport["state"], string>> = {
@@ -157,7 +247,7 @@ export function formatDirectoryReport(
   const isKnown = lock !== null || identity !== null;
   const name = isKnown ? `Node ${id} of cluster "${cluster}"${state}` : "Unidentified node";
   const heading = `${isBackup ? "Backup" : name} in ${directory}`;
-  if (files.every(({ state }) => state === "in use" || state === "prepared"))
+  if (isNothingChecked(report))
     return `${heading}\nNothing was checked, because the node is still writing to its files. To check them, stop the node first.`;
   const reasons = files.flatMap(({ file, offset, reason }) => {
     const location = offset === null ? "" : ` at byte ${offset}`;

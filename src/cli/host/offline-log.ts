@@ -1,6 +1,6 @@
 /**
- * Reads the log from the files of a stopped node or a backup, for `raft log --offline` and
- * `raft restore`.
+ * Reads the log from the files of a stopped node or a backup, for the option `--offline`,
+ * `raft verify` and `raft restore`.
  */
 
 import type { LogIndex } from "../../base/types.ts";
@@ -82,6 +82,49 @@ export function withCorruptionReport<T>(directory: string, read: () => T, nextSt
     return read();
   } catch (error) {
     throw error instanceof CorruptionError ? corruptionError(directory, error, nextStep) : error;
+  }
+}
+
+/**
+ * Runs long work in steps. Between them, it shows the progress and lets Ctrl-C end the command.
+ *
+ * @param formatProgress - Converts the value that a step has yielded to the progress line.
+ */
+export async function runWithProgress<Progress, Result>(
+  steps: Generator<Progress, Result, void>,
+  formatProgress: (progress: Progress) => string,
+  { clock, terminal, signal }: CommandContext,
+): Promise<Result> {
+  try {
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      terminal.showProgress(formatProgress(step.value));
+      await new Promise<void>((resolve) => clock.defer(resolve));
+      signal.throwIfAborted();
+    }
+  } finally {
+    terminal.showProgress("");
+  }
+}
+
+/**
+ * Works like {@link runWithProgress} for steps that yield indexes of the source's log.
+ *
+ * @param activity - The start of the progress line, such as "Loading the store".
+ * @throws {CommandError} With exit code 7 if the log is corrupt.
+ */
+export async function runLogSteps<Result>(
+  steps: Generator<LogIndex, Result, void>,
+  activity: string,
+  { log, directory }: OfflineSource,
+  context: CommandContext,
+): Promise<Result> {
+  const formatProgress = (index: LogIndex) => `${activity}: index ${index} of ${log.lastIndex}`;
+  try {
+    return await runWithProgress(steps, formatProgress, context);
+  } catch (error) {
+    throw error instanceof CorruptionError ? corruptionError(directory, error) : error;
   }
 }
 

@@ -44,11 +44,16 @@ export function formatIncomplete(
   nextSteps: (rows: readonly StateMachineRow[]) => readonly string[],
 ): readonly string[] {
   const rows = incompleteRows(stored);
-  if (stored === null || rows[0] === undefined) return [];
+  if (stored === null || rows.length === 0) return [];
+  return [labeled("warning", lines(formatIncompleteSummary(stored, place), ...nextSteps(rows)))];
+}
+
+/** Names the incomplete state machines, of which there must be at least one, and the reason. */
+export function formatIncompleteSummary(stored: StoredStateMachines, place: string): string {
+  const rows = incompleteRows(stored);
   const verb = rows.length === 1 ? "is" : "are";
-  const reason = incompleteReasonOf(rows[0], stored.firstIndex);
-  const summary = `${formatStateMachineNames(rows)} ${verb} incomplete in ${place}: ${reason}`;
-  return [labeled("warning", [summary, ...nextSteps(rows)].join("\n"))];
+  const reason = incompleteReasonOf(rows[0]!, stored.firstIndex);
+  return `${formatStateMachineNames(rows)} ${verb} incomplete in ${place}: ${reason}`;
 }
 
 /** Explains what incomplete state machines mean for a backup, and how to complete the backup. */
@@ -98,7 +103,7 @@ export function successorAdvice(
   return deleteAdvice(sentence, rows, suggestions);
 }
 
-/** Returns the steps that write a snapshot of each state machine, as a clause in the present tense. */
+/** Returns the steps that write a snapshot of each state machine, to follow "you". */
 export function formatSnapshotSteps(rows: readonly StateMachineRow[]): string {
   const names = formatStateMachineNames(rows.filter((row) => !isStore(row)));
   const replicaStep = `start a replica of ${names} and call snapshot() on it`;
@@ -117,7 +122,7 @@ export function storedJson(stored: StoredStateMachines | null) {
   };
 }
 
-/** Joins the phrase for the store and the phrase for users' state machines, as far as they apply. */
+/** Joins the phrases for the store and for users' state machines, as far as they apply. */
 function formatByKind(rows: readonly StateMachineRow[], ofStore: string, ofOthers: string): string {
   return formatList([
     ...(rows.some(isStore) ? [ofStore] : []),

@@ -183,6 +183,11 @@ export class Store {
     return this.#imports.state.committedId !== null;
   }
 
+  /** True if an import has begun, and has been neither committed nor discarded. */
+  get isImporting(): boolean {
+    return this.#imports.state.staged !== null;
+  }
+
   /** The limit on `dataBytes`. */
   get quotaBytes(): number {
     return this.#quotaBytes;

@@ -1,5 +1,6 @@
 /** Checks every file of a data directory or a backup for corruption, for `raft verify`. */
 
+import { runToCompletion } from "../../base/steps.ts";
 import { type Disk, CorruptionError, toDiskError } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
@@ -22,7 +23,7 @@ import {
 import { isHeaderRepairable } from "../log/header-copies.ts";
 import { SegmentFile } from "../log/segment-file.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
-import { LOG_LIMITS } from "../types.ts";
+import { LOG_LIMITS, type LogLimits } from "../types.ts";
 import { withSegmentNumbers, isFileMissing } from "./inspect.ts";
 import {
   isBackupDirectory,
@@ -84,6 +85,15 @@ export function verifyDirectory(directory: string, isRunning = false): Directory
 
 /** Verifies all files of an open directory. See {@link verifyDirectory}. */
 export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
+  return runToCompletion(verifyInSteps(disk, limits, isRunning));
+}
+
+/** Works like {@link verifyDisk}, but yields its progress (0 to 1) before each segment. */
+export function* verifyInSteps(
+  disk: Disk,
+  limits: LogLimits,
+  isRunning: boolean,
+): Generator<number, DirectoryReport, void> {
   const read = readIdentity(disk);
   const identity = read?.ok === true ? read.identity : null;
   const owner = logOwnerOf(disk, identity);
@@ -97,7 +107,7 @@ export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): 
   if (needsHardState && !isBackup && !isRunning) files.push(verifyHardState(disk));
   if (owner !== null) {
     const options = { disk, ...owner, limits };
-    const segments = verifySegments(options, isRunning);
+    const segments = yield* verifySegments(options, isRunning);
     files.push(...(isBackup ? segments.map(asBackupFile) : segments));
     // A copied directory is no longer marked as a member, but it still has a member's log.
     const hasLog =
@@ -177,12 +187,16 @@ function fileReport(
  * Verifies all segment files from newest to oldest, because each segment's header defines where the
  * previous segment ends. A running node writes only to the newest segment that has a header.
  */
-function verifySegments(options: ScanOptions, isRunning: boolean): readonly FileReport[] {
+function* verifySegments(
+  options: ScanOptions,
+  isRunning: boolean,
+): Generator<number, readonly FileReport[], void> {
   const reports: FileReport[] = [];
   let next: SegmentFile | null = null;
   let firstStoredIndex = 0;
   const all = withSegmentNumbers(options.disk, () => [...scanDirectory(options)]);
   for (const [segmentNumber, found] of all.toReversed()) {
+    yield reports.length / all.length;
     const name = segmentName(segmentNumber);
     if (!(found instanceof SegmentFile)) {
       // A running node creates the next segment file only after all earlier ones have headers.

@@ -1,0 +1,85 @@
+/** Decides whether a backup or a stopped node's log can bring back everything that it should. */
+
+import type { LogIndex } from "../base/types.ts";
+import { UnusableEntryError } from "../kv/replica/errors.ts";
+import type { Disk } from "../os/disk.ts";
+import type { Revision } from "../protocol/kv/messages.ts";
+import { incompleteRows, type StoredStateMachines } from "../storage/offline/inspect.ts";
+import { readManifest } from "../storage/offline/manifest.ts";
+import { isBackupDirectory, type OfflineLog } from "../storage/offline/offline-log.ts";
+import { loadStore, type LogSteps } from "./offline-store.ts";
+
+/** The evidence that a backup does not reach the end of any finished run. */
+export type UnfinishedRun =
+  | { readonly type: "no manifest" }
+  | { readonly type: "ends early"; readonly lastIndex: LogIndex; readonly expectedIndex: LogIndex };
+
+/** A reason why a cluster that is restored from a log would lack data. */
+export type LogDefect =
+  | UnfinishedRun
+  | { readonly type: "incomplete"; readonly stored: StoredStateMachines }
+  | { readonly type: "unusable store"; readonly error: UnusableEntryError }
+  | { readonly type: "unfinished import" };
+
+/** The contents of a key-value store. */
+export interface StoreSummary {
+  readonly keys: number;
+  readonly leases: number;
+  /** The size that counts toward the quota. */
+  readonly dataBytes: number;
+  readonly revision: Revision;
+}
+
+/** The result of {@link checkCompleteness}. */
+export interface Completeness {
+  readonly stored: StoredStateMachines;
+  /** The store, or null if the log has none or it cannot be loaded. */
+  readonly store: StoreSummary | null;
+  /** The defects, or none if the log is complete. */
+  readonly defects: readonly LogDefect[];
+}
+
+/**
+ * Checks that a log is complete, and loads its key-value store to prove that a node could.
+ *
+ * @param disk - The directory of the log.
+ * @param to - The last entry that the user wants. The backup then need not reach its manifest's
+ *   end. Null for the whole log.
+ * @throws {CorruptionError} If a record that is needed is corrupt.
+ * @throws {DiskFailure} If a file cannot be read.
+ */
+export function* checkCompleteness(
+  log: OfflineLog,
+  disk: Disk,
+  to: LogIndex | null = null,
+): LogSteps<Completeness> {
+  if (log.corruption !== null) throw log.corruption;
+  const stored = { stateMachines: log.stateMachines(), firstIndex: log.firstIndex };
+  const unfinished = to === null ? findUnfinishedRun(log, disk) : null;
+  const defects: LogDefect[] = unfinished === null ? [] : [unfinished];
+  if (incompleteRows(stored).length > 0) defects.push({ type: "incomplete", stored });
+  try {
+    const store = yield* loadStore(log, to ?? log.lastIndex);
+    if (store === null) return { stored, store, defects };
+    // A node that stopped during an import has lost nothing, because it continues when it starts.
+    if (store.isImporting && isBackupDirectory(disk)) defects.push({ type: "unfinished import" });
+    const { keys, leases, dataBytes } = store.usage();
+    return { stored, store: { keys, leases, dataBytes, revision: store.revision }, defects };
+  } catch (error) {
+    if (!(error instanceof UnusableEntryError)) throw error;
+    return { stored, store: null, defects: [...defects, { type: "unusable store", error }] };
+  }
+}
+
+/**
+ * Compares the end of a backup with its manifest. Returns null for a node's log, and for a backup
+ * that has all entries of its latest finished run, even if a later run was interrupted.
+ *
+ * @throws {DiskFailure} If the manifest cannot be read.
+ */
+export function findUnfinishedRun({ lastIndex }: OfflineLog, disk: Disk): UnfinishedRun | null {
+  if (!isBackupDirectory(disk)) return null;
+  const expectedIndex = readManifest(disk)?.lastIndex;
+  if (expectedIndex === undefined) return { type: "no manifest" };
+  return lastIndex < expectedIndex ? { type: "ends early", lastIndex, expectedIndex } : null;
+}
