@@ -6,6 +6,7 @@ import { encode } from "../../src/base/schema.ts";
 import { encodeSnapshot } from "../../src/kv/store/snapshot.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
@@ -51,6 +52,15 @@ describe("raft status", () => {
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();
     await fixture.mustRun(["wipe", "1", "--yes"]);
+    const remedy = new RegExp(
+      `apply the command at index ${before.index + 2}: [^]*--to ${before.index}\\b`,
+    );
+    const verified = await fixture.run(["verify", backup]);
+    expect(verified).toMatchObject({ code: 7, stdout: expect.stringMatching(remedy) });
+    await expectFailure(fixture, ["restore", backup, "--id", "1"], 8, remedy);
+    const get = ["kv", "get", "color", "--offline", backup];
+    await expectFailure(fixture, get, 7, /cannot apply the command[^]*--revision/);
+    expect(await fixture.mustRun([...get, "--revision", "2"])).toBe("blue\n");
     await fixture.mustRun(["restore", backup, "--id", "1", "--to", String(before.index)]);
     await fixture.up(1).ready();
     expect(await fixture.mustRun(["kv", "get", "color", "--timeout", "60s"])).toBe("blue\n");

@@ -36,6 +36,7 @@ export const kvCommand: RaftCommand = {
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input. A put without --ttl makes an expiring key permanent. To renew a key, put it again with --ttl and --if-value.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal.",
     "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped.",
+    "With --offline, get and list read a backup or a stopped node, whose log may end with uncommitted writes. They load the whole store into memory. --revision then also reaches compacted revisions, as far back as the files go. If the key has been deleted, the error names the revision and the time of the deletion.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
@@ -53,6 +54,10 @@ export const kvCommand: RaftCommand = {
   },
   args: {
     ...pickFlags("prefix", "revision", "keys-only"),
+    offline: customFlag(
+      "offline",
+      "For get and list: read from a backup or from the data directory of a stopped node, instead of from a running cluster",
+    ),
     ttl: customFlag(
       "ttl",
       "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s. An outage or a leader change extends it",
@@ -99,6 +104,10 @@ export const kvCommand: RaftCommand = {
       ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
       ["code", "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv`"],
       ["current", "In the error of a failed condition: the key as get prints it, or null"],
+      [
+        "deleted, heldRevisions",
+        "In errors of --offline: the {revision, timeMs} of the key's deletion, and the list of {from, to} that DIR holds",
+      ],
     ],
   },
   examples: [
@@ -108,6 +117,7 @@ export const kvCommand: RaftCommand = {
     ["kv put owner ana --if-absent --ttl 30s", "Create a key that expires, unless it exists"],
     ["kv put app/logo - < logo.png", "Store the contents of a file"],
     ["kv list app/ --keys-only", 'List only the keys that start with "app/", without values'],
+    ["kv get color --offline /mnt/nas/raft", "Read the value from a backup"],
     ["kv watch --prefix app/", 'Print every change to the keys that start with "app/"'],
     ["kv quota 1GB", "Let the store hold up to 1 GB"],
   ],
@@ -117,6 +127,12 @@ export const kvCommand: RaftCommand = {
   async run(args, context) {
     const request = readKvRequest(args, context);
     const { action } = request;
+    const offlineDirectory = args.text("offline");
+    if (offlineDirectory !== null) {
+      args.throwIfInvalid();
+      const { getKeysOffline } = await import("../kv/offline.ts");
+      return getKeysOffline(request, offlineDirectory, context);
+    }
     if (action === "import") {
       return withClient(args, context, (client) => importSnapshot(request, client, context), {
         defaultTimeoutMs: IMPORT_TIMEOUT_MS,

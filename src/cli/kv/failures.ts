@@ -47,7 +47,11 @@ function formatRemedy(
   if (action === "watch" && ["COMPACTED", "STORE_REPLACED", "CLUSTER_REPLACED"].includes(code))
     return advice("Read the current keys, then start a new watch:", read);
   if (code === "COMPACTED" || code === "FUTURE_REVISION")
-    return advice("To read at the current revision:", read);
+    return lines(
+      code === "COMPACTED" &&
+        "A backup may still hold that revision. To read it there, add --offline DIR.",
+      advice("To read at the current revision:", read),
+    );
   if (code === "STORE_FULL")
     return advice(
       "Nothing was changed. Reads and deletions still work. To list the keys, delete one, or raise the quota:",

@@ -2,7 +2,13 @@
 
 import { printableJson, quoted } from "../../base/text.ts";
 import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
-import type { KvClient, KvEntry, KvOperation, KvTransactionResult } from "../../client/kv/types.ts";
+import type {
+  KvClient,
+  KvEntry,
+  KvList,
+  KvOperation,
+  KvTransactionResult,
+} from "../../client/kv/types.ts";
 import { formatCount } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
@@ -40,26 +46,40 @@ export async function getKeys(
   kv: KvClient,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { key, isPrefix, keysOnly, format } = request;
-  const { terminal } = context;
+  const { key, isPrefix, keysOnly } = request;
   const options = { revision: request.revision ?? undefined };
-  if (isPrefix) {
-    const { revision, entries } = await kv.list(key, { ...options, keysOnly });
-    const toJson = (entry: KvEntry): object => ({
-      ...keyValueJson(entry),
-      ...(keysOnly && { value: undefined }),
-    });
-    const toLine = ({ keyBytes, valueBytes }: KvEntry): string =>
-      `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatBytes(valueBytes)}`}\n`;
-    await terminal.writeOutput(
-      format === "json"
-        ? `${printableJson({ revision, keys: entries.map(toJson) })}\n`
-        : entries.map(toLine).join(""),
-    );
-    return EXIT.success;
-  }
+  if (isPrefix) return printKeys(request, await kv.list(key, { ...options, keysOnly }), context);
   const entry = await kv.get(key, options);
   if (entry === null) throw keyNotFoundError(request);
+  return printValue(request, entry, context);
+}
+
+/** Prints the result of `list`, or of `get` with --prefix. */
+export async function printKeys(
+  { keysOnly, format }: KvRequest,
+  { revision, entries }: Pick<KvList, "revision" | "entries">,
+  { terminal }: CommandContext,
+): Promise<ExitCode> {
+  const toJson = (entry: KvEntry): object => ({
+    ...keyValueJson(entry),
+    ...(keysOnly && { value: undefined }),
+  });
+  const toLine = ({ keyBytes, valueBytes }: KvEntry): string =>
+    `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatBytes(valueBytes)}`}\n`;
+  await terminal.writeOutput(
+    format === "json"
+      ? `${printableJson({ revision, keys: entries.map(toJson) })}\n`
+      : entries.map(toLine).join(""),
+  );
+  return EXIT.success;
+}
+
+/** Prints the result of `get`. */
+export async function printValue(
+  { format }: KvRequest,
+  entry: KvEntry,
+  { terminal }: CommandContext,
+): Promise<ExitCode> {
   if (format === "json") await terminal.writeOutput(`${printableJson(keyValueJson(entry))}\n`);
   else if (format === "raw") await terminal.writeOutput(entry.valueBytes);
   else if (terminal.stdoutIsTerminal)
@@ -164,7 +184,8 @@ function conditionFailedError(key: string, current: KvEntry | undefined): Comman
   );
 }
 
-function keyNotFoundError(request: KvRequest): CommandError {
+/** Returns the error for a request whose key does not exist. */
+export function keyNotFoundError(request: KvRequest): CommandError {
   const { key, revision } = request;
   const state = revision === null ? "does not exist" : `did not exist at revision ${revision}`;
   const details = { code: "KEY_NOT_FOUND" };

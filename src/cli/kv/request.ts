@@ -32,6 +32,7 @@ type Action = keyof typeof KV_ARGUMENTS;
 const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]])[] = [
   ["prefix", ["get", "list", "delete", "watch"]],
   ["revision", ["get", "list"]],
+  ["offline", ["get", "list"]],
   ["keys-only", ["list"]],
   ["ttl", ["put"]],
   ["if-absent", ["put"]],

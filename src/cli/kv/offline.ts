@@ -1,0 +1,212 @@
+/** Implements `raft kv get` and `raft kv list` with `--offline`. */
+
+import { formatList } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
+import { toEntry, toRange } from "../../client/kv/conversions.ts";
+import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
+import { UnusableEntryError } from "../../kv/replica/errors.ts";
+import { CorruptionError } from "../../os/disk.ts";
+import { openOfflineDisk } from "../../os/real-disk.ts";
+import { EMPTY_RANGE } from "../../protocol/kv/commands.ts";
+import type { RangeRequest, RangeResponse, Revision } from "../../protocol/kv/messages.ts";
+import { incompleteReasonOf, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { findUnfinishedRun } from "../../recovery/completeness.ts";
+import {
+  type Deletion,
+  emptyStore,
+  findDeletion,
+  loadStore,
+  type LogSteps,
+  mergeIntervals,
+  readAtRevision,
+  type RevisionInterval,
+} from "../../recovery/offline-store.ts";
+import type { OfflineLog } from "../../storage/offline/offline-log.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { type OfflineSource, openOfflineLog, runLogSteps } from "../host/offline-log.ts";
+import { formatUnfinishedRun } from "../output/log-defects.ts";
+import { keyNotFoundError, printKeys, printValue } from "./operations.ts";
+import { type KvRequest, selectorOf } from "./request.ts";
+
+/** Prints a key, or the keys with a prefix, from the backup or the stopped node in `path`. */
+export async function getKeysOffline(
+  request: KvRequest,
+  path: string,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const source = openOfflineLog(path, context);
+  const { keysOnly, revision } = request;
+  const range = { ...EMPTY_RANGE, ...toRange(selectorOf(request)), keysOnly };
+  const command = (at: Revision): string => formatCommand(request, path, at, context.executable);
+  const read =
+    revision === null
+      ? readLatest(source, range, command)
+      : readEarlier(source, { ...range, revision });
+  const { header, kvs } = await runLogSteps(read, "Loading the store", source, context).catch(
+    (error: unknown) => {
+      throw error instanceof UnusableEntryError ? unusableError(error, path, context) : error;
+    },
+  );
+  const unfinished = findUnfinishedRun(source.log, openOfflineDisk(source.directory));
+  if (unfinished !== null && revision === null)
+    context.terminal.printMessage(labeled("warning", formatUnfinishedRun(unfinished)));
+  if (kvs.length === 0) {
+    const search = findLatestDeletion(source, range, revision ?? Infinity);
+    const deletion = await runLogSteps(search, "Searching for a deletion", source, context);
+    if (!request.isPrefix) throw deletedKeyError(request, deletion, command);
+    if (deletion !== null) {
+      const hint = formatDeletion("the last key with this prefix", deletion, command);
+      context.terminal.printMessage(labeled("note", `no key was found\n${hint}`));
+    }
+  }
+  const entries = kvs.map(toEntry);
+  if (!request.isPrefix) return printValue(request, entries[0]!, context);
+  return printKeys(request, { revision: revision ?? header.revision, entries }, context);
+}
+
+/** Returns the unbroken logs that may hold earlier revisions, newest first. */
+function historyOf({ log }: OfflineSource): readonly OfflineLog[] {
+  return [log];
+}
+
+/** Evaluates a range at the end of the log. */
+function* readLatest(
+  source: OfflineSource,
+  range: RangeRequest,
+  command: (revision: Revision) => string,
+): LogSteps<RangeResponse> {
+  const { log, directory } = source;
+  if (log.corruption !== null) throw log.corruption;
+  const store = yield* loadStore(log);
+  if (store === null) {
+    const held = yield* readHistory(source, { ...range, revision: Number.MAX_SAFE_INTEGER });
+    checkComplete(source);
+    const last = Array.isArray(held) ? held.at(-1) : undefined;
+    if (last !== undefined)
+      throw new CommandError(
+        advice(
+          `the key-value store in ${directory} has been deleted\nTo read it as it was before that:`,
+          command(last.to),
+        ),
+        EXIT.rejected,
+        { code: "STORE_REPLACED", heldRevisions: held },
+      );
+  }
+  // Only a read at a revision can fail.
+  return (store ?? emptyStore()).range(range) as RangeResponse;
+}
+
+/** Evaluates a range at its revision, or explains which revisions the source holds. */
+function* readEarlier(source: OfflineSource, range: RangeRequest): LogSteps<RangeResponse> {
+  const held = yield* readHistory(source, range);
+  if (!Array.isArray(held)) return held;
+  const { log, directory } = source;
+  if (log.corruption !== null) throw log.corruption;
+  if (held.length === 0) checkComplete(source);
+  const isFuture = range.revision > (held.at(-1)?.to ?? 0);
+  const names = held.map(({ from, to }) => (from === to ? `${from}` : `${from} to ${to}`));
+  const isSingle = held.length === 1 && held[0]!.from === held[0]!.to;
+  const contents =
+    held.length === 0
+      ? "has no key-value store"
+      : `holds only ${isSingle ? "revision" : "revisions"} ${formatList(names)}`;
+  throw new CommandError(
+    lines(
+      `cannot read at revision ${range.revision}: ${directory} ${contents}`,
+      held.length > 0 &&
+        `Choose a revision that it holds, or read ${isFuture ? "a newer" : "an older"} backup.`,
+    ),
+    EXIT.rejected,
+    { code: isFuture ? "FUTURE_REVISION" : "COMPACTED", heldRevisions: held },
+  );
+}
+
+/** Returns the range at its revision, or else all revisions that the source holds. */
+function* readHistory(
+  source: OfflineSource,
+  range: RangeRequest,
+): LogSteps<RangeResponse | RevisionInterval[]> {
+  const held: RevisionInterval[] = [];
+  for (const log of historyOf(source)) {
+    const read = yield* readAtRevision(log, range);
+    if (read.type === "found") return read.response;
+    held.push(...read.held);
+  }
+  return mergeIntervals(held);
+}
+
+function* findLatestDeletion(
+  source: OfflineSource,
+  range: RangeRequest,
+  maxRevision: Revision,
+): LogSteps<Deletion | null> {
+  try {
+    for (const log of historyOf(source)) {
+      const deletion = yield* findDeletion(log, range, maxRevision);
+      if (deletion !== null) return deletion;
+    }
+  } catch (error) {
+    // The read itself has succeeded, so corruption in older files costs only the hint.
+    if (!(error instanceof CorruptionError)) throw error;
+  }
+  return null;
+}
+
+/** Throws an error with exit code 7 if the log has a store, but lacks a part of it. */
+function checkComplete({ log, directory }: OfflineSource): void {
+  const row = log.stateMachines().find(({ name }) => name === RESERVED_NAME);
+  const reason = row === undefined ? null : incompleteReasonOf(row, log.firstIndex);
+  if (reason === null) return;
+  throw new CommandError(
+    `the key-value store is incomplete in ${directory}: ${reason}\nIf you deleted the oldest backup files, put them back. Otherwise, read another backup or another node's data.`,
+    EXIT.corrupt,
+  );
+}
+
+function unusableError(
+  { message }: UnusableEntryError,
+  path: string,
+  { executable }: CommandContext,
+): CommandError {
+  const nextStep = advice(
+    "Revisions before that entry can still be read with --revision. For other remedies, run:",
+    `${executable} verify ${shellQuote(path)}`,
+  );
+  return new CommandError(`${message}\n${nextStep}`, EXIT.corrupt);
+}
+
+function deletedKeyError(
+  request: KvRequest,
+  deletion: Deletion | null,
+  command: (revision: Revision) => string,
+): CommandError {
+  const error = keyNotFoundError(request);
+  if (deletion === null) return error;
+  const message = `${error.message}\n${formatDeletion("it", deletion, command)}`;
+  return new CommandError(message, error.exitCode, { ...error.details, deleted: deletion });
+}
+
+function formatDeletion(
+  subject: string,
+  { revision, timeMs }: Deletion,
+  command: (revision: Revision) => string,
+): string {
+  const time = timeMs === null ? "" : `, on ${formatDayAndTime(timeMs)}`;
+  return advice(
+    `${capitalize(subject)} was deleted at revision ${revision}${time}. To read the revision before that:`,
+    command(revision - 1),
+  );
+}
+
+/** Returns the command that makes the same request at another revision. */
+function formatCommand(
+  { key, isPrefix }: KvRequest,
+  path: string,
+  revision: Revision,
+  executable: string,
+): string {
+  const options = `--offline ${shellQuote(path)} --revision ${revision}`;
+  const argument = key === "" ? "" : `${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
+  return `${executable} kv ${isPrefix ? "list" : "get"} ${options}${argument}`;
+}
