@@ -81,10 +81,14 @@ describe("the operations guide", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("in the backup\nafter the restore\n");
   });
 
-  it("has working steps for testing a backup under another cluster name", async () => {
+  it("has steps for testing a backup that show its data while the cluster is down", async () => {
     const fixture = await startCluster(1);
     await fixture.mustRun(["send", "in the backup"]);
+    await fixture.mustRun(["kv", "put", "db/password", "secret", "--timeout", "20s"]);
     await fixture.mustRun(["backup", join(fixture.directory, "backup")]);
-    expect(await runOperation(fixture, "Test a backup")).toMatch(/^\d+ +in the backup$/m);
+    await fixture.node(1).stop();
+    const output = await runOperation(fixture, "Test a backup");
+    expect(output).toMatch(/ has 1 key .*\ndb\/password\n *\d+ +in the backup\n$/);
+    expect(fixture.nodes).toHaveLength(1);
   });
 });
