@@ -9,7 +9,7 @@ import { bearerToken, checkLocalRequest, checkTlsRequest } from "../service/acce
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
-const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
+export const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
 
 const TOKEN_ADVICE =
   "To connect from another machine, start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http').";

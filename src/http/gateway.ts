@@ -8,9 +8,13 @@ import { type Address, isLoopback } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
 import { sleep } from "../os/clock.ts";
 import { orNull } from "../os/disk.ts";
+import { localHosts } from "../os/host.ts";
+import { DescriptorGuard } from "../service/descriptors.ts";
+import { findLostAddress } from "../service/endpoint.ts";
 import { listen } from "../service/listen.ts";
+import type { Finding } from "../service/service.ts";
 import { openRelay, type Relay } from "../service/tls/relay.ts";
-import { type AccessPolicy, checkAccess } from "./access.ts";
+import { type AccessPolicy, checkAccess, PUBLIC_PATHS } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
 import type { RouteDependencies } from "./route-context.ts";
@@ -19,6 +23,8 @@ import { type HttpExchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-bu
 
 const TITLE = "the HTTP gateway";
 const CLUSTER_ID_HEADER = "raft-cluster-id";
+const TOO_MANY_CONNECTIONS =
+  "The HTTP gateway is overloaded, because it has too many connections. This request had no effect, so it is safe to retry.";
 
 /** The time that pending requests have to finish normally when the gateway shuts down. */
 const DRAIN_TIMEOUT_MS = 1_000;
@@ -29,8 +35,8 @@ const DRAIN_TIMEOUT_MS = 1_000;
 const FLUSH_TIMEOUT_MS = 250;
 
 /**
- * The limit on the resident memory of this process. `Bun.serve` cannot limit the number of
- * connections, so this is the only bound on the memory that connections occupy.
+ * The limit on the resident memory of this process. Only the limit on open files bounds the
+ * number of connections, so this is the only bound on the memory that they occupy.
  */
 export const MAX_MEMORY_BYTES = 1 << 30;
 const MEMORY_CHECK_INTERVAL_MS = 500;
@@ -52,6 +58,8 @@ export interface Gateway {
    * close the gateway and exit.
    */
   readonly outOfMemory: Promise<void>;
+  /** Returns the current problems of the port. */
+  findings(): readonly Finding[];
   /** Stops listening, responds to the pending requests and closes the client, within 1.25 s. */
   close(): Promise<void>;
 }
@@ -85,6 +93,9 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
           if (peer === null || relay?.isRelayed({ host: peer.address, port: peer.port }) !== true)
             throw new Problem(403, `This port is internal. Use TLS on port ${address.port}.`);
         }
+        // The monitoring paths respond promptly, so their connections are soon idle again.
+        if (!guard.makeRoomForRequest() && !PUBLIC_PATHS.includes(pathOf(request)))
+          throw new Problem(503, TOO_MANY_CONNECTIONS, {}, { connection: "close" });
         // Skip the address lookup on a loopback socket, because all its clients are local.
         const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
         return handle(request, remoteHost, {
@@ -96,9 +107,12 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       error: (error) => toProblem(error).response(),
     }),
   );
+  const guard: DescriptorGuard = new DescriptorGuard(server, clock);
   try {
-    if (tls) relay = await openRelay(TITLE, address, tls, { host, port: server.port! });
+    const target = { host, port: server.port! };
+    if (tls) relay = await openRelay(TITLE, address, tls, target, () => guard.makeRoom());
   } catch (error) {
+    guard.close();
     void server.stop(true);
     throw error;
   }
@@ -112,8 +126,14 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
   let cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
   return {
     outOfMemory: outOfMemory.promise,
+    findings: () => [
+      ...findLostAddress(address.host, localHosts(false)),
+      ...(tls?.findings() ?? []),
+      ...guard.findings(),
+    ],
     async close() {
       cancelCheck();
+      guard.close();
       relay?.close();
       tls?.close();
       // Stop listening. Bun closes idle connections now, and each busy connection after its

@@ -1,6 +1,7 @@
 /** Determines the URLs and host names by which clients reach a service. */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
+import type { Finding } from "./service.ts";
 
 const ALL_ADDRESSES = "0.0.0.0";
 /** Matches a name that a certificate can contain. A machine's own name may be any text. */
@@ -44,6 +45,13 @@ export function certificateHosts(
     ...[fullName, shortName, `${shortName}.local`].filter((name) => HOST_NAME.test(name)),
   ];
   return [...new Set([...hosts, "localhost", "127.0.0.1"])];
+}
+
+/** Returns a failure if a port listens on one address, which this machine no longer has. */
+export function findLostAddress(host: string, machineHosts: readonly string[]): readonly Finding[] {
+  if (host === ALL_ADDRESSES || isLoopback(host) || machineHosts.includes(host)) return [];
+  const text = `its port accepts no connections, because its machine no longer has the address ${host}\nRestore the address or its network link, or restart the node with the address 0.0.0.0 for this port.`;
+  return [{ isFailure: true, text }];
 }
 
 /** Returns the addresses for other machines, or else those for containers, or else loopback. */

@@ -10,7 +10,9 @@ import { type Clock, sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isSameSecret } from "../os/secrets.ts";
 import { bearerToken } from "../service/access.ts";
+import { DescriptorGuard } from "../service/descriptors.ts";
 import { listen } from "../service/listen.ts";
+import type { Finding } from "../service/service.ts";
 import type { Run } from "../playground/run.ts";
 import { parseAction } from "./actions.ts";
 import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
@@ -75,6 +77,8 @@ export interface PageServer {
   readonly url: string;
   /** A promise that resolves when the first request with the right token arrives. */
   readonly visited: Promise<void>;
+  /** Returns the current problems of the port. */
+  findings(): readonly Finding[];
   /** Stops listening, and gives the pending requests half a second to finish. */
   close(): Promise<void>;
 }
@@ -107,6 +111,7 @@ export function openPageServer(
       reusePort: false,
       maxRequestBodySize: MAX_BODY_BYTES,
       async fetch(request, server) {
+        guard.makeRoomForRequest();
         const denial = checkSender(request.headers, hostname(), address.proxyOrigin);
         const response =
           denial === null
@@ -120,6 +125,7 @@ export function openPageServer(
       error: () => new Response("Internal error.", { status: 500 }),
     }),
   );
+  const guard: DescriptorGuard = new DescriptorGuard(server, clock);
   // A browser does not send the fragment. A simulation's page contains its data, so the request for
   // the page itself must carry the token.
   const separator = "live" in content ? "#" : "?";
@@ -127,7 +133,9 @@ export function openPageServer(
     port: server.port!,
     url: `http://${LOOPBACK_HOST}:${server.port}/${separator}token=${token}`,
     visited,
+    findings: () => guard.findings(),
     async close() {
+      guard.close();
       const drained = new AbortController();
       void server.stop().then(() => drained.abort());
       await sleep(clock, DRAIN_TIMEOUT_MS, drained.signal);

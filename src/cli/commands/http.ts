@@ -88,8 +88,8 @@ export const httpCommand: RaftCommand = {
         );
       });
       const status = (): ServiceStatus => {
-        if (tls === null) return servingAt(`http://${formatAddress(address)}`);
-        return withFindings({ ...servingAt(tlsUrls()[0]!), tls: tls.report() }, tls.findings());
+        const url = tls === null ? `http://${formatAddress(address)}` : tlsUrls()[0]!;
+        return withFindings({ ...servingAt(url), tls: tls?.report() ?? null }, gateway.findings());
       };
       await runService({ ended, status, close: () => gateway.close() }, parent, signal);
       return 0;

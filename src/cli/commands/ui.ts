@@ -5,7 +5,7 @@
 
 import { userAtHost } from "../../os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
-import { type Service, servingAt } from "../../service/service.ts";
+import { type Service, servingAt, withFindings } from "../../service/service.ts";
 import type { PageAddress } from "../../ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -95,7 +95,7 @@ async function startPage(
   const service: Service = {
     ended,
     // The status is public, so it must not contain the token.
-    status: () => servingAt(new URL(server.url).origin),
+    status: () => withFindings(servingAt(new URL(server.url).origin), server.findings()),
     async close() {
       // Close the server before the client, so that a request to stop this node gets a response.
       await server.close();

@@ -81,7 +81,7 @@ export const TIME_MESSAGES: MessageTable<TimeDiagnostic> = {
     const clients = isRequired ? "Clients" : "Clients with a certificate from this CA";
     const period = { expiring: "after that time", expired: "anymore", premature: "until then" };
     return lines(
-      `the certificate "${subject}" in --tls-${file} of ${formatNodes(ids)} ${defect}`,
+      `the certificate ${subject === "" ? "without a subject" : `"${subject}"`} in --tls-${file} of ${formatNodes(ids)} ${defect}`,
       `${clients} cannot connect ${period[state]}.`,
       `Replace it in that file${isRequired ? "" : ", or remove it if no client needs it"}. No restart is needed.`,
     );

@@ -9,7 +9,7 @@
 
 import { type Clock, sleep } from "../../os/clock.ts";
 import { localHosts } from "../../os/host.ts";
-import { type ServiceEndpoint, endpointUrls } from "../../service/endpoint.ts";
+import { type ServiceEndpoint, endpointUrls, findLostAddress } from "../../service/endpoint.ts";
 import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
 import { ListenError } from "../../service/listen.ts";
 import type { Finding } from "../../service/service.ts";
@@ -84,7 +84,9 @@ export class EtcdPort {
   findings(): readonly Finding[] {
     return [
       ...(this.#error === null ? [] : [{ isFailure: true, text: this.#error.message }]),
+      ...findLostAddress(this.#options.endpoint.host, localHosts(false)),
       ...(this.#options.tls?.findings() ?? []),
+      ...(this.#listener?.findings() ?? []),
     ];
   }
 

@@ -7,11 +7,12 @@ import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
+import { connectionBudget } from "../descriptors.ts";
 import type { Credentials } from "./credentials.ts";
 import { reasonOf, type RejectionLog, type RejectionReason } from "./rejections.ts";
 
 /** The maximum number of connections that have not completed their handshake. */
-export const MAX_HANDSHAKES = 1_024;
+const MAX_HANDSHAKES = 1_024;
 /** The time from the start of a connection within which its handshake must be complete. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** The number of handshakes that start in one iteration of the event loop. */
@@ -21,6 +22,11 @@ const HANDSHAKE_RECORD = 22;
 
 const PLAINTEXT_RESPONSE =
   "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port requires TLS. Use an https:// URL and a client certificate.\n";
+
+/** Returns the limit on a port's handshakes, which leaves most descriptors to the clients. */
+export function maxHandshakes(): number {
+  return Math.min(MAX_HANDSHAKES, Math.floor(connectionBudget() / 4));
+}
 
 interface Handshake {
   readonly socket: Socket;
@@ -68,7 +74,7 @@ export class Handshakes {
     const id = connectionId(socket);
     const host = socket.remoteAddress;
     if (host === undefined || this.#pending.has(id)) return void socket.destroy();
-    if (this.#pending.size >= MAX_HANDSHAKES) this.#evict();
+    if (this.#pending.size >= maxHandshakes()) this.#evict();
     // The runtime's own `handshakeTimeout` would leave the socket open.
     const cancelTimeout = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () =>
       this.#reject(id, "timeout"),

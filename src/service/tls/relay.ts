@@ -23,6 +23,7 @@ export interface Relay {
  * Listens on `address`, and connects each authenticated client to `target`.
  *
  * @param title - The name of the server in an error message.
+ * @param makeRoom - Reports whether the process has descriptors for another connection.
  * @throws {ListenError} If the operating system refuses the address.
  */
 export async function openRelay(
@@ -30,9 +31,11 @@ export async function openRelay(
   address: Address,
   tls: TlsTerminator,
   target: Address,
+  makeRoom: () => boolean,
 ): Promise<Relay> {
   const byLocalPort = new Map<number, Socket>();
   const relay = (client: Socket): void => {
+    if (!makeRoom()) return void client.destroy();
     const upstream = connect({ ...target, noDelay: true }, () => {
       const port = upstream.localPort!;
       byLocalPort.set(port, upstream);
@@ -42,7 +45,9 @@ export async function openRelay(
     upstream.on("error", () => undefined).on("close", () => client.destroySoon());
     client.on("close", () => upstream.destroy());
   };
-  const server = await listenTcp(title, address, (socket) => tls.accept(socket, relay));
+  const server = await listenTcp(title, address, (socket) =>
+    makeRoom() ? tls.accept(socket, relay) : socket.destroy(),
+  );
   return {
     isRelayed: ({ host, port }) => byLocalPort.get(port)?.localAddress === host,
     close: () => void server.close(),

@@ -14,7 +14,7 @@ import {
 } from "./credentials.ts";
 import { CertificateDates } from "./expiry.ts";
 import { parseCertificates } from "./files.ts";
-import { Handshakes } from "./handshakes.ts";
+import { Handshakes, maxHandshakes } from "./handshakes.ts";
 import { type TlsRejection, RejectionLog } from "./rejections.ts";
 
 /** The interval at which the terminator asks its source for the current credentials. */
@@ -94,6 +94,11 @@ export class TlsTerminator {
   /** Whether the source currently allows plain text without authentication. */
   get isPlain(): boolean {
     return this.#isPlain;
+  }
+
+  /** The number of descriptors that the connections in their handshake can use. */
+  get maxHandshakes(): number {
+    return maxHandshakes();
   }
 
   /** The reason why no client can connect, or null if clients can. */

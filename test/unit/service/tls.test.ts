@@ -11,7 +11,7 @@ import { listenTcp } from "../../../src/service/listen.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import { authoritySecrets, type CredentialSource } from "../../../src/service/tls/credentials.ts";
 import { fileCredentials, parseCertificates } from "../../../src/service/tls/files.ts";
-import { HANDSHAKE_TIMEOUT_MS, MAX_HANDSHAKES } from "../../../src/service/tls/handshakes.ts";
+import { HANDSHAKE_TIMEOUT_MS, maxHandshakes } from "../../../src/service/tls/handshakes.ts";
 import { issuedCredentials } from "../../../src/service/tls/issued.ts";
 import { REPORT_INTERVAL_MS } from "../../../src/service/report-limiter.ts";
 import { FINDING_MEMORY_MS } from "../../../src/service/service.ts";
@@ -225,7 +225,7 @@ describe("TlsTerminator", () => {
     // Connect one at a time, because a burst would overflow the listen queue. The kernel may then
     // use SYN cookies, and never pass a connection that sends nothing to the server.
     const flood: Socket[] = [];
-    while (flood.length < MAX_HANDSHAKES + 9) {
+    while (flood.length < maxHandshakes() + 9) {
       const socket = port.connectPlain("127.0.0.2");
       flood.push(socket);
       await once(socket, "connect");

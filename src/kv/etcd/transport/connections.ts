@@ -20,6 +20,16 @@ const HTTP2_PREFIX = "PRI ";
  * are closed in batches, because choosing them requires a scan of all connections.
  */
 const EVICTED_SHARE = 1 / 128;
+/** The share of the connection limit from which the port counts as crowded. */
+const CROWDED_SHARE = 0.8;
+
+/** The state of a port that is close to its connection limit. */
+export interface Crowding {
+  /** The IP address that has the most connections. */
+  readonly busiestClient: string;
+  /** True if a new connection from that address is refused, because no other one is idle. */
+  readonly isFull: boolean;
+}
 
 interface Connection {
   readonly socket: Socket;
@@ -98,6 +108,15 @@ export class Connections {
     this.#counts.add(client);
     socket.on("close", () => this.#destroy(connection));
     this.#selectProtocol(connection, Buffer.alloc(0));
+  }
+
+  /** Describes the port if it is close to its connection limit, and otherwise returns null. */
+  crowding(): Crowding | null {
+    if (this.#open.size < CROWDED_SHARE * this.#maxConnections) return null;
+    const [busiestClient] = [...this.#counts.byHost].reduce((a, b) => (b[1] > a[1] ? b : a));
+    const isFull =
+      this.#open.size >= this.#maxConnections && this.#rankVictims(busiestClient).length === 0;
+    return { busiestClient, isFull };
   }
 
   /** Tells the gRPC clients to start no further calls on their connections. */

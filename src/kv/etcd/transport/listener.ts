@@ -6,13 +6,19 @@
 import type { AddressInfo, Server, Socket } from "node:net";
 import { type Clock, sleep, systemClock } from "../../../os/clock.ts";
 import { allowOnlyPrograms } from "../../../service/access.ts";
+import {
+  connectionBudget,
+  findExhaustedDescriptors,
+  RAISE_LIMIT_ADVICE,
+} from "../../../service/descriptors.ts";
 import { type ListenError, listenTcp } from "../../../service/listen.ts";
 import { ReportLimiter } from "../../../service/report-limiter.ts";
+import type { Finding } from "../../../service/service.ts";
 import type { TlsTerminator } from "../../../service/tls/terminator.ts";
 import type { EtcdApi } from "../api.ts";
 import { RequestMeter } from "../../request-meter.ts";
 import { CallRegistry, type Limits } from "./call.ts";
-import { Connections } from "./connections.ts";
+import { Connections, type Crowding } from "./connections.ts";
 import { describeOverload, type Overload, type ReportOverload } from "./overload.ts";
 import { ResetGuard } from "./reset-guard.ts";
 
@@ -23,6 +29,11 @@ const DEFAULT_LIMITS: Limits = {
   maxResets: 15_000,
   maxBufferedBytes: 256 << 20,
   maxAdmittedBytes: 256 << 20,
+};
+
+const TOO_MANY_CALLS: Finding = {
+  isFailure: true,
+  text: "its port refuses new requests, because too many calls are open\nCheck for a program that leaks watch streams. The node's log names its address.",
 };
 
 const EXPIRY_INTERVAL_MS = 1_000;
@@ -56,6 +67,8 @@ export interface ListenOptions {
 /** An open port, as returned by {@link listenEtcd}. */
 export interface EtcdListener {
   readonly port: number;
+  /** Returns a finding for each limit that the clients have reached or nearly reached. */
+  findings(): readonly Finding[];
   /** Closes all connections immediately, and continues to accept new ones. */
   closeConnections(): void;
   /** Stops listening, ends the streams, and gives pending calls up to 1 s to finish. */
@@ -77,7 +90,9 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
     clock = systemClock,
     onInternalError = ignore,
   } = options;
-  const limits = { ...DEFAULT_LIMITS, ...options.limits };
+  const budget = connectionBudget() - (tls?.maxHandshakes ?? 0);
+  const maxConnections = Math.min(DEFAULT_LIMITS.maxConnections, budget);
+  const limits = { ...DEFAULT_LIMITS, maxConnections, ...options.limits };
   const meter = options.meter ?? new RequestMeter(clock);
   const limiter = new ReportLimiter(clock);
   const report: ReportOverload = (reason, client) =>
@@ -105,6 +120,11 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
   let cancelExpiry = clock.after(EXPIRY_INTERVAL_MS, expire);
   return {
     port: portOf(servers[0]!),
+    findings: () => [
+      ...findExhaustedDescriptors(),
+      ...findCrowding(connections.crowding(), limits.maxConnections),
+      ...(registry.calls.size < limits.maxCalls ? [] : [TOO_MANY_CALLS]),
+    ],
     closeConnections: () => connections.destroyAll(),
     async close() {
       cancelExpiry();
@@ -117,6 +137,17 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
       connections.destroyAll();
     },
   };
+}
+
+function findCrowding(crowding: Crowding | null, maxConnections: number): readonly Finding[] {
+  if (crowding === null) return [];
+  const { isFull, busiestClient } = crowding;
+  const problem = isFull
+    ? `its port refuses new clients, because all of its ${maxConnections} connections are in use`
+    : `its port is close to its limit of ${maxConnections} connections, at which it closes idle ones`;
+  const remedy = `The address with the most connections is ${busiestClient}. Check it for a program that leaks them.`;
+  const more = maxConnections < DEFAULT_LIMITS.maxConnections ? `\n${RAISE_LIMIT_ADVICE}` : "";
+  return [{ isFailure: isFull, text: `${problem}\n${remedy}${more}` }];
 }
 
 async function listenOnLoopback(port: number, accept: (socket: Socket) => void): Promise<Server[]> {

@@ -127,6 +127,17 @@ describe("the limits of the etcd listener", () => {
     const excess = await fixture.connect(httpPost("/v3/watch", "{}"));
     await vi.waitUntil(() => excess.isClosed, WAIT);
     expect([first.isClosed, second.isClosed]).toEqual([false, false]);
+    expect(fixture.listener.findings()).toEqual([
+      { isFailure: true, text: expect.stringMatching(/all of its 2 connections[^]*127.0.0.1/) },
+    ]);
+  });
+
+  it("are reported as a failure while too many calls are open", async () => {
+    const fixture = await TransportFixture.start({ maxCalls: 1 });
+    const watch = await fixture.connect(httpPost("/v3/watch", "{}"));
+    await vi.waitUntil(() => fixture.listener.findings()[0]?.isFailure, WAIT);
+    watch.socket.destroy();
+    await vi.waitUntil(() => fixture.listener.findings().length === 0, WAIT);
   });
 
   it("count a request until the server has its response, even if it is canceled", async () => {
