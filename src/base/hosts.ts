@@ -62,6 +62,11 @@ export function isLoopback(host: string): boolean {
   return host.startsWith("127.");
 }
 
+/** Reports whether a host name, an IPv4 address or an IPv6 address always means the own machine. */
+export function isLoopbackHost(host: string): boolean {
+  return /^(127(\.\d+){3}|::1|(.*\.)?localhost(\.localdomain)?)$/i.test(host);
+}
+
 /**
  * Returns the address at which other machines can reach a node. This differs from the observed
  * address if the node runs on this machine and connected through loopback or a local bridge.

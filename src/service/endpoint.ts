@@ -3,7 +3,8 @@
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { Finding } from "./service.ts";
 
-const ALL_ADDRESSES = "0.0.0.0";
+/** The address with which a port listens on all addresses of its machine. */
+export const ALL_ADDRESSES = "0.0.0.0";
 /** Matches a name that a certificate can contain. A machine's own name may be any text. */
 const HOST_NAME = /^[\w-]+(\.[\w-]+)*$/;
 
@@ -23,12 +24,12 @@ export function endpointUrls(
   hasTls: boolean,
   machineHosts: readonly string[],
 ): readonly string[] {
-  // A port with TLS rejects plain HTTP, so an `http:` URL would be useless to clients. The node may
-  // have remembered such a URL before the cluster had a key, when the port was still plain.
-  if (advertised.length > 0)
-    return advertised.map((url) => (hasTls ? url.replace(/^http:/, "https:") : url));
+  // A URL with the other scheme would be useless to clients. The node may have remembered an
+  // `http:` URL before the cluster had a key, when the port was still plain.
+  const scheme = hasTls ? "https" : "http";
+  if (advertised.length > 0) return advertised.map((url) => url.replace(/^https?/, scheme));
   const hosts = host === ALL_ADDRESSES ? mostReachableHosts(machineHosts) : [host];
-  return hosts.map((name) => `${hasTls ? "https" : "http"}://${name}:${port}`);
+  return hosts.map((name) => `${scheme}://${name}:${port}`);
 }
 
 /** Returns the names and addresses for a server's certificate, including those for SSH tunnels. */
@@ -40,11 +41,16 @@ export function certificateHosts(
   const fullName = hostname.toLowerCase();
   const shortName = fullName.split(".")[0]!;
   const hosts = [
-    ...advertised.map((url) => new URL(url).hostname.replace(/^\[|\]$/g, "")),
+    ...advertised.map(hostOfUrl),
     ...(host === ALL_ADDRESSES ? machineHosts : [host]),
     ...[fullName, shortName, `${shortName}.local`].filter((name) => HOST_NAME.test(name)),
   ];
   return [...new Set([...hosts, "localhost", "127.0.0.1"])];
+}
+
+/** Returns the host name or the IP address in a URL, without the brackets of an IPv6 address. */
+export function hostOfUrl(url: string): string {
+  return new URL(url).hostname.replace(/^\[|\]$/g, "");
 }
 
 /** Returns a failure if a port listens on one address, which this machine no longer has. */

@@ -73,9 +73,9 @@ describe("the member list", () => {
     const urls = ["http://n2"];
     expect(await idOf(await startOnNode(2, urls))).toBe(id);
     expect(etcd.lastIndex).toBe(lastIndex);
-    urls[0] = "https://moved";
+    urls[0] = "http://moved";
     await etcd.sim.runFor(SETTLE_MS);
-    expect(await listOf(first)).toEqual(["n1 http://n1", "n2 https://moved"]);
+    expect(await listOf(first)).toEqual(["n1 http://n1", "n2 http://moved"]);
   });
 
   it("drops a node that restarts without the port", async () => {

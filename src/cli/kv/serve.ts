@@ -62,6 +62,7 @@ export const serveCommand: ListedCommand = {
         version: context.version,
         loopbackId: loopbackId(),
         incarnation: parent.incarnation,
+        hasAdvertisedUrls: port !== null && port.advertised.length > 0,
       },
       pipe: parent.storePipe,
       clock: context.clock,

@@ -51,6 +51,8 @@ export interface EtcdCall {
   readonly requiresLeader: boolean;
   /** The time that the client is willing to wait, in milliseconds. Null if it has set no limit. */
   readonly timeoutMs: number | null;
+  /** Returns the IP address of this server to which the client has connected, if it is known. */
+  readonly serverHost?: () => string | undefined;
   /** A signal that aborts when the call ends, for example because the client has canceled it. */
   readonly signal?: AbortSignal;
   /**

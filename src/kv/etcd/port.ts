@@ -16,11 +16,21 @@ import type { Finding } from "../../service/service.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { EtcdApi } from "./api.ts";
+import {
+  chooseVerifiableUrls,
+  type ClientUrls,
+  type Machine,
+  systemMachine,
+} from "./client-urls.ts";
 import type { EtcdListener, ListenOptions } from "./transport/listener.ts";
 import type { Overload } from "./transport/overload.ts";
 
 /** The interval at which a service tries again to open its port, or to take over a shared one. */
 const RETRY_INTERVAL_MS = 200;
+/** The interval at which a service checks its URLs, because addresses and certificates change. */
+const URL_CHECK_INTERVAL_MS = 1_000;
+/** The longest time for which a slow name server delays the start of the service. */
+const LOOKUP_WAIT_MS = 1_000;
 
 /** What an {@link EtcdPort} reports. */
 export type PortEvent =
@@ -63,6 +73,9 @@ export interface PortOptions {
 export class EtcdPort {
   readonly #options: PortOptions;
   readonly #closing = new AbortController();
+  readonly #machine: Machine;
+  /** The latest choice of URLs for an operator's certificate, or null before the first. */
+  #verifiable: ClientUrls | null = null;
   #running: Promise<void> = Promise.resolve();
   #listener: EtcdListener | null = null;
   #error: ListenError | null = null;
@@ -72,12 +85,13 @@ export class EtcdPort {
 
   constructor(options: PortOptions) {
     this.#options = options;
+    this.#machine = systemMachine(options.clock);
   }
 
   /** The URL that this service serves or fails to open. Null while another one has the port. */
   get address(): string | null {
     const isElsewhere = this.#options.sharing !== null && (this.#listener ?? this.#error) === null;
-    return isElsewhere ? null : this.#urls()[0]!;
+    return isElsewhere ? null : this.#shownUrls()[0]!;
   }
 
   /** Returns the current problems of the port. */
@@ -87,15 +101,21 @@ export class EtcdPort {
       ...findLostAddress(this.#options.endpoint.host, localHosts(false)),
       ...(this.#options.tls?.findings() ?? []),
       ...(this.#listener?.findings() ?? []),
+      ...(this.#verifiable?.findings ?? []),
     ];
   }
 
   /**
-   * Returns the URLs for etcd's member list, or none if the port cannot be opened. All nodes list a
-   * shared port, so that the list stays the same when another node takes the port over.
+   * Returns the URLs for etcd's member list, or none if no client can use the port. All nodes list
+   * a shared port, so that the list stays the same when another node takes the port over.
    */
   clientUrls(): readonly string[] {
-    return this.#options.sharing === null && this.#listener === null ? [] : this.#urls();
+    const { sharing, endpoint, tls } = this.#options;
+    if (sharing === null && this.#listener === null) return [];
+    if (findLostAddress(endpoint.host, localHosts(false)).length > 0) return [];
+    if (tls === null || tls.isPlain) return this.#urls();
+    if (tls.problem !== null) return [];
+    return tls.operatorCertificate === null ? this.#urls() : (this.#verifiable?.urls ?? []);
   }
 
   /** Makes the first attempt to open the port, and leaves any further ones to the background. */
@@ -103,6 +123,7 @@ export class EtcdPort {
     const { sharing } = this.#options;
     await this.#update();
     this.#running = this.#run();
+    if (this.#options.tls !== null) void this.#watchUrls();
     if (sharing !== null) void this.#watchNode(sharing);
   }
 
@@ -119,10 +140,33 @@ export class EtcdPort {
     await this.#release();
   }
 
+  /** The endpoint, with the number of the port that was chosen for port 0. */
+  get #endpoint(): ServiceEndpoint {
+    const { endpoint } = this.#options;
+    return { ...endpoint, port: this.#listener?.port ?? endpoint.port };
+  }
+
   #urls(): readonly string[] {
-    const { endpoint, tls } = this.#options;
-    const port = this.#listener?.port ?? endpoint.port;
-    return endpointUrls({ ...endpoint, port }, tls?.isPlain === false, localHosts(false));
+    return endpointUrls(this.#endpoint, this.#options.tls?.isPlain === false, localHosts(false));
+  }
+
+  /** Returns the URLs for messages. There is at least one, even if no client can verify it. */
+  #shownUrls(): readonly string[] {
+    return this.#verifiable?.urls.length ? this.#verifiable.urls : this.#urls();
+  }
+
+  async #watchUrls(): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
+      await this.#updateUrls();
+      await sleep(this.#options.clock, URL_CHECK_INTERVAL_MS, signal);
+    }
+  }
+
+  async #updateUrls(): Promise<void> {
+    const certificate = this.#options.tls?.operatorCertificate ?? null;
+    if (certificate === null) return;
+    this.#verifiable = await chooseVerifiableUrls(this.#endpoint, certificate, this.#machine);
   }
 
   async #run(): Promise<void> {
@@ -164,7 +208,7 @@ export class EtcdPort {
   }
 
   async #listen(listenEtcd: (options: ListenOptions) => Promise<EtcdListener>): Promise<void> {
-    const { endpoint, tls, api, meter, onEvent } = this.#options;
+    const { endpoint, tls, api, meter, clock, onEvent } = this.#options;
     try {
       this.#listener = await listenEtcd({
         host: endpoint.host,
@@ -176,7 +220,8 @@ export class EtcdPort {
         onOverload: (overload) => onEvent({ type: "overload", overload }),
       });
       this.#error = null;
-      onEvent({ type: "listening", port: this.#listener.port, urls: this.#urls() });
+      await Promise.race([this.#updateUrls(), sleep(clock, LOOKUP_WAIT_MS, this.#closing.signal)]);
+      onEvent({ type: "listening", port: this.#listener.port, urls: this.#shownUrls() });
     } catch (error) {
       if (!(error instanceof ListenError)) throw error;
       const isNew = this.#error === null;

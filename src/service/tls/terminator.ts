@@ -96,6 +96,11 @@ export class TlsTerminator {
     return this.#isPlain;
   }
 
+  /** The certificate that the port presents if it is from the operator's files, or else null. */
+  get operatorCertificate(): X509Certificate | null {
+    return this.#dates === null ? null : (this.#loaded?.certificate ?? null);
+  }
+
   /** The number of descriptors that the connections in their handshake can use. */
   get maxHandshakes(): number {
     return maxHandshakes();

@@ -3,6 +3,8 @@
 //	go-client ADDRESS burst    writes in bursts, and checks that every watch reports every write
 //	go-client ADDRESS leases   holds leases, and prints each round of renewals
 //	go-client ADDRESS reads    runs twenty reads of 30 MB at once, beside puts and renewals
+//	go-client ADDRESS sync     auto-syncs over TLS, then uses and prints each member's URLs. It
+//	                           reads ca.pem, cert.pem and key.pem in the working directory.
 //
 // The program panics if a check fails.
 package main
@@ -17,6 +19,7 @@ import (
 
 	"go.etcd.io/etcd/clientv3"
 	"go.etcd.io/etcd/etcdserver/api/v3rpc/rpctypes"
+	"go.etcd.io/etcd/pkg/transport"
 )
 
 const (
@@ -33,7 +36,7 @@ const (
 var ctx = context.Background()
 
 func main() {
-	map[string]func(){"burst": burst, "leases": holdLeases, "reads": readInParallel}[os.Args[2]]()
+	map[string]func(){"burst": burst, "leases": holdLeases, "reads": readInParallel, "sync": autoSync}[os.Args[2]]()
 }
 
 func check(err error) {
@@ -172,4 +175,24 @@ func readInParallel() {
 		}
 	}
 	fmt.Println("all reads took", time.Since(started), "and the slowest put with a renewal", slowest)
+}
+
+func autoSync() {
+	files := transport.TLSInfo{TrustedCAFile: "ca.pem", CertFile: "cert.pem", KeyFile: "key.pem"}
+	tls, err := files.ClientConfig()
+	check(err)
+	client, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{os.Args[1]}, TLS: tls, AutoSyncInterval: 100 * time.Millisecond,
+	})
+	check(err)
+	for client.Endpoints()[0] == os.Args[1] {
+		time.Sleep(10 * time.Millisecond)
+	}
+	_, err = client.Put(ctx, "synced", "yes")
+	check(err)
+	for _, url := range client.Endpoints() {
+		_, err = client.Status(ctx, url)
+		check(err)
+		fmt.Println(url)
+	}
 }

@@ -3,7 +3,7 @@
  * server knows its URLs, so each server registers itself in the store.
  *
  * A server stays listed while its machine is down, as a member of etcd does. It leaves when its
- * node leaves the configuration, or runs without the port.
+ * node leaves the configuration, or has no URL that a client could use.
  */
 
 import { createHash } from "node:crypto";
@@ -15,6 +15,7 @@ import type { EtcdMember } from "../../../protocol/kv/messages.ts";
 import type { StoreMember } from "../../store/member-registry.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoreReplica } from "../../replica/replica.ts";
+import { urlsForClient } from "./member-urls.ts";
 
 /** The interval at which a server checks whether the member list is up to date. */
 const CHECK_INTERVAL_MS = 2_000;
@@ -26,12 +27,12 @@ const WRITE_TIMEOUT_MS = 30_000;
  */
 const START_WAIT_MS = 1_000;
 
-const LOOPBACK_URL = /^\w+:\/\/(localhost|127(\.\d+){3}|\[::1\])(:|\/|$)/i;
-
 /** What a server knows about itself. */
 export interface ServerIdentity extends Omit<MemberRegistration, "id" | "clientUrls"> {
-  /** Returns the URLs at which clients reach the server now. Empty if it has no open port. */
+  /** Returns the URLs at which clients reach the server now. Empty if no client can. */
   readonly clientUrls: () => readonly string[];
+  /** True if the operator has chosen the URLs with `--etcd-advertise`. */
+  readonly hasAdvertisedUrls?: boolean;
 }
 
 /** The member list as one server sees it. */
@@ -56,14 +57,20 @@ export class Membership {
     void firstUpdate.then(() => this.#run(clock));
   }
 
-  /** Returns all members, including this server, with the URLs that its clients can use. */
-  list(): EtcdMember[] {
-    const own = this.#describeSelf();
-    const hasOnlyLocalClients = own.clientUrls.every(isLoopbackUrl);
-    const members = [own, ...this.#others].sort((a, b) => (a.id < b.id ? -1 : 1));
-    return members.map(({ id, name, loopbackId, clientUrls }) => {
-      const isLocal = hasOnlyLocalClients && loopbackId === own.loopbackId;
-      const urls = clientUrls.filter((url) => isLocal || !isLoopbackUrl(url));
+  /**
+   * Returns all members, including this server, with the URLs that a client can use.
+   *
+   * @param serverHost - The address of this server to which the client has connected, if known.
+   */
+  list(serverHost: string | undefined): EtcdMember[] {
+    const server = this.#describeSelf();
+    const { hasAdvertisedUrls = false } = this.#identity;
+    const members = [server, ...this.#others]
+      .filter((member) => !this.#isRemoved(member))
+      .sort((a, b) => (a.id < b.id ? -1 : 1));
+    return members.map((member) => {
+      const { id, name } = member;
+      const urls = urlsForClient(member, members, { server, serverHost, hasAdvertisedUrls });
       // A server has no address for peers, but clients expect every member to list one.
       return { id, name, clientUrls: urls, peerUrls: urls, isLearner: false };
     });
@@ -96,7 +103,8 @@ export class Membership {
   }
 
   #describeSelf(): MemberRegistration {
-    return { ...this.#identity, id: this.id, clientUrls: [...this.#identity.clientUrls()] };
+    const { hasAdvertisedUrls: _, clientUrls, ...fields } = this.#identity;
+    return { ...fields, id: this.id, clientUrls: [...clientUrls()] };
   }
 
   async #run(clock: Clock): Promise<void> {
@@ -117,13 +125,15 @@ export class Membership {
     const own = this.#describeSelf();
     const registered = this.#registered;
     if (own.clientUrls.length === 0) return registered ? [unregister(registered)] : [];
-    // The node's configuration is at least as new as every registration that it has sent.
-    const isRemoved = ({ incarnation }: MemberRegistration): boolean =>
-      !this.#replica.node.members.some((node) => node.incarnation === incarnation);
-    const commands = this.#others.filter(isRemoved).map(unregister);
-    if (this.#isRegistrationDue(own) && !isRemoved(own))
+    const commands = this.#others.filter((other) => this.#isRemoved(other)).map(unregister);
+    if (this.#isRegistrationDue(own) && !this.#isRemoved(own))
       commands.push({ type: "register", member: own });
     return commands;
+  }
+
+  /** The node's configuration is at least as new as every registration that it has sent. */
+  #isRemoved({ incarnation }: MemberRegistration): boolean {
+    return !this.#replica.node.members.some((node) => node.incarnation === incarnation);
   }
 
   #isRegistrationDue(own: MemberRegistration): boolean {
@@ -136,10 +146,6 @@ export class Membership {
 /** Derives an ID from a text. It has 63 bits, because some clients parse IDs as signed integers. */
 export function hashToId(text: string): bigint {
   return createHash("sha256").update(text).digest().readBigUInt64BE() >> 1n;
-}
-
-function isLoopbackUrl(url: string): boolean {
-  return LOOPBACK_URL.test(url);
 }
 
 function unregister({ index }: StoreMember): StoreCommand {

@@ -309,7 +309,8 @@ export class EtcdServer implements EtcdApi {
 
   memberList(_request: object, call: EtcdCall): Promise<MemberListResponse> {
     // As in etcd, the header has no revision.
-    const select = () => ({ header: this.#header(0), members: this.#membership.list() });
+    const host = call.serverHost?.();
+    const select = () => ({ header: this.#header(0), members: this.#membership.list(host) });
     return this.#read(select, call, true);
   }
 

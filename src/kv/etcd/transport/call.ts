@@ -60,6 +60,8 @@ const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
 export interface Channel extends ResponseChannel {
   /** The IP address of the client. */
   readonly client: string;
+  /** The IP address of this server to which the client has connected, if it is still known. */
+  readonly serverHost: string | undefined;
   readonly input: Readable;
   /** The destination of the responses, whose `close` event marks the end of the call. */
   readonly output: Writable;
@@ -217,6 +219,7 @@ class Call implements ResponseStream<object> {
     this.#options = {
       requiresLeader: options.requiresLeader,
       timeoutMs: options.timeoutMs,
+      serverHost: () => channel.serverHost,
       // A stream would keep the reserved memory for as long as it is open.
       runLarge: this.isStreaming
         ? undefined

@@ -108,6 +108,11 @@ class GrpcChannel implements Channel {
     return (session?.destroyed === false && session.socket.remoteAddress) || "an unknown address";
   }
 
+  get serverHost(): string | undefined {
+    const { session } = this.input;
+    return session?.destroyed === false ? session.socket.localAddress : undefined;
+  }
+
   truncationError(): EtcdError {
     return new EtcdError(GRPC_STATUS.internal, "grpc: the request is missing or truncated");
   }

@@ -114,6 +114,10 @@ class JsonChannel implements Channel {
     return this.connection.remoteAddress ?? "an unknown address";
   }
 
+  get serverHost(): string | undefined {
+    return this.connection.localAddress;
+  }
+
   truncationError(): EtcdError {
     return invalidJson("unexpected EOF");
   }
