@@ -69,7 +69,7 @@ function diagnoseOffsets(
   ];
 }
 
-/** Reports whether a node rejects valid certificates, given the time by which its clock is ahead. */
+/** Reports whether a node rejects valid certificates, given that its clock is `errorMs` ahead. */
 function rejectsClients({ services = [] }: NodeReport, errorMs: number): boolean {
   if (Math.abs(errorMs) <= CLOCK_WARNING_MS) return false;
   return services.some(({ tls }) => {

@@ -10,7 +10,7 @@ import type { MessageTable } from "../message-context.ts";
 /** Any of the diagnostics that this file describes. */
 export type TimeDiagnostic = ClockOffsetDiagnostic | ClockSetbackDiagnostic | CertificateDiagnostic;
 
-/** Reports nodes whose clocks differ from the clock of the machine that has asked for the status. */
+/** Reports nodes whose clocks differ from the clock of the machine that asks for the status. */
 export interface ClockOffsetDiagnostic {
   readonly type: "clock offset";
   readonly ids: readonly NodeId[];

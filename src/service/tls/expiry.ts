@@ -1,4 +1,4 @@
-/** Finds out on which of an operator's certificates the clients of a port depend, and until when. */
+/** Finds out which of an operator's certificates the clients of a port need, and until when. */
 
 import type { X509Certificate } from "node:crypto";
 import { printable } from "../../base/text.ts";
@@ -63,7 +63,7 @@ export class CertificateDates {
   }
 }
 
-/** Returns a certificate, its issuer, the issuer of that one and so on, as far as they are known. */
+/** Returns a certificate, its issuer, that one's issuer and so on, as far as they are known. */
 function pathOf(first: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const path = [first];
   for (;;) {
@@ -78,7 +78,7 @@ function pathOf(first: X509Certificate, known: readonly X509Certificate[]): X509
 
 /** Returns a text that stays the same if a CA's certificate is renewed with its old key. */
 function identityOf({ subject, publicKey }: X509Certificate): string {
-  return `${subject} ${publicKey.export({ type: "spki", format: "pem" }).toString()}`;
+  return `${subject} ${publicKey.export({ type: "spki", format: "pem" })}`;
 }
 
 function formatSubject({ subject }: X509Certificate): string {
