@@ -362,7 +362,7 @@ export class StoreRunner {
  */
 async function recordClusterId(instance: Instance): Promise<void> {
   const { replica } = instance;
-  const { term, clusterId, isSuccessor } = replica.node;
+  const { term, clusterId, successorRevision } = replica.node;
   // An earlier leader may have proposed the ID, and a second jump would cancel the watches.
   await replica.confirmLeadership(term, SETUP_TIMEOUT_MS);
   const storedId = replica.store.clusterId;
@@ -371,7 +371,9 @@ async function recordClusterId(instance: Instance): Promise<void> {
   // After a restore or recovery, even a new store must skip the revisions that the previous cluster
   // may have used in the lost part of the log. A store does that only when its cluster ID changes,
   // so record a placeholder ID first.
-  const ids = storedId === null && isSuccessor ? [UNKNOWN_CLUSTER_ID, clusterId] : [clusterId];
-  const commands = ids.map((id) => ({ type: "setClusterId", clusterId: id }) as const);
+  const needsPlaceholder = storedId === null && successorRevision !== null;
+  const ids = needsPlaceholder ? [UNKNOWN_CLUSTER_ID, clusterId] : [clusterId];
+  const command = { type: "setClusterId", revision: successorRevision ?? 0 } as const;
+  const commands = ids.map((id) => ({ ...command, clusterId: id }));
   await replica.proposeInTerm(term, commands, SETUP_TIMEOUT_MS);
 }

@@ -12,6 +12,9 @@
  *
  * G comes from the clock, because two restores of one backup share no other state. It grows faster
  * than a log does, so it also exceeds the indexes of every earlier successor.
+ *
+ * The revisions of the key-value store jump for the same reason, and to the same moment. They grow
+ * more slowly with the clock, because some clients of etcd write numbers with only 14 digits.
  */
 
 import type { BootstrapRecord, IndexGap, LogIndex, Predecessor, WallMs } from "../base/types.ts";
@@ -23,12 +26,22 @@ import { logIdOf } from "./cluster-id.ts";
  * would reach 2^53 sooner.
  */
 const INDEXES_PER_MS = 4_000;
-/** The time that corresponds to index 0. */
+/**
+ * The rate at which the revision after a jump grows with the clock. A store would have to average
+ * 50,000 revisions per second to overtake the next restore. Revisions stay below 10^14 until 2083.
+ */
+const REVISIONS_PER_MS = 50;
+/** The time that corresponds to index 0 and revision 0. */
 const MIN_CLOCK_MS = Date.UTC(2020, 0);
 /** The last time from which a gap is derived. It leaves over 10^14 indexes below 2^53. */
 const MAX_CLOCK_MS = Date.UTC(2090, 0);
-/** The approximate length of a gap if the clock is unusable. */
+/**
+ * The approximate length of a gap if the clock is unusable. Such a gap ends at a multiple of this
+ * number, and no other gap does.
+ */
 const CLOCKLESS_GAP_INDEXES = 1_000_000_000;
+/** The number of revisions that the store skips if the clock gives no higher revision. */
+export const CLOCKLESS_GAP_REVISIONS = 1_000_000_000;
 
 /**
  * Returns the last index of the gap of a successor that is created at `nowMs`.
@@ -38,7 +51,8 @@ const CLOCKLESS_GAP_INDEXES = 1_000_000_000;
  */
 export function gapEndFromClock(lastIndex: LogIndex, nowMs: WallMs): LogIndex | null {
   const end = Math.floor(nowMs - MIN_CLOCK_MS) * INDEXES_PER_MS;
-  return end > lastIndex + 1 && nowMs < MAX_CLOCK_MS ? end : null;
+  if (end <= lastIndex + 1 || nowMs >= MAX_CLOCK_MS) return null;
+  return end % CLOCKLESS_GAP_INDEXES === 0 ? end + INDEXES_PER_MS : end;
 }
 
 /**
@@ -48,6 +62,20 @@ export function gapEndFromClock(lastIndex: LogIndex, nowMs: WallMs): LogIndex | 
  */
 export function gapEndWithoutClock(lastIndex: LogIndex): LogIndex {
   return (Math.round(lastIndex / CLOCKLESS_GAP_INDEXES) + 1) * CLOCKLESS_GAP_INDEXES;
+}
+
+/** Returns the revision that corresponds to a time. It is 0 before 2020. */
+export function revisionFromClock(timeMs: WallMs): number {
+  return Math.max(0, Math.floor(timeMs - MIN_CLOCK_MS)) * REVISIONS_PER_MS;
+}
+
+/**
+ * Returns the revision that corresponds to the time at which a successor was created, or 0 if the
+ * clock was unusable. The time is that of the gap, because the commands have checked that clock.
+ */
+export function successorRevision({ gapEnd }: Pick<Predecessor, "gapEnd">): number {
+  if (gapEnd % CLOCKLESS_GAP_INDEXES === 0) return 0;
+  return revisionFromClock(MIN_CLOCK_MS + gapEnd / INDEXES_PER_MS);
 }
 
 /** Returns the index of the first new entry in a restored or recovered cluster. */

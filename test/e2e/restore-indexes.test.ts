@@ -1,8 +1,10 @@
 /** Tests the indexes, revisions and fencing tokens of restored clusters. */
+import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { createFixture, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 
 /** Starts a one-node cluster, and returns it with a path for its backup. */
 async function startSingleNode() {
@@ -47,11 +49,55 @@ describe("a restored cluster", () => {
       await restoreAs(fixture, position + 2, source);
       const next = await issueNumbers(fixture, position + 2);
       expect.soft(next.revision, source).toBeGreaterThan(previous.revision);
+      expect.soft(next.revision, source).toBeLessThan(1e14);
       expect.soft(next.token, source).toBeGreaterThan(previous.token);
       previous = next;
     }
   });
 });
+
+/** Reads a range response, and requests a watch from the next revision, as APISIX does. */
+const LUA_WATCH = `
+  local cjson = require("cjson")
+  local revision = tonumber(cjson.decode(io.read("*a")).header.revision)
+  io.write(cjson.encode({ create_request = { key = "aw==", start_revision = revision + 1 } }))`;
+const hasLua =
+  Bun.which("luajit") !== null && spawnSync("luajit", ["-e", 'require("cjson")']).status === 0;
+if (!hasLua) console.warn("skipped: the Lua client (luajit or lua-cjson is not installed)");
+
+describe.skipIf(!hasLua)("a Lua client of a restored cluster", () => {
+  it("watches from exactly the next revision", async () => {
+    const fixture = createFixture();
+    const server = (await startEtcdCluster(fixture, 1)).server(1);
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    await fixture.up(2, "--etcd", String(server.port)).ready();
+    await server.ready();
+    // A number that is rounded to 14 digits is still right for one of ten revisions.
+    for (const value of ["one", "two", "three"].map((text) => btoa(text))) {
+      const input = JSON.stringify(await server.post("kv/range", { key: "aw==" }));
+      const body = execFileSync("luajit", ["-e", LUA_WATCH], { input, encoding: "utf8" });
+      for (const next of [value, btoa("later")])
+        await server.post("kv/put", { key: "aw==", value: next });
+      expect(await firstWatchedValue(server.port, body)).toBe(value);
+    }
+  });
+});
+
+/** Starts a watch with the JSON request `body`, and returns the value of its first event. */
+async function firstWatchedValue(port: number, body: string): Promise<string | undefined> {
+  const signal = AbortSignal.timeout(20_000);
+  const url = `http://127.0.0.1:${port}/v3/watch`;
+  const response = await fetch(url, { method: "POST", body, signal });
+  let text = "";
+  for await (const chunk of response.body!) {
+    text += Buffer.from(chunk).toString();
+    if (/"value":"[^"]*"|"canceled":true/.test(text)) break;
+  }
+  return /"value":"([^"]*)"/.exec(text)?.[1];
+}
 
 describe("raft restore --to", () => {
   it("leaves out the later entries, and names the usable indexes if it cannot", async () => {

@@ -52,6 +52,7 @@ describe("a write of client.kv", () => {
       await fixture.startService(successor);
       const { revision } = await sim.wait(put);
       expect(revision).toBeGreaterThan(1e9);
+      expect(revision).toBeLessThan(1e14);
       if (watch !== null) expect(await watch.receive(1)).toEqual([`${revision} a=1`]);
     },
   );

@@ -68,7 +68,7 @@ export const restoreCommand: RaftCommand = {
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
     "The key-value store and all state machines return to their state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
     "To let old locks expire, the new cluster grants a lock or consumer only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
-    "Indexes, fencing tokens and revisions jump to a number that comes from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
+    "Indexes, fencing tokens and revisions jump to numbers that come from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
   args: {

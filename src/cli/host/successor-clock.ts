@@ -30,7 +30,7 @@ export function wrongClockError(
 ): CommandError {
   const lines = [
     `cannot ${verb}: ${problem}`,
-    "The first new index comes from the clock, so that revisions and fencing tokens do not repeat. Nothing was changed. Set the clock, and run the command again.",
+    "The first new index and revision come from the clock, so that revisions and fencing tokens do not repeat. Nothing was changed. Set the clock, and run the command again.",
     advice(
       "If this clock is right or cannot be set, you can continue. The revisions and fencing tokens of an earlier restore or recovery may then repeat:",
       `${formatCommandLine(context)} --ignore-clock`,

@@ -1,12 +1,13 @@
 /** Applies the steps of an import. README.md states the rules. */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { WallMs } from "../../base/types.ts";
 import {
   IMPORT_STEP,
   type ImportRequest,
   MAX_IMPORTED_REVISION,
   revisionsAfterImport,
 } from "../../protocol/kv/import.ts";
+import { revisionFromClock } from "../../protocol/successor.ts";
 import type { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
 import { StagedImport, type StagedImportState } from "./staged-import.ts";
@@ -18,8 +19,8 @@ export interface ImportTrackerState {
   /** The ID of the last import that was committed, or null. */
   readonly committedId: number | null;
   /**
-   * The most by which the store's revision can exceed the log index. Normally each revision takes a
-   * log entry, but an import adds many revisions at once.
+   * The most by which an import has put the store's revision ahead of `revisionFromClock`. It is 0
+   * unless the imported revision had at least 14 digits, or the clock was wrong.
    */
   readonly revisionOffset: number;
 }
@@ -69,7 +70,8 @@ export class ImportTracker {
   }
 
   /**
-   * Applies the step at `index` to a store that has `keys`, and room for `freeBytes` of data.
+   * Applies a step with the timestamp `timeMs` to a store that has `keys`, and room for `freeBytes`
+   * of data.
    *
    * @returns After a commit, the import that the store must adopt. Otherwise true if the step has
    *   taken effect, now or earlier.
@@ -78,7 +80,7 @@ export class ImportTracker {
     request: ImportRequest,
     keys: Pick<KeySpace, "size" | "revision">,
     freeBytes: number,
-    index: LogIndex,
+    timeMs: WallMs,
   ): StagedImport | boolean {
     const { step, id, sequence } = request;
     const staged = this.#staged;
@@ -94,7 +96,7 @@ export class ImportTracker {
     if (step !== IMPORT_STEP.commit) return step === IMPORT_STEP.cancel;
     if (sequence !== chunkCount || staged.dataBytes > freeBytes) return false;
     this.#committedId = id;
-    this.#revisionOffset = Math.max(this.#revisionOffset, revision - index);
+    this.#revisionOffset = Math.max(this.#revisionOffset, revision - revisionFromClock(timeMs));
     return staged;
   }
 

@@ -23,6 +23,7 @@ import type {
 } from "../../protocol/kv/messages.ts";
 import { EMPTY_RANGE, type StoreCommand, type StoreResult } from "../../protocol/kv/commands.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
+import { CLOCKLESS_GAP_REVISIONS } from "../../protocol/successor.ts";
 import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
 import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
 import type { ImportRequest } from "../../protocol/kv/import.ts";
@@ -434,13 +435,8 @@ export class Store {
         if (this.#clusterId !== command.clusterId) this.#members = [];
         // The old cluster may have acknowledged renewals that this log lacks.
         if (this.#clusterId !== command.clusterId) this.#leases.resetAges();
-        // The old cluster may have used revisions that this log lacks. Each took a command, and the
-        // indexes of a restored or recovered log continue after a gap, so the index exceeds them.
-        // The offset accounts for imported revisions, which took no commands.
         if (this.#clusterId !== null && this.#clusterId !== command.clusterId)
-          this.#compactAt(
-            Math.max(context.index + this.#imports.state.revisionOffset, this.#writeRevision),
-          );
+          this.#skipLostRevisions(command.revision);
         this.#clusterId = command.clusterId;
         return { header: this.#header() };
       case "setQuota":
@@ -448,6 +444,17 @@ export class Store {
         this.#quotaBytes = command.quotaBytes;
         return { header: this.#header() };
     }
+  }
+
+  /**
+   * Jumps past the revisions that the old cluster may have used in commands that this log lacks.
+   *
+   * @param clockRevision - The result of `successorRevision`, which is 0 for an unusable clock.
+   */
+  #skipLostRevisions(clockRevision: Revision): void {
+    const target = clockRevision + this.#imports.state.revisionOffset;
+    const isUsable = clockRevision > 0 && target > this.revision;
+    this.#compactAt(isUsable ? target : this.revision + CLOCKLESS_GAP_REVISIONS);
   }
 
   #header(revision = this.revision): ResponseHeader {
@@ -541,7 +548,7 @@ export class Store {
   }
 
   #import(request: ImportRequest, context: CommandOrigin): StoreResult<"import"> {
-    const outcome = this.#imports.apply(request, this.#keys, this.#freeBytes, context.index);
+    const outcome = this.#imports.apply(request, this.#keys, this.#freeBytes, context.timeMs);
     if (typeof outcome === "boolean") return { header: this.#header(), succeeded: outcome };
     this.#keys = outcome.keys;
     this.#history.handleImport(this.historyBytes);

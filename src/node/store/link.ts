@@ -16,6 +16,7 @@ import {
 } from "../../protocol/kv/pipe-messages.ts";
 import type { Request } from "../../protocol/requests.ts";
 import { MAX_STATE_MACHINES, type StateMachineRow } from "../../protocol/state-machines.ts";
+import { successorRevision } from "../../protocol/successor.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -280,11 +281,12 @@ export class StoreLink {
       service.configuration !== configuration;
     if (!hasChanged && (nowMs < service.nextStateMs || service.silentSinceMs < Infinity)) return;
     const { clusterId, identity } = this.#deps.directory;
+    const predecessor = identity.bootstrapRecord?.predecessor ?? null;
     service.feed.reportPosition(replica);
     service.state = {
       type: "state",
       clusterId: clusterId!,
-      isSuccessor: (identity.bootstrapRecord?.predecessor ?? null) !== null,
+      successorRevision: predecessor && successorRevision(predecessor),
       term,
       leaderId,
       isLeader,

@@ -62,8 +62,11 @@ export type StoreCommand =
   | { readonly type: "register"; readonly member: MemberRegistration }
   /** Removes the server whose latest registration has this index, if there is one. */
   | { readonly type: "unregister"; readonly registrationIndex: LogIndex }
-  /** Stores the cluster ID. If it replaces another ID, it also discards the history. */
-  | { readonly type: "setClusterId"; readonly clusterId: string }
+  /**
+   * Stores the cluster ID. If it replaces another ID, the store also jumps to `revision`, which is
+   * the result of `successorRevision`, and discards the history.
+   */
+  | { readonly type: "setClusterId"; readonly clusterId: string; readonly revision: Revision }
   /** Changes the quota. Fails with "noSpace" if the store holds more than the new quota. */
   | { readonly type: "setQuota"; readonly quotaBytes: number };
 
@@ -262,6 +265,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       break;
     case "setClusterId":
       writer.bytes(new TextEncoder().encode(command.clusterId));
+      writer.integer(command.revision);
       break;
     case "setQuota":
       writer.integer(command.quotaBytes);
@@ -334,8 +338,10 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "register", member: readRegistration(reader) };
     case CODE.unregister:
       return { type: "unregister", registrationIndex: reader.integer() };
-    case CODE.setClusterId:
-      return { type: "setClusterId", clusterId: new TextDecoder().decode(reader.bytes()) };
+    case CODE.setClusterId: {
+      const clusterId = new TextDecoder().decode(reader.bytes());
+      return { type: "setClusterId", clusterId, revision: reader.integer() };
+    }
     case CODE.setQuota:
       return { type: "setQuota", quotaBytes: reader.integer() };
     default:

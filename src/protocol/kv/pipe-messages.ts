@@ -39,8 +39,8 @@ export const nodeMessages = variants({
     0,
     {
       clusterId: id16,
-      /** True if the cluster was restored or recovered from the log of another. */
-      isSuccessor: bool,
+      /** The result of `successorRevision`, or null if the cluster has no predecessor. */
+      successorRevision: nullable(uint),
       term: uint,
       /** The leader of `term`, or null if the node knows none. */
       leaderId: nullable(nodeId),

@@ -93,5 +93,9 @@ export const randomCommand = fc.oneof<fc.MaybeWeightedArbitrary<StoreCommand>[]>
   fc
     .tuple(leaseId, fc.integer({ min: 11, max: 30 }))
     .map(([id, renewalIndex]) => ({ type: "expire", id, renewalIndex })),
-  mostly("one", fc.constant("two")).map((clusterId) => ({ type: "setClusterId", clusterId })),
+  fc.record({
+    type: fc.constant("setClusterId"),
+    clusterId: mostly("one", fc.constant("two")),
+    revision: fc.constantFrom(0, 10, 200),
+  }),
 );

@@ -147,7 +147,8 @@ export class StoreModel {
         return lease?.renewalIndex === command.renewalIndex ? this.#revoke(lease) : {};
       case "setClusterId":
         if ((this.#clusterId ?? command.clusterId) !== command.clusterId)
-          this.revision = this.compactRevision = index;
+          this.revision = this.compactRevision =
+            command.revision > this.revision ? command.revision : this.revision + 1e9;
         this.#clusterId = command.clusterId;
         return {};
       default:

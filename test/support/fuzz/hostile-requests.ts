@@ -147,7 +147,7 @@ export class HostileRequests {
       },
     }),
     unregister: () => ({ registrationIndex: this.#index() }),
-    setClusterId: () => ({ clusterId: this.#id() }),
+    setClusterId: () => ({ clusterId: this.#id(), revision: this.#pick([0, 2 ** 52]) }),
     setQuota: () => ({ quotaBytes: this.#pick([8e6, 2e9, MAX]) }),
     import: () => ({
       request: {

@@ -22,11 +22,11 @@ const ROW = { name: "kv", id: 2, snapshot: null, version: 1 };
 const [CLUSTER_ID, OTHER_CLUSTER_ID] = ["1".repeat(32), "2".repeat(32)];
 const STATE: NodeMessage<"state"> = {
   type: "state",
-  ...{ clusterId: CLUSTER_ID, isSuccessor: false, term: 1, leaderId: 2, isLeader: false },
+  ...{ clusterId: CLUSTER_ID, successorRevision: null, term: 1, leaderId: 2, isLeader: false },
   ...{ members: [], isSnapshotNeeded: false, isBehind: false, isTableFull: false },
 };
 const setClusterId = (clusterId: string): Uint8Array =>
-  encodeStorePayload(ROW.id, encodeCommand({ type: "setClusterId", clusterId }));
+  encodeStorePayload(ROW.id, encodeCommand({ type: "setClusterId", clusterId, revision: 0 }));
 
 /** Runs a `StoreService` on a real port. The test plays its node, which is a follower. */
 async function start(options: Partial<StoreServiceOptions> = {}) {

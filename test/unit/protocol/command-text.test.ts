@@ -87,7 +87,7 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
     "lease checkpoint: add 900ms unless renewed after index 5",
     { type: "checkpoint", sinceIndex: 5, elapsedMs: 900, availableAtMs: 0 },
   ],
-  ["set the store's cluster ID to ab", { type: "setClusterId", clusterId: "ab" }],
+  ["set the store's cluster ID to ab", { type: "setClusterId", clusterId: "ab", revision: 0 }],
 ];
 
 const shared = { a: 1 };

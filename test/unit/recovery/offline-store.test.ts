@@ -189,10 +189,10 @@ describe("readAtRevision", () => {
 
   it("names separate ranges if a restore has skipped revisions", () => {
     const history = new StoreHistory();
-    history.apply({ type: "setClusterId", clusterId: "old" });
+    history.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
     history.put("a");
     for (let i = 0; i < 20; i++) history.log.send();
-    history.apply({ type: "setClusterId", clusterId: "new" });
+    history.apply({ type: "setClusterId", clusterId: "new", revision: 100 });
     const from = history.revision;
     history.put("b");
     expect(read(history.backUp(), 3)).toEqual([

@@ -102,7 +102,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
     },
   ],
   ["0b 09", { type: "unregister", registrationIndex: 9 }],
-  ["0c 026964", { type: "setClusterId", clusterId: "id" }],
+  ["0c 026964 05", { type: "setClusterId", clusterId: "id", revision: 5 }],
   ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
 ];
 
@@ -216,7 +216,7 @@ describe("a command", () => {
 describe("a snapshot", () => {
   it("has the bytes of format 3", () => {
     const fixture = new StoreFixture();
-    fixture.apply({ type: "setClusterId", clusterId: "id" });
+    fixture.apply({ type: "setClusterId", clusterId: "id", revision: 0 });
     fixture.timeMs = 1;
     fixture.apply({ type: "grant", id: 7n, ttl: 5 });
     fixture.timeMs = 9;

@@ -14,6 +14,7 @@ import {
 } from "../../../../src/protocol/kv/import.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
 import { PREFIX_BYTES } from "../../../../src/protocol/state-machines.ts";
+import { revisionFromClock } from "../../../../src/protocol/successor.ts";
 import {
   clientOf,
   fileOf,
@@ -150,16 +151,20 @@ describe("an import", () => {
     },
   );
 
-  it("lets a later restore skip the lost revisions, although they exceed the log index", async () => {
-    const fixture = new StoreFixture();
-    fixture.apply({ type: "setClusterId", clusterId: "old" });
-    await importFile(fileOf({ versions: [versionOf("a", "", 2e9)] }), clientOf(fixture));
-    fixture.reload();
-    const lostCommands = 1_000;
-    fixture.index += lostCommands;
-    fixture.apply({ type: "setClusterId", clusterId: "restored" });
-    expect(fixture.store.compactRevision).toBeGreaterThan(2e9 + lostCommands);
-  });
+  it.each([2e9, 5e13, 2 ** 52])(
+    "keeps revision %i, and lets a restore a minute later skip a minute's revisions",
+    async (imported) => {
+      const fixture = new StoreFixture();
+      fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
+      await importFile(fileOf({ versions: [versionOf("a", "", imported)] }), clientOf(fixture));
+      fixture.reload();
+      const revision = revisionFromClock(fixture.timeMs + 60_000);
+      fixture.apply({ type: "setClusterId", clusterId: "restored", revision });
+      // An ordinary import adds nothing to the jump, so a backup from before it jumps as far.
+      expect(fixture.store.compactRevision).toBe(Math.max(revision, imported + 60 * 50_000));
+      expect(fixture.list({ minModRevision: imported, maxModRevision: imported })).toEqual(["a="]);
+    },
+  );
 
   it("has a history that the next writes do not compact, even above the budget", async () => {
     const source = new StoreFixture();

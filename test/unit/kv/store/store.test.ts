@@ -295,18 +295,27 @@ describe("a lease", () => {
 describe("the cluster ID", () => {
   it("raises the revision and compacts only if it replaces a different ID", () => {
     const fixture = storeWith("a=1", "a=2");
-    fixture.apply({ type: "setClusterId", clusterId: "old" });
-    fixture.apply({ type: "setClusterId", clusterId: "old" });
+    fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
+    fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
     fixture.reload();
     expect(fixture.store).toMatchObject({ clusterId: "old", revision: 3, compactRevision: -1 });
 
-    fixture.index = 999_999;
-    fixture.apply({ type: "setClusterId", clusterId: "new" });
+    fixture.apply({ type: "setClusterId", clusterId: "new", revision: 1e6 });
     expect(fixture.change.events).toHaveLength(0);
     expect(fixture.store).toMatchObject({ clusterId: "new", revision: 1e6, compactRevision: 1e6 });
     expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
     expect(fixture.list()).toEqual(["a=2"]);
     expect(fixture.put("b")).toMatchObject({ header: { revision: 1_000_001 } });
+  });
+
+  it.each([
+    ["was unusable", 0],
+    ["gives no higher revision", 3],
+  ])("skips a billion revisions if the clock %s", (_, revision) => {
+    const fixture = storeWith("a=1", "a=2");
+    for (const clusterId of ["old", "new"])
+      fixture.apply({ type: "setClusterId", clusterId, revision });
+    expect(fixture.store).toMatchObject({ revision: 1e9 + 3, compactRevision: 1e9 + 3 });
   });
 });
 
@@ -320,12 +329,12 @@ describe("the recorded age of a lease", () => {
     const fixture = new StoreFixture();
     const checkpoint = (sinceIndex: number) =>
       fixture.apply({ type: "checkpoint", sinceIndex, elapsedMs: 1_000, availableAtMs: 0 });
-    fixture.apply({ type: "setClusterId", clusterId: "old" });
+    fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
     fixture.apply({ type: "grant", id: 7n, ttl: 5 });
     checkpoint(fixture.index);
     if (event === "renewal") fixture.apply({ type: "renew", id: 7n });
     if (event === "old" || event === "new")
-      fixture.apply({ type: "setClusterId", clusterId: event });
+      fixture.apply({ type: "setClusterId", clusterId: event, revision: 0 });
     else checkpoint(fixture.index - 1);
     expect(fixture.store.leaseAge(7n).ageMs).toBe(ageMs);
   });

@@ -25,6 +25,7 @@ import {
   gapEndWithoutClock,
   indexGaps,
   isSuccessorOf,
+  successorRevision,
   whichIsSuccessor,
 } from "../../../../src/protocol/successor.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
@@ -474,6 +475,18 @@ describe("the gap before a successor's entries", () => {
     expect(gapEndFromClock(1, Date.UTC(2090, 0))).toBeNull();
     const to = gapEndFromClock(1, Date.UTC(2090, 0) - 1)!;
     expect(to).toBeLessThan(2 ** 53 - 1e14);
+  });
+
+  it("gives a revision that grows by 50,000 per second, and has 14 digits until 2083", () => {
+    const revisionAt = (nowMs: number) => successorRevision({ gapEnd: gapEndFromClock(1, nowMs)! });
+    expect(revisionAt(NOW_MS + 1_000) - revisionAt(NOW_MS)).toBe(50_000);
+    expect(revisionAt(Date.UTC(2083, 0))).toBeLessThan(1e14);
+  });
+
+  it("gives no revision without a clock, even at a time whose index is a round number", () => {
+    expect(successorRevision({ gapEnd: gapEndWithoutClock(END) })).toBe(0);
+    const gapEnd = gapEndFromClock(1, Date.UTC(2020, 0) + 25e10)!;
+    expect(successorRevision({ gapEnd })).toBeGreaterThanOrEqual(1.25e13);
   });
 
   it.each([1, 499_999_999, 999_999_999, END + 7])(
