@@ -36,6 +36,7 @@ export type {
 } from "./client/options.ts";
 export type {
   AppendResult,
+  BackupStatus,
   ClusterStatus,
   DiscoveredCluster,
   LeaderInfo,

@@ -65,6 +65,7 @@ const RESPONSE_TYPES = {
   sessions: "sessions",
   readEntries: "entries",
   resume: "done",
+  reportBackup: "done",
   listStateMachines: "stateMachines",
   createStateMachine: "done",
   deleteStateMachine: "done",

@@ -438,6 +438,17 @@ export class RaftClient extends AdminClient {
   }
 
   /**
+   * Tells the cluster that a backup is complete up to `lastIndex`, so that its status shows the age
+   * of that backup. Repeating the call is harmless.
+   *
+   * @throws {RaftError} If the leader cannot commit the report before the timeout.
+   * @internal
+   */
+  async reportBackup(lastIndex: LogIndex): Promise<void> {
+    await this.rpc.request({ type: "reportBackup", lastIndex }, "leader", this.deadlineMs());
+  }
+
+  /**
    * Returns the current state of node `id` and one page of its recent Raft events, for `raft ui`.
    *
    * The node responds immediately and from memory. It does so without a leader, before the

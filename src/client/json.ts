@@ -174,6 +174,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       }),
     ),
     store: storeJson(status),
+    lastBackup: status.lastBackup,
   };
 }
 

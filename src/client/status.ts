@@ -10,6 +10,7 @@ import { groupByInitialVoters } from "../diagnostics/discovery-problems.ts";
 import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterKey } from "../transport/key.ts";
+import { findLastBackup } from "./status-backup.ts";
 import { mayVote, isDependable, countConnected, intendedVoterCount } from "./status-quorum.ts";
 import {
   type ReceivedReport,
@@ -91,6 +92,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
     ),
     disagreement: proposals.length > 1 ? proposals : null,
     votersWithoutData: isQuorumLost ? withOtherData.map(({ id }) => id) : [],
+    lastBackup: findLastBackup(reports, leader),
     nodes: rows,
     reports,
   };

@@ -256,10 +256,22 @@ export interface ClusterStatus {
    * a quorum.
    */
   readonly votersWithoutData: readonly NodeId[];
+  /** The last complete run of `raft backup`, or null if the cluster has had none. */
+  readonly lastBackup: BackupStatus | null;
   /** The state of each known node, including unreachable members and running non-members. */
   readonly nodes: readonly NodeStatus[];
   /** The unprocessed status reports from which this status was merged. */
   readonly reports: readonly NodeReport[];
+}
+
+/** The time of a complete backup, by the clock that stamps the cluster's entries. */
+export interface BackupStatus {
+  /** The end of the run, in milliseconds since the Unix epoch. */
+  readonly timeMs: WallMs;
+  /** The time since then, in milliseconds. It is negative if the cluster's clock has gone back. */
+  readonly ageMs: number;
+  /** True if the backup is of the cluster from which this one was restored or recovered. */
+  readonly inherited: boolean;
 }
 
 /** Identifies the leader of one term. */

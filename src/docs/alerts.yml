@@ -74,6 +74,16 @@ groups:
             To limit the log, which deletes its oldest user entries but no stored key, run
             'raft retention {{ $value | humanize }}B'. For other choices, run 'raft status'.
 
+      # The threshold suits a nightly backup. A negative age means that the clock has gone back.
+      - alert: RaftBackupOld
+        expr: min by (job) (abs(raft_backup_age_seconds)) > 26 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: There has been no complete backup for {{ $value | humanizeDuration }}.
+          description: Run the scheduled 'raft backup' by hand to see why it fails.
+
       - alert: RaftSlowDisk
         expr: histogram_quantile(0.99, rate(raft_fsync_duration_seconds_bucket[5m])) > 0.1
         for: 10m

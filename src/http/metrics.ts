@@ -201,6 +201,13 @@ function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStat
     "The free space on the disk that holds the data directory.",
     report.disk.freeBytes,
   );
+  if (report.lastBackup !== undefined) {
+    builder.gauge(
+      "backup_age_seconds",
+      "The time since the last complete backup.",
+      report.lastBackup.ageMs / 1_000,
+    );
+  }
   builder.histogram(
     "fsync_duration_seconds",
     "The time that this node takes to sync its log to disk.",

@@ -269,6 +269,8 @@ export class RequestRouter {
           respond,
           nowMs,
         );
+      case "reportBackup":
+        return replica.handleBackupReport(request.lastIndex, respond);
       case "retention":
       case "trim":
         return replica.handleRetentionRequest(request, respond);

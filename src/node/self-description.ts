@@ -201,6 +201,7 @@ export class SelfDescription {
         replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
       clock: replica?.clusterClock.report(),
+      lastBackup: replica?.lastBackup,
       services: options.services?.reports(),
       retentionUnset: this.#retentionUnset(),
     };

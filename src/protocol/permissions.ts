@@ -55,6 +55,8 @@ const REQUESTS = {
   readEntries: "client",
   readIndex: "client",
   sessions: "client",
+  // A client key is enough to make a backup, so it must be enough to report one.
+  reportBackup: "client",
   leases: "client",
   status: "client",
   leader: "client",

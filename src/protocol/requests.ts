@@ -183,6 +183,8 @@ export const requests = variants({
   ],
   /** Appends commands of the store, and waits for their results. `ifLast` must be null. */
   storeAppend: [22, appendFields],
+  /** Reports that a backup is complete, and has the entries up to `lastIndex`. */
+  reportBackup: [23, { lastIndex: positiveInteger }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

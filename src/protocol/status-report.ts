@@ -156,6 +156,16 @@ const retentionUnset = struct({
 /** A large log with a state machine that has neither a policy nor the default size limit. */
 export type RetentionUnset = ValueOf<typeof retentionUnset>;
 
+const lastBackup = struct({
+  /** The index and the timestamp of the entry that reports the backup. */
+  index: uint,
+  timeMs: uint,
+  /** The time since then by the cluster's clock. It is negative if that clock has gone back. */
+  ageMs: finiteNumber,
+});
+/** The last complete backup of the cluster, according to one node's log. */
+export type LastBackup = ValueOf<typeof lastBackup>;
+
 const storeUsage = struct({
   /** The size of the current keys, values and leases. The history does not count. */
   dataBytes: uint,
@@ -360,6 +370,8 @@ export const nodeReport = struct({
       laterLogTimeMs: nullable(finiteNumber),
     }),
   ),
+  /** The last complete backup. Undefined if there has been none, and for a non-member. */
+  lastBackup: optional(lastBackup),
   /** The node's services. Undefined for a node inside a program. */
   services: optional(list(serviceReport, MAX_SERVICES)),
   /** Set if the log grows without a limit, although the operator has not asked for that. */

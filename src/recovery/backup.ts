@@ -8,6 +8,7 @@ import type { ClusterStatus } from "../client/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { type Disk, DiskFailure, UnsupportedFormatError } from "../os/disk.ts";
 import { clusterIdOf } from "../protocol/cluster-id.ts";
+import { RECORD_KIND, recordHeadersOf } from "../protocol/record.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
 import {
   BackupWriter,
@@ -124,6 +125,7 @@ async function copyLog(
   let bytes = 0;
   try {
     for await (const page of readMissingPages(writer, client, sources, signal)) {
+      if (!isNew && bytes === 0 && hasOnlyBackupEntries(page)) break;
       const isFirstPage = isNew && bytes === 0;
       if (isFirstPage && page.firstIndex > 1)
         writer.seedStateMachines(await client.stateMachines(), page.firstIndex);
@@ -190,6 +192,15 @@ export async function* readMissingPages(
   yield* readRecordPages(client, sources, isNew ? undefined : writer.lastIndex + 1, signal);
   if (isNew && incompleteRows(writer).length > 0)
     yield* readRecordPages(client, sources, writer.lastIndex + 1, signal);
+}
+
+/**
+ * Reports whether the rest of the log only reports earlier backups. Those entries are copied with
+ * the next other entry, or else each run would add a file to the backup of an idle cluster.
+ */
+function hasOnlyBackupEntries({ bytes, lastIndex, commitIndex }: RecordsResponse): boolean {
+  const isLastPage = lastIndex >= commitIndex;
+  return isLastPage && recordHeadersOf(bytes).every(({ kind }) => kind === RECORD_KIND.backup);
 }
 
 /**

@@ -160,13 +160,14 @@ describe("raft backup and raft restore", () => {
     expect(await backup()).toMatchObject({ ...common, last: index, addedEntries: index });
     await client.send(["two", "three"]);
     const addedBytes = expect.toSatisfy((bytes: number) => bytes > "twothree".length);
+    // The second run also copies the entry that reports the first.
     expect(await backup()).toMatchObject({
       ...common,
-      last: index + 2,
-      addedEntries: 2,
+      last: index + 3,
+      addedEntries: 3,
       addedBytes,
     });
-    expect(await backup()).toMatchObject({ last: index + 2, addedEntries: 0, addedBytes: 0 });
+    expect(await backup()).toMatchObject({ last: index + 3, addedEntries: 0, addedBytes: 0 });
 
     const failed = await fixture.run(["backup", fixture.directory, "--json"]);
     expect(failed).toMatchObject({ code: 8, stderr: "" });

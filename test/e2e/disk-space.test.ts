@@ -185,6 +185,11 @@ describe.skipIf(!canMount)("a full disk", () => {
     const countEntries = async () =>
       (await fixture.mustRun(["log", "--raw"])).length / (entry.length + 1);
     expect(await countEntries()).toBe(acknowledged);
+    const backup = ["backup", "-q", join(fixture.directory, "backup"), "--timeout", "5s"];
+    expect(await fixture.run(backup)).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/^warning: the backup is complete, but .* free disk space/),
+    });
     await fixture.mustRun(["retention", advice.exec(sent.stderr)?.[1] ?? "", "--yes"]);
     await until("the node accepts appends again", async () => (await send()).code === 0);
     expect(await countEntries()).toBeLessThan(acknowledged);

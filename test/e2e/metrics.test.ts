@@ -67,6 +67,24 @@ describe("the metrics of a healthy cluster", () => {
     await until("the series is gone", async () => !(series in (await scrape(1))));
   });
 
+  it("report the age of the last backup on every node, as raft status does", async () => {
+    const backUp = () => fixture.mustRun(["backup", join(fixture.directory, "backup")]);
+    const ageOn = async (id: number) => (await scrape(id))["raft_backup_age_seconds"];
+    const lastBackup = async () =>
+      JSON.parse(await fixture.mustRun(["status", "--json"])).lastBackup;
+    expect(await ageOn(1)).toBeUndefined();
+    expect(await lastBackup()).toBeNull();
+    expect(await fixture.mustRun(["status"])).not.toContain("backup");
+
+    await backUp();
+    for (const id of fixture.ids) await expect.poll(() => ageOn(id)).toBeGreaterThan(0);
+    expect(await fixture.mustRun(["status"])).toMatch(/^Last complete backup: \d+ m?s ago\.$/m);
+    const first = await lastBackup();
+    expect(await backUp()).toMatch(/^There are no new entries/);
+    expect((await lastBackup()).timeMs).toBeGreaterThan(first.timeMs);
+    expect(await fixture.mustRun(["log", "--all"])).toMatch(/\(backup: complete up to index \d+\)/);
+  });
+
   it("report each state machine on every node, until it is deleted", async () => {
     const client = await fixture.client({ timeoutMs: 30_000 });
     const seriesOf = (name: string) => `raft_state_machine_${name}{state_machine="sum"}`;

@@ -110,7 +110,8 @@ describe("a cluster restored from a backup", () => {
     rmSync(join(second, fileName(1)));
     await fixture.mustRun(["restore", second, "--id", "4"]);
     await fixture.up(4).ready();
-    expect(await fixture.mustRun(["consume"])).toMatch(/^slow .* 2$/m);
+    // The lag consists of the report of the first backup, "one" and "two".
+    expect(await fixture.mustRun(["consume"])).toMatch(/^slow .* 3$/m);
   });
 });
 

@@ -111,7 +111,7 @@ describe("raft restore --to", () => {
     await fixture.mustRun(["backup", backup]);
     // A wrong index is reported while the old cluster is still running.
     await expectRefusal(backup, 999, /ends before it/);
-    expect(await restoreAs(fixture, 2, backup, "--to", "4")).toContain("Left out indexes 5 to 6");
+    expect(await restoreAs(fixture, 2, backup, "--to", "4")).toContain("Left out indexes 5 to 7");
     await fixture.mustRun(["send", "new"]);
     expect(await fixture.mustRun(["log", "--raw"])).toBe("good\na\nb\nnew\n");
     // The old backup has another history after index 4.
@@ -119,9 +119,9 @@ describe("raft restore --to", () => {
     const second = `${backup}-2`;
     await fixture.mustRun(["backup", second]);
     await fixture.node(2).stop();
-    await expectRefusal(backup, 7, /ends before it\n.* indexes 1 to 6\./);
+    await expectRefusal(backup, 8, /ends before it\n.* indexes 1 to 7\./);
     await expectRefusal(backup, 3, /3 to 4 were appended atomically[^]*--to 2 .*--to 4 /);
-    await expectRefusal(fixture.dataDirOf(1), 4, /begins after it\n.* indexes 5 to 6\./);
+    await expectRefusal(fixture.dataDirOf(1), 4, /begins after it\n.* indexes 5 to 8\./);
     await expectRefusal(second, 1_000, /skipped the indexes from 6 to[^]*--to 4 /);
     await restoreAs(fixture, 3, second, "--to", "5");
     expect(await fixture.mustRun(["log", "--raw"])).toBe("good\na\nb\n");

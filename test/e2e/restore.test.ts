@@ -130,6 +130,7 @@ describe.skipIf(noLanReason !== null)(
       client.blockAddress(leader.address);
       const backup = join(client.directory, "backup");
       await client.mustRun(["backup", backup, "--timeout", "10s"]);
+      expect(await leader.mustRun(["status"])).toContain("Last complete backup");
 
       const trial = ["--cluster", "trial"];
       await client.mustRun(["restore", backup, "--id", "3", ...trial]);

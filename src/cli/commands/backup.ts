@@ -3,10 +3,17 @@
  * and never changes an existing log file.
  */
 
-import { isRaftError } from "../../client/errors.ts";
+import { isRaftError, RaftError } from "../../client/errors.ts";
 import { formatCorruption, formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, lines, shellQuote, shortId, formatSize } from "../../diagnostics/format.ts";
+import {
+  advice,
+  labeled,
+  lines,
+  shellQuote,
+  shortId,
+  formatSize,
+} from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
@@ -48,6 +55,7 @@ export const backupCommand: RaftCommand = {
     "You can delete the oldest files in DIR, but the store and each state machine need the files from their latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the newest file.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
+    "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
     "For scheduled backups, see `raft help operations`. Give them --cluster if this machine may also have a node of another cluster.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
@@ -100,11 +108,27 @@ export const backupCommand: RaftCommand = {
         );
         throw new CommandError(message, EXIT.corrupt, json);
       }
+      await reportBackup(result, commandClient, context);
       if (isJson) await context.terminal.writeOutput(`${JSON.stringify(json)}\n`);
       return EXIT.success;
     });
   },
 };
+
+/** Tells the cluster of a complete backup. A failure is only a warning, as the backup is usable. */
+async function reportBackup(
+  { last }: BackupResult,
+  { client }: CommandClient,
+  { terminal }: CommandContext,
+): Promise<void> {
+  try {
+    await client.reportBackup(last);
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    const text = `the backup is complete, but the cluster did not confirm that it has recorded this: ${error.summary}\nUntil the next backup, the cluster's status and metrics may show an older one, or none.`;
+    terminal.printMessage(labeled("warning", text));
+  }
+}
 
 function formatResult(result: BackupResult): string {
   return [formatEntries(result), ...formatComplete(result.stored)].join("\n");

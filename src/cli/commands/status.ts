@@ -39,7 +39,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset, services: [{node, kind, address, state, problem, warnings, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset, services: [{node, kind, address, state, problem, warnings, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -73,6 +73,11 @@ export const statusCommand: RaftCommand = {
       ["store", "The key-value store; null unless a node has loaded it"],
       ["nearlyFull", "True if the store holds at least 80% of its quota"],
       ["full", "True if the largest valid write no longer fits into the store"],
+      [
+        "lastBackup",
+        "The last complete run of `raft backup`, by the cluster's clock; null if there has been none. ageMs is negative if that clock has gone back",
+      ],
+      ["inherited", "True if that backup was made before the cluster was restored or recovered"],
       ["any field", "Null if its value is unknown"],
     ],
   },

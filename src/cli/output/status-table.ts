@@ -20,7 +20,7 @@ import { findTimeFailure } from "../../client/status-time.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
-import { formatDuration, formatLatency } from "../../diagnostics/durations.ts";
+import { formatDuration, formatLatency, HOUR_MS } from "../../diagnostics/durations.ts";
 import { advice, asParagraph, formatCount, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { formatStoreSize } from "../../diagnostics/messages/services.ts";
@@ -82,6 +82,7 @@ export function formatStatus(
   return [
     table,
     ...formatServices(status, terminalColumns),
+    ...formatLastBackup(status, suggestions),
     ...formatHealth(status, suggestions, suspended, removed),
   ].join("\n\n");
 }
@@ -95,6 +96,30 @@ function formatServices({ reports }: ClusterStatus, terminalColumns?: number): r
   if (usage === null) return [table];
   const counts = `${formatCount(usage.keys, "key")}, ${formatCount(usage.leases, "lease")}`;
   return [table, `Key-value store: ${formatStoreSize(usage)}, ${counts}.`];
+}
+
+/** The amount by which a backup may seem to lie in the future, because the nodes' clocks differ. */
+const MAX_BACKUP_SKEW_MS = HOUR_MS;
+
+/** Returns a paragraph with the age of the last complete backup, if there has been one. */
+function formatLastBackup(
+  status: ClusterStatus,
+  suggestions: CommandSuggestions,
+): readonly string[] {
+  if (status.lastBackup === null) return [];
+  const { ageMs, inherited } = status.lastBackup;
+  const age =
+    ageMs < -MAX_BACKUP_SKEW_MS
+      ? `dated ${formatDuration(-ageMs)} in the future, so the cluster's clock was or is wrong`
+      : `${formatDuration(ageMs)} ago`;
+  const line = `Last complete backup: ${age}.`;
+  if (!inherited) return [line];
+  return [
+    advice(
+      `${line} It was made before the restore or recovery. Back up this cluster to a new directory:`,
+      suggestionsFor(status, suggestions).command("backup NEW-DIR"),
+    ),
+  ];
 }
 
 /**

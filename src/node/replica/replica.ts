@@ -26,7 +26,7 @@ import {
   type RecordKind,
 } from "../../protocol/record.ts";
 import type { RetentionRequest, StateMachineRequest } from "../../protocol/requests.ts";
-import type { NodeHealth } from "../../protocol/status-report.ts";
+import type { LastBackup, NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent, OutgoingMessage, CoreEntry, Ready, SendAction } from "../../raft/ready.ts";
@@ -46,6 +46,7 @@ import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import { type NodeMetrics, DEFAULT_LIMITS } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
+import { handleBackupReport, lastBackupOf } from "./backup-reports.ts";
 import { catchUpBytesPerMs, isCatchUp } from "./catch-up.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { CorruptionTracker } from "./corruption-tracker.ts";
@@ -329,6 +330,18 @@ export class Replica {
     const manager = this.#stateMachines;
     if (request.type === "listStateMachines") return manager.handleListRequest(respond, nowMs);
     this.#respondWhenEffective(manager.handleChangeRequest(request), respond);
+  }
+
+  /** Handles the report of a complete backup. Call this method only on the leader. */
+  handleBackupReport(lastIndex: LogIndex, respond: Respond): void {
+    const append = this.proposeInternalEntry.bind(this);
+    const deps = { core: this.core, log: this.log, diskQuorum: this.#diskQuorum, append };
+    this.#respondWhenEffective(handleBackupReport(deps, lastIndex), respond);
+  }
+
+  /** The last complete backup and its current age, or undefined if there has been none. */
+  get lastBackup(): LastBackup | undefined {
+    return lastBackupOf(this.log.state.summary, this.clusterClock.timeMs());
   }
 
   #respondWhenEffective(pending: PendingResponse, respond: Respond): void {

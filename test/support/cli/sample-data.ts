@@ -81,6 +81,7 @@ export function clusterStatus(
     waitingFor: [],
     disagreement: null,
     votersWithoutData: [],
+    lastBackup: null,
     nodes: rows,
     reports: [],
     ...changes,

@@ -86,6 +86,7 @@ export class HostileRequests {
     readEntries: () => ({ indexes: this.#list(() => this.#index() || 1) }),
     readIndex: () => ({}),
     sessions: () => ({}),
+    reportBackup: () => ({ lastIndex: this.#index() || 1 }),
     leases: () => ({ operation: this.#generate<LeaseRequest>(this.#leaseRequests) }),
     status: () => ({ targetId: this.#pick([null, 0, 1, 2, MAX]) }),
     leader: () => ({}),

@@ -130,3 +130,22 @@ tests:
           - { labels: '{alertname="RaftCertificateExpiring",job="expired"}', value: 1 }
           - { labels: '{alertname="RaftClockWrong",job="ahead"}', value: 1 }
           - { labels: '{alertname="RaftClockWrong",job="behind"}', value: 1 }
+  - interval: 1m
+    input_series:
+      - { series: 'raft_backup_age_seconds{job="nightly",instance="1"}', values: 86400+60x20 }
+      - { series: 'raft_backup_age_seconds{job="nightly",instance="cut off"}', values: 200000x20 }
+      - { series: 'raft_backup_age_seconds{job="stopped",instance="1"}', values: 172800x20 }
+      - { series: 'raft_backup_age_seconds{job="stopped",instance="2"}', values: 172801x20 }
+      - { series: 'raft_backup_age_seconds{job="wrong clock"}', values: -31536000x20 }
+    alert_rule_test:
+      - alertname: RaftBackupOld
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { job: stopped, severity: warning }
+            exp_annotations:
+              summary: There has been no complete backup for 2d 0h 0m 0s.
+              description: Run the scheduled 'raft backup' by hand to see why it fails.
+          - exp_labels: { job: wrong clock, severity: warning }
+            exp_annotations:
+              summary: There has been no complete backup for 365d 0h 0m 0s.
+              description: Run the scheduled 'raft backup' by hand to see why it fails.

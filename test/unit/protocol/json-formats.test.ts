@@ -175,6 +175,7 @@ const REPORT: NodeReport = {
   lastClientIndex: undefined,
   commitLatency: undefined,
   clock: undefined,
+  lastBackup: undefined,
   services: undefined,
   retentionUnset: undefined,
   isInLocalCluster: undefined,

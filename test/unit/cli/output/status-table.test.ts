@@ -170,3 +170,15 @@ describe("raft status table", () => {
     expect(stripVTControlCharacters(render(healthy))).toBe(plain);
   });
 });
+
+describe("the last complete backup in the status", () => {
+  it.each([
+    [{ ageMs: 3 * 86_400_000 }, /^Last complete backup: 3 days ago\.$/m],
+    [{ ageMs: -5_000 }, /^Last complete backup: 0 ms ago\.$/m],
+    [{ ageMs: -2 * 86_400_000 }, /^Last complete backup: dated 2 days in the future, .* wrong\.$/m],
+    [{ inherited: true }, /before the restore or recovery.*\n +\S*raft backup NEW-DIR$/m],
+  ])("describes %o", (changes, text) => {
+    const lastBackup = { timeMs: 1, ageMs: 0, inherited: false, ...changes };
+    expect(render({ ...healthy, lastBackup })).toMatch(text);
+  });
+});
