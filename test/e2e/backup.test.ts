@@ -106,7 +106,7 @@ describe("raft backup and raft restore", () => {
       fixture,
       restore,
       8,
-      /is not empty\n +Move the directory elsewhere first, or choose another directory with --data-dir/,
+      /is not empty\n +Choose another directory with --data-dir DIR, or save a copy/,
     );
     await fixture.up(2).ready();
     expect(await fixture.mustRun(["send", "three"])).toMatch(/^\d{12,13}002 /);

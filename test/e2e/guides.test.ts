@@ -19,6 +19,9 @@ async function runSection(fixture: ProcessFixture, guide: string, title: string)
     const [name = ""] = command;
     const substitutions: Record<string, string> = {
       "/mnt/nas/raft": join(fixture.directory, "backup"),
+      ...Object.fromEntries(
+        [1, 2, 3].map((id) => [`old-node-${id}`, join(fixture.directory, `old-node-${id}`)]),
+      ),
     };
     const args = command.map((arg) => substitutions[arg] ?? arg);
     // The node runs as a child of the test, so that it cannot outlive the test.
@@ -69,13 +72,11 @@ describe("the operations guide", () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "in the backup"]);
     await fixture.mustRun(["backup", join(fixture.directory, "backup")]);
-    await fixture.mustRun(["stop", "all"]);
-    for (const id of ["1", "3"]) await fixture.mustRun(["wipe", id, "--yes"]);
     await runOperation(fixture, "Restore a backup");
     await runOperation(fixture, "Add the other nodes");
     await fixture.mustRun(["send", "after the restore"]);
-    await fixture.node(2).kill();
-    await fixture.mustRun(["wipe", "2", "--yes"]);
+    expect(await memberIds(fixture)).toEqual([1, 2, 3]);
+    for (const id of [2, 3]) await fixture.node(id).kill();
     await fixture.runUntil(["status", "--check"], 4);
     await runOperation(fixture, "Recover from a surviving node");
     expect(await fixture.mustRun(["log", "--raw"])).toBe("in the backup\nafter the restore\n");

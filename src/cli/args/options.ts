@@ -323,6 +323,11 @@ export const FLAGS = {
   "ignore-incomplete": booleanFlag(
     "Restore even if the backup lacks its newest files, or a part of the key-value store or of a state machine",
   ),
+  "save-old": valueFlag(
+    "DIR",
+    "Copy the node's existing data to this new or empty directory before deleting it",
+    "no copy",
+  ),
   out: valueFlag("DIR", "For `key cert`: directory for the three files", "the working directory"),
   // Options of `raft ui`.
   "no-open": booleanFlag("Print the address of the page, but do not open a browser"),

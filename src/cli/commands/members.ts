@@ -3,6 +3,7 @@
  */
 
 import { formatAddress } from "../../base/hosts.ts";
+import { MAX_MEMBERS } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";
 import { ADD_MEMBER_TIMEOUT_MS, JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
 import type { ClusterStatus } from "../../client/types.ts";
@@ -30,16 +31,16 @@ export const membersCommand: RaftCommand = {
   name: "members",
   notes: [
     "`members list`, the default, shows the members.",
-    "`members add ID` adds a running node, which becomes a voter when it has copied the log.",
+    "`members add ID` adds a running node, which becomes a voter when it has copied the log. With several IDs, it adds one node after the other, and stops at the first failure.",
     "`members promote ID` turns a learner into a voter.",
     "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
     "`members replace ID` lets a node rejoin after its data directory was lost, wiped or moved. First start the node with its old ID.",
     "If you interrupt the command while a node catches up, the node still joins. To resume waiting, run the command again.",
   ],
   positionals: {
-    usage: "[list | add|promote|remove|replace ID]",
+    usage: "[list | add ID... | promote|remove|replace ID]",
     min: 0,
-    max: 2,
+    max: 1 + MAX_MEMBERS,
     choices: ["list", ...ACTIONS],
   },
   args: {
@@ -63,6 +64,7 @@ export const membersCommand: RaftCommand = {
   examples: [
     ["members list", "List the members"],
     ["members add 4", "Add node 4, which is already running, as a voter"],
+    ["members add 2 3", "Add two nodes, for example after a restore"],
     ["members add 5 --learner", "Add node 5 as a non-voting member"],
     ["members remove 2", "Remove node 2 from the cluster"],
     ["members replace 2", "Let node 2 rejoin after its data was wiped or moved"],
@@ -70,8 +72,14 @@ export const membersCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const [action = "list", idText] = args.positionals;
-    const id = action === "list" ? null : args.readPositional(idText, parseNodeId);
+    const [action = "list", ...idTexts] = args.positionals;
+    const [idText] = idTexts;
+    const ids =
+      action === "list"
+        ? []
+        : idTexts.flatMap((text) => args.readPositional(text, parseNodeId) ?? []);
+    if (action !== "list" && action !== "add" && idTexts.length > 1)
+      args.problems.push(`'members ${action}' takes only one node ID`);
     if (action === "list" && idText !== undefined)
       args.problems.push("'members list' does not take a node ID");
     if (action !== "list" && idText === undefined)
@@ -84,7 +92,7 @@ export const membersCommand: RaftCommand = {
     if (args.isEnabled("learner") && action !== "add")
       args.problems.push("--learner can be used only with 'members add'");
     return withClient(args, context, async (commandClient) => {
-      if (id !== null) {
+      for (const id of ids) {
         const configuration = await changeMembership(
           commandClient,
           action as MemberAction,
@@ -99,7 +107,7 @@ export const membersCommand: RaftCommand = {
       }
       const status = await commandClient.client.status();
       const isJson = args.isEnabled("json");
-      const removed = action === "remove" ? id : null;
+      const removed = action === "remove" ? ids[0] : null;
       const text = isJson
         ? formatMembersJson(status)
         : formatStatusReport(status, commandClient, context, false, removed);

@@ -58,6 +58,7 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
+import { formatOtherVoters } from "../host/other-voters.ts";
 import { wrongClockError } from "../host/successor-clock.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
@@ -141,6 +142,7 @@ export async function recoverCluster(
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
     advice("To start the node:", suggestions.up(outcome.node)),
+    ...formatOtherVoters(outcome.node.directory, outcome.node.id, suggestions),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   return 0;

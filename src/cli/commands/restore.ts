@@ -21,7 +21,7 @@ import { absolutePath, type HostEnvironment, serviceDataDirectory } from "../../
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
-import { isRegularFile } from "../../os/file-system.ts";
+import { isRegularFile, isSameFile } from "../../os/file-system.ts";
 import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
@@ -54,6 +54,8 @@ import {
   runLogSteps,
   withCorruptionReport,
 } from "../host/offline-log.ts";
+import { saveOldData } from "../host/old-data.ts";
+import { formatOtherVoters } from "../host/other-voters.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
 import { formatRestoreDefect } from "../output/log-defects.ts";
@@ -76,8 +78,13 @@ export const restoreCommand: RaftCommand = {
     to: customFlag("to", "Last index to restore", "the last entry in DIR"),
     "data-dir": customFlag(
       "data-dir",
-      "Directory in which to store the restored node's data. It must be empty or not exist yet",
+      "Directory in which to store the restored node's data. It must be empty or not exist yet, unless you pass --save-old",
       `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service`,
+    ),
+    "save-old": customFlag(
+      "save-old",
+      "If the data directory holds the data of a node, copy that data to this new or empty directory, and then replace it",
+      "refuse to replace any data",
     ),
     ...pickFlags("ignore-clock", "ignore-incomplete"),
     ...CLIENT_FLAGS,
@@ -89,6 +96,7 @@ export const restoreCommand: RaftCommand = {
   },
   examples: [
     ["restore /mnt/nas/raft --id 1", "Restore a backup as node 1 of a new cluster"],
+    ["restore /mnt/nas/raft --id 1 --save-old old-node-1", "Replace the old data of node 1"],
     ["restore /mnt/nas/raft --id 1 --to 4710", "Return to the state before entry 4711"],
     [
       "restore /mnt/nas/raft --id 1 --cluster trial",
@@ -157,14 +165,21 @@ async function restoreCluster(
   try {
     const disk = openRealDisk(directory, false);
     finishWipe(disk);
-    if (!hasNoNodeData(directory) || findUnrelatedFile(disk) !== undefined)
-      throw notEmptyError(directory, disk, cluster, node, suggestions);
+    const saveOld = hasNoNodeData(directory) ? null : args.text("save-old");
+    const isReplaceable = holdsOnlyOldNode(directory, disk, absolutePath(machine, from));
+    const isEmpty = hasNoNodeData(directory) && findUnrelatedFile(disk) === undefined;
+    if (saveOld === null ? !isEmpty : !isReplaceable)
+      throw notEmptyError(directory, isReplaceable, cluster, node, context, suggestions);
     const source = openOfflineLog(from, context);
     if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
     const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
     sourceLastIndex = source.log.lastIndex;
     const isIgnored = args.isEnabled("ignore-incomplete");
     await checkSource(source, to === null ? null : end, isIgnored, suggestions, context);
+    if (saveOld !== null) {
+      saveOldData(directory, saveOld, context);
+      wipeDisk(disk);
+    }
     identity = await copyLog(source, end, disk, { cluster, id }, context);
   } catch (error) {
     if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
@@ -182,25 +197,30 @@ async function restoreCluster(
   const { bootstrapRecord } = identity;
   const lastIndex = bootstrapRecord?.predecessor?.index ?? 0;
   const name = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
-  const access =
-    keyPath === null
-      ? identity.requiresKey
-        ? "The node needs a cluster key."
-        : "It has no authentication."
-      : target.key.node === null
-        ? `The node needs the cluster key, but ${keyPath} is a client key. Copy raft.key from the machine of a node first.`
-        : `Nodes and clients authenticate with the cluster key in ${keyPath}.`;
-  const stored = inspectStateMachines(directory);
+  const access = formatAccess(identity, { keyPath, target });
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
-    ...formatComplete(stored),
+    ...formatComplete(inspectStateMachines(directory)),
     advice("To start the node:", suggestions.up(node)),
+    ...formatOtherVoters(absolutePath(machine, from), id, suggestions),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   if (keyPath === null && identity.requiresKey)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
+}
+
+/** Returns the sentence that says how the restored cluster authenticates. */
+function formatAccess(
+  { requiresKey }: Identity,
+  { keyPath, target }: Pick<CommandClient, "keyPath" | "target">,
+): string {
+  if (keyPath === null)
+    return requiresKey ? "The node needs a cluster key." : "It has no authentication.";
+  return target.key.node === null
+    ? `The node needs the cluster key, but ${keyPath} is a client key. Copy raft.key from the machine of a node first.`
+    : `Nodes and clients authenticate with the cluster key in ${keyPath}.`;
 }
 
 /**
@@ -339,13 +359,20 @@ function nameInUseError(
   const names = nodes.map((node) => formatPeer({ ...node, dataDir: null }, true));
   const listed = abbreviateList(names, `${suggestions.executable} clusters`).join(", ");
   const [verb, them] = nodes.length === 1 ? ["is", "that node"] : ["are", "those nodes"];
+  const ids = [...new Set(nodes.map(({ id }) => id))].toSorted((a, b) => a - b);
   const reason = sameNameClusters.some(({ clusterId }) => clusterId !== null)
     ? "Clients refuse to work if they discover two clusters with the same name."
     : "That cluster has not been bootstrapped and has no entries, but if it were bootstrapped, there would be two clusters with the same name.";
   return new CommandError(
-    `cannot restore: ${listed} ${verb} already running under the cluster name "${cluster}"\n${reason} Stop ${them}, or give the restored cluster a different name with --cluster NAME.`,
+    `cannot restore: ${listed} ${verb} already running under the cluster name "${cluster}"\n${reason} Stop ${them}, or give the restored cluster a different name with --cluster NAME.\n${advice(`To stop ${them}:`, suggestions.command(`stop ${ids.join(" ")}`))}`,
     8,
   );
+}
+
+/** Reports whether `--save-old` may replace the files in `directory` with the log in `source`. */
+function holdsOnlyOldNode(directory: string, disk: Disk, source: string): boolean {
+  const isNode = tryInspect(directory)?.isBackup === false;
+  return isNode && findUnrelatedFile(disk) === undefined && !isSameFile(directory, source);
 }
 
 /**
@@ -354,20 +381,26 @@ function nameInUseError(
  */
 function notEmptyError(
   directory: string,
-  disk: Disk,
+  isReplaceable: boolean,
   cluster: string,
   node: Pick<PeerName, "id" | "dataDir">,
+  context: CommandContext,
   suggestions: CommandSuggestions,
 ): CommandError {
   const { identity, entries } = tryInspect(directory) ?? {};
   const isSameNode = identity?.cluster === cluster && identity.id === node.id;
   const nextStep =
-    isSameNode && entries === 0 && findUnrelatedFile(disk) === undefined
+    isSameNode && entries === 0 && isReplaceable
       ? advice(
           `It belongs to node ${node.id} of cluster "${cluster}", which has no entries. Delete that node's data, and then restore again:`,
           suggestions.wipe(node),
         )
-      : "Move the directory elsewhere first, or choose another directory with --data-dir DIR.";
+      : isReplaceable
+        ? advice(
+            "Choose another directory with --data-dir DIR, or save a copy of the old data and replace it:",
+            `${formatCommandLine(context)} --save-old old-node-${node.id}`,
+          )
+        : "Move the directory elsewhere first, or choose another directory with --data-dir DIR.";
   return new CommandError(
     `cannot restore into ${directory}: the directory is not empty\n${nextStep}`,
     8,

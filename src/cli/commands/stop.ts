@@ -3,6 +3,7 @@
  * exits immediately, as in a crash.
  */
 
+import { MAX_MEMBERS } from "../../base/limits.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
@@ -15,7 +16,7 @@ import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
-import { parseNodeIdOr } from "../args/values.ts";
+import { parseNodeId, parseNodeIdOr } from "../args/values.ts";
 import { stopNode } from "../cluster/stop-node.ts";
 import { listOwnClusters } from "../cluster/target.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
@@ -37,8 +38,9 @@ export const stopCommand: RaftCommand = {
     "A leader transfers leadership before it shuts down. Acknowledged entries are not lost, even with --kill.",
     "For a node on this machine, the command waits until the process has exited, and sends it a signal if it does not respond.",
     "If too few voters remain for a quorum, the command warns but still stops the node.",
+    "With several IDs or all, a node that cannot be stopped does not keep the others running.",
   ],
-  positionals: { usage: "[ID | leader | all]", min: 0, max: 1 },
+  positionals: { usage: "[ID... | leader | all]", min: 0, max: MAX_MEMBERS },
   args: {
     kill: FLAGS.kill,
     json: FLAGS.json,
@@ -62,15 +64,16 @@ export const stopCommand: RaftCommand = {
   examples: [
     ["stop", "Stop the node on this machine"],
     ["stop 2", "Stop node 2, on whichever machine it runs"],
+    ["stop 1 2 3", "Stop three nodes, for example before a restore"],
     ["stop all", "Stop all of your nodes of this cluster on this machine"],
     ["stop leader --kill", "Crash the leader to watch a failover"],
   ],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
-    const target = args.readPositional(args.positionals[0], parseNodeIdOr("leader", "all"));
+    const target = readTarget(args);
     const localNodes = findLocalNodes(context.machine);
-    const targetNodeId = typeof target === "number" ? target : null;
+    const targetNodeId = typeof target === "string" ? null : (target?.[0] ?? null);
     // If the user specified a node, choose the cluster as every other command does. Otherwise,
     // choose among the clusters that have a node running on this machine. If none runs, use the
     // cluster of the stopped nodes, provided that there is only one.
@@ -91,14 +94,25 @@ export const stopCommand: RaftCommand = {
   },
 };
 
+/** The arguments of `raft stop`. Null selects the only node on this machine. */
+type StopTarget = readonly NodeId[] | "leader" | "all" | null;
+
+function readTarget(args: ArgumentReader): StopTarget {
+  const { positionals } = args;
+  if (positionals.length > 1)
+    return [
+      ...new Set(positionals.flatMap((text) => args.readPositional(text, parseNodeId) ?? [])),
+    ];
+  const target = args.readPositional(positionals[0], parseNodeIdOr("leader", "all"));
+  return typeof target === "number" ? [target] : target;
+}
+
 /**
- * Stops the selected nodes and prints the result. With "all", a node that fails to stop does not
- * prevent the others from being stopped.
- *
- * @param target - The argument of `raft stop`. Null selects the only node on this machine.
+ * Stops the selected nodes and prints the result. A node that fails to stop does not prevent the
+ * others from being stopped.
  */
 async function stopNodes(
-  target: NodeId | "leader" | "all" | null,
+  target: StopTarget,
   localNodes: readonly LocalNode[],
   args: ArgumentReader,
   commandClient: CommandClient,
@@ -108,10 +122,10 @@ async function stopNodes(
   const kill = args.isEnabled("kill");
   const { client, cluster, suggestions, explain } = commandClient;
   const all = target === "all";
-  const isLocal =
-    target === null ||
-    all ||
-    filterRunningNodes(localNodes, cluster).some(({ id }) => id === target);
+  const specified: readonly (NodeId | "leader")[] | null =
+    target === "all" ? null : target === "leader" ? [target] : target;
+  const localIds = filterRunningNodes(localNodes, cluster).map(({ id }) => id);
+  const isLocal = (specified ?? []).every((id) => id !== "leader" && localIds.includes(id));
   const statusOrError = await tryFetchStatus(commandClient, isLocal);
   const before = statusOrError instanceof RaftError ? null : statusOrError;
   const reportedDirectories = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
@@ -119,8 +133,7 @@ async function stopNodes(
     findLocalNodes(machine, [...reportedDirectories, ...client.dataDirs]),
     cluster,
   );
-  const ids: readonly (NodeId | "leader")[] =
-    target === null || all ? selectLocalIds(runningNodes, cluster, suggestions, all) : [target];
+  const ids = specified ?? selectLocalIds(runningNodes, cluster, suggestions, all);
   const isFound = runningNodes.some(({ id }) => ids.includes(id));
   if (
     !isFound &&
@@ -139,7 +152,7 @@ async function stopNodes(
     try {
       stopped.push(await stopNode(id, kill, { commandClient, context, ...lookup }));
     } catch (cause) {
-      if (!all) throw cause;
+      if (!all && ids.length === 1) throw cause;
       const error = explain(cause);
       if (!(error instanceof CommandError)) throw error;
       failures.push(error);

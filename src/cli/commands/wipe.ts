@@ -30,6 +30,7 @@ import {
   type LocalNode,
 } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
+import { saveOldData } from "../host/old-data.ts";
 import { formatStateMachineNames } from "../output/stored-state-machines.ts";
 import { belongsToUnit, formatStartCommand } from "../up/node-choice.ts";
 import { optionsPath, readOptionsFile } from "../up/options-file.ts";
@@ -45,6 +46,7 @@ export const wipeCommand: RaftCommand = {
   positionals: { usage: "[ID | all]", min: 0, max: 1 },
   args: {
     yes: FLAGS.yes,
+    "save-old": FLAGS["save-old"],
     ...TARGET_FLAGS,
     cluster: customFlag(
       "cluster",
@@ -59,6 +61,7 @@ export const wipeCommand: RaftCommand = {
   },
   examples: [
     ["wipe 1", "Delete the data of node 1, after confirmation"],
+    ["wipe 2 --save-old old-node-2", "Keep a copy of the data, for example after a restore"],
     ["wipe all", "Delete the data of every node of the cluster on this machine"],
   ],
   exitCodes: [4, 7, 8, 130],
@@ -75,6 +78,12 @@ export const wipeCommand: RaftCommand = {
             context.executable,
           )
         : [readSpecifiedNode(absolutePath(context.machine, dataDir), target, cluster)];
+    const saveOld = args.text("save-old");
+    if (saveOld !== null && nodes.length > 1)
+      throw new UsageError(
+        "--save-old can save only one node\nSpecify its ID instead of all.",
+        false,
+      );
     const running = nodes.find(({ lock }) => lock !== null);
     if (running !== undefined) {
       const ids = filterRunningNodes(nodes, running.cluster).map(({ id }) => id);
@@ -87,11 +96,12 @@ export const wipeCommand: RaftCommand = {
     }
     if (!args.isEnabled("yes")) {
       const rejoining = describeRejoining(nodes, context.executable);
-      for (const line of [...nodes.flatMap(describeNode), ...rejoining])
+      const saving = saveOld === null ? [] : describeSaving(saveOld, context);
+      for (const line of [...nodes.flatMap(describeNode), ...rejoining, ...saving])
         context.terminal.printMessage(line);
       if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
     }
-    for (const node of nodes) wipeNode(node, context);
+    for (const node of nodes) wipeNode(node, saveOld, context);
     return 0;
   },
 };
@@ -209,10 +219,22 @@ function describeRejoining(nodes: readonly LocalNode[], executable: string): rea
   return [advice(text, ...commands)];
 }
 
-function wipeNode(node: LocalNode, context: CommandContext): void {
+/** Describes the effect of `--save-old`, which is mostly used after a restore or recovery. */
+function describeSaving(
+  saveOld: string,
+  { machine, executable }: CommandContext,
+): readonly string[] {
+  return [
+    `To join a restored or recovered cluster, the node needs '${executable} members add' instead of a replacement.`,
+    `The data is first copied to ${absolutePath(machine, saveOld)}.`,
+  ];
+}
+
+function wipeNode(node: LocalNode, saveOld: string | null, context: CommandContext): void {
   const { terminal, clock } = context;
   const lock = lockDataDirectory(node.directory, clock);
   try {
+    if (saveOld !== null) saveOldData(node.directory, saveOld, context);
     wipeDirectory(node.directory);
   } finally {
     lock.release();

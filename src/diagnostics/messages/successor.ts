@@ -104,7 +104,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
         ...stopCommands(location),
         `${logCommand} --json > ${oldId}-${id}.jsonl`,
       ),
-      "That file omits state machines and the key-value store. To keep them, copy the data directory.",
+      "That file omits state machines and the key-value store. To keep them, add --save-old DIR to the wipe command below.",
       entries !== 0 &&
         advice(
           `To read the entries that cluster ${newId} ${entries === null ? "may lack" : "lacks"}:`,
@@ -136,7 +136,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
       `Do not start node ${peer.id} with the data of cluster ${shortId(successor)}. Both clusters have the same name, and clients refuse to work while both are running.`,
       `If the data that node ${peer.id} had in this cluster still exists, start the node with that data.`,
       advice(
-        `Otherwise, delete the node's data, including the log of cluster ${shortId(successor)}, and start it again. The wipe command shows the data directory and asks for confirmation. To save the data first, answer no and copy that directory. Run the following ${onHost(peer, false)}:`,
+        `Otherwise, delete the node's data, including the log of cluster ${shortId(successor)}, and start it again. The wipe command shows the data directory and asks for confirmation. To save the data first, add --save-old DIR. Run the following ${onHost(peer, false)}:`,
         suggestions.wipe(peer),
         suggestions.up(peer),
       ),

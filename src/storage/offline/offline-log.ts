@@ -10,6 +10,7 @@ import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, CorruptionError } from "../../os/disk.ts";
 import { type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
+import type { Configuration } from "../../raft/types.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS } from "../../state/session-table.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
@@ -205,6 +206,11 @@ export class OfflineLog {
    */
   stateMachines(): readonly StateMachineRow[] {
     return this.#replay().summary.stateMachines.rows;
+  }
+
+  /** Returns the members at the end of the log. Throws as `stateMachines` does. */
+  configuration(): Configuration {
+    return this.#replay().configurations.at(-1)!;
   }
 
   /** Closes all segment files. */

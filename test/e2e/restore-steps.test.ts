@@ -1,0 +1,88 @@
+/** The commands that replace a running cluster with a restored one, and keep its old data. */
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { startCluster } from "../support/e2e/cluster-fixture.ts";
+import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
+
+/** Returns the arguments of the commands that a message suggests. */
+function suggestedCommands(text: string): string[][] {
+  return [...text.matchAll(/^ +\S*raft (.+)$/gm)].map(([, args]) => args!.split(" "));
+}
+
+describe.skipIf(noLanReason !== null)("a restore onto three machines with old data", () => {
+  it("takes eight commands, which the messages name", async () => {
+    const machines = createLan(3);
+    const first = machines[0]!;
+    for (const machine of machines) machine.env["RAFT_TIMEOUT"] = "20s";
+    await bootstrapLan(machines);
+    const backup = join(first.directory, "backup");
+    await first.mustRun(["send", "good"]);
+    await first.mustRun(["backup", backup]);
+    await first.mustRun(["send", "bad"]);
+    for (const machine of machines)
+      await machine.runUntil(["log", "--stale", "--raw", "--node", `${machine.id}`], /bad/);
+
+    const restore = ["restore", backup, "--id", "1", "--save-old", "old-node-1"];
+    const [stop] = suggestedCommands((await first.run(restore)).stderr);
+    expect(stop!.slice(0, 4)).toEqual(["stop", "1", "2", "3"]);
+    await first.mustRun(stop!);
+    const rest = suggestedCommands(await first.mustRun(restore));
+    expect(rest.map(([name]) => name)).toEqual(["up", "wipe", "up", "wipe", "up", "members"]);
+    for (const [step, id] of [1, 2, 2, 3, 3, 1].entries()) {
+      const [machine, args] = [machines[id - 1]!, rest[step]!];
+      if (args[0] === "up") await machine.start(args).waitForLine(/ready|members add/i);
+      else await machine.mustRun(args[0] === "wipe" ? [...args, "--yes"] : args);
+    }
+
+    await first.runUntil(["status", "--check"], 0);
+    for (const machine of machines) {
+      expect(await machine.mustRun(["log", "--raw", "--node", `${machine.id}`])).toBe("good\n");
+      const saved = ["log", "--raw", "--offline", `old-node-${machine.id}`];
+      expect(await machine.mustRun(saved)).toBe("good\nbad\n");
+    }
+  });
+});
+
+describe("--save-old", () => {
+  it("deletes nothing unless the data is saved and the source is usable", async () => {
+    const fixture = await startCluster(1);
+    const path = (name: string): string => join(fixture.directory, name);
+    const data = fixture.dataDirOf(1);
+    await fixture.mustRun(["backup", path("backup")]);
+    await fixture.mustRun(["send", "precious"]);
+    await fixture.node(1).stop();
+    mkdirSync(path("used"));
+    writeFileSync(path("used/notes"), "");
+    const restore = ["restore", path("backup"), "--id", "1"];
+    const saveOld = ["--save-old", path("old")];
+
+    await expectFailure(fixture, restore, 8, /is not empty[^]* --save-old old-node-1$/m);
+    for (const command of [restore, ["wipe", "1", "--yes"]]) {
+      await expectFailure(fixture, [...command, "--save-old", path("used")], 8, "is not empty");
+      await expectFailure(fixture, [...command, "--save-old", join(data, "old")], 8, "is inside");
+      await expectFailure(fixture, [...command, "--save-old", path("used/notes")], 4, "is a file");
+    }
+    await expectFailure(fixture, [...restore, ...saveOld, "--to", "99"], 8, "the log ends before");
+    await expectFailure(fixture, ["restore", data, "--id", "1", ...saveOld], 8, "is not empty");
+    const intoBackup = ["restore", data, "--id", "1", "--data-dir", path("backup"), ...saveOld];
+    await expectFailure(fixture, intoBackup, 8, "is not empty");
+    expect(readdirSync(fixture.directory)).not.toContain("old");
+    expect(await fixture.mustRun(["log", "--raw", "--offline", data])).toBe("precious\n");
+
+    expect(await fixture.mustRun([...restore, ...saveOld])).not.toContain("members add");
+    await fixture.mustRun(["verify", path("old")]);
+    expect(await fixture.mustRun(["log", "--raw", "--offline", path("old")])).toBe("precious\n");
+  });
+});
+
+describe("raft stop with several IDs", () => {
+  it("stops the other nodes if one is not running, and reports that one", async () => {
+    const fixture = await startCluster(3);
+    await fixture.node(1).kill();
+    const { code, stderr } = await fixture.run(["stop", "1", "2", "3"]);
+    expect(stderr).toMatch(/Stopped nodes 2 and 3\.[^]*error: .*node 1/);
+    expect(code).not.toBe(0);
+  });
+});
