@@ -242,6 +242,8 @@ export class Preallocator {
  * @throws {DiskFailure} If the disk is full or fails.
  */
 export function preallocateSync(disk: Disk, segmentNumber: number, bytes: number): PreparedSegment {
+  // An interrupted preallocation may have left a larger file.
+  if (disk.exists(preparingName(segmentNumber))) disk.remove(preparingName(segmentNumber));
   const file = disk.open(preparingName(segmentNumber), true);
   for (let from = 0; from < bytes; from += CHUNK_BYTES) {
     file.writeSync(from, ZEROS.subarray(0, Math.min(CHUNK_BYTES, bytes - from)));
