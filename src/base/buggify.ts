@@ -26,6 +26,8 @@ export type BuggifySite =
   | "needless transfer"
   /** A node never lengthens its election timeout, so that faults keep causing elections. */
   | "fixed timeout"
+  /** The leader cleans all of the log that it may, however little that gains. */
+  | "early cleaning"
   /** A queue discards its finished items immediately. */
   | "early discard"
   /** The transport releases even a small buffer as soon as its lifetime ends. */

@@ -425,13 +425,14 @@ export class AdminClient extends LeaseClientBase {
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
     checkOptions(options, CALL_OPTION_RULES);
     const report = await this.#leaderReport(this.deadlineMs(options));
-    const { retention, firstIndex, commitIndex, disk } = report;
+    const { retention, commitIndex, disk } = report;
     const gaps = indexGaps(report.predecessor);
     return {
       policy: retention.policy,
       defaultLimitBytes: report.defaultLimitBytes ?? null,
       oldestStateMachine: disk.stateMachines?.oldest ?? null,
-      firstIndex,
+      firstIndex: report.firstRetainedIndex,
+      cleanedBefore: report.firstIndex,
       lastIndex: commitIndex,
       gaps,
       bytes: disk.logBytes,
@@ -441,9 +442,9 @@ export class AdminClient extends LeaseClientBase {
   /**
    * Sets the retention policy. The cluster permanently deletes the oldest entries when the log
    * exceeds `policy.bytes`, or when they are older than `policy.ageMs`. If both are null, all
-   * entries are retained. A size limit deletes whole segments of up to 32 MB. Every policy stops at
-   * the oldest entry that a state machine needs, and continues after that state machine's next
-   * snapshot.
+   * user entries are retained. A size limit deletes whole segments of up to 32 MB. Every policy
+   * stops at the oldest entry that a state machine needs, and continues after that state machine's
+   * next snapshot.
    *
    * @returns The first retained index, once the leader has deleted the entries before it. With
    *   `dryRun`, the call changes nothing and returns the index that the policy would retain.

@@ -426,7 +426,7 @@ export function isMutating(request: Request): boolean {
 }
 
 /** Returns the error for a read of trimmed entries. A reader never skips such entries silently. */
-function trimmedError(from: LogIndex, first: LogIndex): RaftError {
+export function trimmedError(from: LogIndex, first: LogIndex): RaftError {
   const details = { requestedIndex: from, firstIndex: first };
   const hint = 'To read from the oldest available entry, use the option from: "oldest".';
   return new RaftError("TRIMMED", formatTrimmedRead(from, first), { details, hint });
@@ -634,10 +634,10 @@ function explainsFailure({ code }: Rejection): boolean {
  */
 export function trimBlockedError(
   firstEntry: LogIndex,
-  { oldestStateMachine: stateMachine, firstIndex, lastIndex }: RetentionInfo,
+  { oldestStateMachine: stateMachine, cleanedBefore, lastIndex }: RetentionInfo,
 ): RaftError | null {
   if (stateMachine === null || firstEntry > lastIndex) return null;
-  if (firstEntry <= Math.max(stateMachine.firstIndex, firstIndex)) return null;
+  if (firstEntry <= Math.max(stateMachine.firstIndex, cleanedBefore)) return null;
   const summary = formatTrimBlocked(firstEntry, stateMachine);
   return new RaftError("TRIM_BLOCKED", summary, {
     details: { stateMachine },

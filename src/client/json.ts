@@ -16,7 +16,6 @@ import {
   type StateMachineStatus,
 } from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
-import { retentionUnsetOf } from "./status-diagnostics.ts";
 import { clusterStoreUsage, listServices } from "./status-services.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
@@ -38,6 +37,7 @@ export function entryJson(
   if (withKind) json["kind"] = kind;
   if (kind === "configuration") json["members"] = entry.configuration?.members ?? [];
   else if (kind === "trim") json["firstEntry"] = entry.firstEntry;
+  else if (kind === "cleaning") json["cleanedBefore"] = entry.cleanedBefore;
   else if (kind === "retention") json["retention"] = entry.retention;
   else if (kind === "format") json["format"] = entry.format;
   else if (kind === "backup") json["backedUpTo"] = entry.backedUpTo;
@@ -166,7 +166,6 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     })),
     stateMachines:
       newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
-    retentionUnset: retentionUnsetOf(status),
     services: listServices(status.reports).map(
       ({ store: _store, stoppedAt: _stoppedAt, tls, ...service }) => ({
         ...service,

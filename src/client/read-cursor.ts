@@ -8,8 +8,8 @@ import {
 } from "../protocol/control-command.ts";
 import { unknownFormatReason } from "../protocol/format.ts";
 import {
+  coversRange,
   forEachPayload,
-  startsSuccessorCluster,
   verifyRecords,
   ENTRY_KINDS,
   RECORD_KIND,
@@ -132,13 +132,10 @@ export class ReadCursor {
       if (header.term < this.#term && header.firstIndex >= this.next)
         throw divergedLogsError(header.firstIndex);
       if (header.lastIndex >= this.next) {
-        // The first record of a restored or recovered cluster covers a range of unused indexes, so
-        // skip the entire range.
-        const end =
-          (startsSuccessorCluster(header)
-            ? header.lastIndex
-            : Math.min(header.lastIndex, untilIndex)) + 1;
-        if (includeInternal || header.kind === RECORD_KIND.client)
+        // Skip an entire range without entries, which a restore, a recovery or a cleaning has left.
+        const { kind, lastIndex } = header;
+        const end = (coversRange(kind) ? lastIndex : Math.min(lastIndex, untilIndex)) + 1;
+        if (kind === RECORD_KIND.client || (includeInternal && kind !== RECORD_KIND.placeholder))
           slices.push({ header, offset, from: this.next, end });
         this.next = Math.max(this.next, end);
         this.#checksum = header.checksum;
@@ -230,6 +227,16 @@ function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): 
   const { term, timeMs } = header;
   const entry = { index, term, timeMs, kind: ENTRY_KINDS[header.kind], bytes };
   if (!hasControlCommand(header.kind)) return entry;
-  const { members, ...command } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
-  return { ...entry, ...(members && { configuration: { index, members } }), ...command };
+  const {
+    members,
+    cleaning,
+    lastClientIndex: _,
+    ...command
+  } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
+  return {
+    ...entry,
+    ...(members && { configuration: { index, members } }),
+    ...(cleaning && { cleanedBefore: cleaning.before }),
+    ...command,
+  };
 }

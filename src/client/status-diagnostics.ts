@@ -8,15 +8,11 @@ import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usage.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import { FIRST_FORMAT, supportsFormat } from "../protocol/format.ts";
-import type { NodeReport, RetentionUnset } from "../protocol/status-report.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
-import {
-  MEMBER_CONTACT_TIMEOUT_MS,
-  memberReports,
-  NON_MEMBER_CONTACT_TIMEOUT_MS,
-} from "./status-reports.ts";
+import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
 import { diagnoseClusterServices } from "./status-services.ts";
 import { diagnoseTime } from "./status-time.ts";
@@ -62,21 +58,10 @@ export function diagnoseCluster(
   );
   for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
     diagnostics.push({ type: "follower link down", ids });
-  const unset = retentionUnsetOf(status);
-  if (unset !== null) diagnostics.push({ type: "retention unset", ...unset });
   const intended = intendedVoterCount(status.voters, status.reports);
   if (intended > status.voters)
     diagnostics.push({ type: "too few voters", voters: status.voters, intendedVoters: intended });
   return [...diagnostics, ...nodeWarnings(status)];
-}
-
-/** Returns the warning about an unlimited log from the member with the smallest disk, or null. */
-export function retentionUnsetOf({ reports }: ClusterStatus): RetentionUnset | null {
-  const members = memberReports(reports);
-  // A member that lags behind may not have received the policy yet.
-  if (members.some(({ retention }) => retention.index > 0)) return null;
-  const warnings = members.flatMap(({ retentionUnset }) => retentionUnset ?? []);
-  return warnings.toSorted((a, b) => a.suggestedLimitBytes - b.suggestedLimitBytes)[0] ?? null;
 }
 
 /** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */

@@ -47,6 +47,7 @@ export interface LogEntry {
    */
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format" | "backup")
+    | ("copy" | "cleaning")
     | LeaseChange["type"]
     | (StateMachineChange["type"] | "command" | "chunk");
   /** The entry's payload. */
@@ -55,6 +56,8 @@ export interface LogEntry {
   readonly configuration?: Configuration;
   /** The index before which all entries were deleted. Set only if `kind` is "trim". */
   readonly firstEntry?: LogIndex;
+  /** The index before which only user entries remain. Set only if `kind` is "cleaning". */
+  readonly cleanedBefore?: LogIndex;
   /** The new retention policy. Set only if `kind` is "retention". */
   readonly retention?: RetentionPolicy;
   /**
@@ -97,9 +100,8 @@ export interface LogPage {
 export interface RetentionInfo {
   readonly policy: RetentionPolicy;
   /**
-   * The size limit of the log that applies by default, in bytes, or null if `policy` applies. The
-   * default is used only if no policy has ever been set, and the log serves only state machines,
-   * without user entries or consumers.
+   * The size above which the log is cleaned, in bytes, or null if `policy` has a size limit. A
+   * cleaning deletes old internal entries, such as the commands of the store, and no user entry.
    */
   readonly defaultLimitBytes: number | null;
   /**
@@ -109,6 +111,8 @@ export interface RetentionInfo {
   readonly oldestStateMachine: RetainingStateMachine | null;
   /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;
+  /** The index from which the log also has all internal entries. It is at least `firstIndex`. */
+  readonly cleanedBefore: LogIndex;
   /** The index of the last committed entry, which may be an internal entry. */
   readonly lastIndex: LogIndex;
   /** The ranges of indexes (inclusive) that a restore or recovery skipped. They have no entries. */

@@ -141,7 +141,7 @@ export function estimateTimeUntilFull(
   availableBytes: number,
   logBytes: number,
   policy: RetentionPolicy,
-  closedSegments: readonly ClosedSegment[],
+  closedSegments: readonly Pick<ClosedSegment, "firstIndex" | "recordBytes" | "newestTimeMs">[],
   wallMs: WallMs,
 ): number | null {
   const baseline =

@@ -63,17 +63,6 @@ groups:
           summary: The disk of {{ $labels.instance }} will be full within a day.
           description: Free disk space, or set a retention policy with 'raft retention'.
 
-      - alert: RaftRetentionUnset
-        expr: min by (job) (raft_retention_suggested_bytes > 0)
-        for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: User entries or a consumer keep the log from being trimmed automatically.
-          description: >-
-            To limit the log, which deletes its oldest user entries but no stored key, run
-            'raft retention {{ $value | humanize }}B'. For other choices, run 'raft status'.
-
       # The threshold suits a nightly backup. A negative age means that the clock has gone back.
       - alert: RaftBackupOld
         expr: min by (job) (abs(raft_backup_age_seconds)) > 26 * 3600

@@ -177,7 +177,7 @@ function addClusterMetrics(
 function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStatus): void {
   builder.gauge(
     "first_index",
-    "The index of the oldest entry that has not been trimmed.",
+    "The index from which the log is complete. Before it, only user entries may remain.",
     report.firstIndex,
   );
   builder.gauge(
@@ -191,11 +191,6 @@ function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStat
     report.commitIndex,
   );
   builder.gauge("log_bytes", "The size of the log on this node's disk.", report.disk.logBytes);
-  builder.gauge(
-    "retention_suggested_bytes",
-    "A size limit that fits this node's disk if the log needs a retention policy, otherwise 0.",
-    report.retentionUnset?.suggestedLimitBytes ?? 0,
-  );
   builder.gauge(
     "disk_free_bytes",
     "The free space on the disk that holds the data directory.",

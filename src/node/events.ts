@@ -123,6 +123,8 @@ export type NodeEvent =
     }
   /** This leader has applied the retention policy, and the log now starts at `firstIndex`. */
   | { readonly type: "trimmed"; readonly firstIndex: LogIndex }
+  /** This leader has deleted all but the user entries before an index. */
+  | { readonly type: "cleaned"; readonly before: LogIndex }
   /** The node knows a leader for the first time since it started, so it can serve requests. */
   | { readonly type: "ready" }
   /** A member that this leader reported as unreachable has responded and caught up. */

@@ -28,7 +28,6 @@ import {
   type NodeReport,
   MAX_TEXT_CHARACTERS,
   MAX_WARNINGS,
-  type RetentionUnset,
 } from "../protocol/status-report.ts";
 import { votersOf } from "../raft/membership.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
@@ -46,7 +45,6 @@ import { describeRetainer } from "./replica/log-trimmer.ts";
 import type { Replica } from "./replica/replica.ts";
 import { stateMachinesAt } from "./replica/state-machine-manager.ts";
 import {
-  findRetentionUnset,
   isSnapshotOverdue,
   oldestStateMachine,
   snapshotHeadroomBytes,
@@ -186,6 +184,8 @@ export class SelfDescription {
       votedFor: status?.votedFor?.id ?? null,
       leader: status?.leader ?? null,
       firstIndex: replica?.log.firstReadableIndex ?? 1,
+      firstRetainedIndex: replica?.log.firstRetainedIndex ?? 1,
+      lastTrimmedClientIndex: replica?.log.state.summary.trim.lastClientIndex ?? 0,
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: replica?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,
@@ -203,7 +203,6 @@ export class SelfDescription {
       clock: replica?.clusterClock.report(),
       lastBackup: replica?.lastBackup,
       services: options.services?.reports(),
-      retentionUnset: this.#retentionUnset(),
     };
   }
 
@@ -212,10 +211,8 @@ export class SelfDescription {
     const { self, peers, options } = this.#deps;
     const peer = peers.nameOf(self.id);
     const services = options.services?.reports();
-    const unset = this.#retentionUnset();
     return [
       ...(this.#entrySpaceBytes() > 0 ? [] : diagnoseFullDisks([{ ...this.#diskUsage(), peer }])),
-      ...(unset === undefined ? [] : [{ type: "retention unset", ...unset } as const]),
       ...diagnoseServices({ ...peer, services, leaderSinceMs: this.#leaderSinceMs() }),
       ...diagnoseServiceWarnings({ ...peer, services }),
       ...diagnoseCertificates([{ id: self.id, services }], this.#deps.clock.wallMs()),
@@ -233,11 +230,6 @@ export class SelfDescription {
     return peers.leaderSinceMs === null ? null : clock.monotonicMs() - peers.leaderSinceMs;
   }
 
-  #retentionUnset(): RetentionUnset | undefined {
-    const log = this.#deps.replica()?.log;
-    return log && findRetentionUnset(log, this.#deps.directory.availableBytes);
-  }
-
   /** Returns the disk space that is left for user entries and commands, in bytes. */
   #entrySpaceBytes(): number {
     const log = this.#deps.replica()?.log;
@@ -250,10 +242,16 @@ export class SelfDescription {
     const replica = this.#deps.replica();
     if (replica === null) return { ...directory.space, logBytes: 0, fullInMs: null };
     const { log } = replica;
-    const { policy } = replica.retention;
+    const { policy } = log.state.summary.retention;
+    const { sizeLimitBytes, copiedBytes } = replica.retention;
     const oldest = oldestStateMachine(log.state.summary.stateMachines);
     // No policy stops the growth of the log while a state machine writes no snapshots.
-    const isBlocked = oldest !== undefined && isSnapshotOverdue(oldest, log);
+    const isBlocked = oldest !== undefined && isSnapshotOverdue(oldest, log, copiedBytes);
+    // In a log that is cleaned, only the user entries add up.
+    const isCleaned = !isBlocked && policy.bytes === null;
+    const segments = log.closedSegments.map((segment) =>
+      isCleaned ? { ...segment, recordBytes: segment.clientBytes } : segment,
+    );
     return {
       ...directory.space,
       logBytes: log.recordBytes,
@@ -261,12 +259,12 @@ export class SelfDescription {
         this.#entrySpaceBytes(),
         log.recordBytes,
         isBlocked ? NO_RETENTION_POLICY.policy : policy,
-        log.closedSegments,
+        segments,
         clock.wallMs(),
       ),
       stateMachines: oldest && {
         headroomBytes: snapshotHeadroomBytes(log),
-        limitBytes: policy.bytes,
+        limitBytes: sizeLimitBytes,
         oldest: describeRetainer(oldest, log),
       },
     };

@@ -5,22 +5,27 @@
  */
 
 import { writeId } from "../base/ids.ts";
-import { decode, encode, integer, struct, u32 } from "../base/schema.ts";
+import { decode, encode, integer, struct, u32, uint } from "../base/schema.ts";
 import type { RetentionPolicy, LogIndex } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { writeU16 } from "./bytes.ts";
+import { type Cleaning, cleaningPayload } from "./cleaning.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import { type LeaseChange, leaseChange } from "./leases.ts";
 import { isTableChangeKind, RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
 import { retentionPolicy, members } from "./schemas.ts";
 import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
 
-/** A decoded control command. At most one field is set, depending on the kind of the record. */
+/** A decoded control command. The kind of the record determines which fields are set. */
 export interface ControlCommand {
   /** The new list of members. */
   readonly members?: readonly Member[];
   /** The index before which all entries are deleted. */
   readonly firstEntry?: LogIndex;
+  /** An upper bound for the index of the last user entry before `firstEntry`. */
+  readonly lastClientIndex?: LogIndex;
+  /** The deletion of all but the user entries before an index. */
+  readonly cleaning?: Cleaning;
   /** The new retention policy. */
   readonly retention?: RetentionPolicy;
   /** A change to a lease, which has an effect only if it is valid for the lease's current state. */
@@ -42,7 +47,9 @@ export function hasControlCommand(kind: RecordKind): boolean {
     kind !== RECORD_KIND.client &&
     kind !== RECORD_KIND.noop &&
     kind !== RECORD_KIND.command &&
-    kind !== RECORD_KIND.chunk
+    kind !== RECORD_KIND.chunk &&
+    kind !== RECORD_KIND.copy &&
+    kind !== RECORD_KIND.placeholder
   );
 }
 
@@ -92,6 +99,10 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const trim = decode(trimPayload, payload);
     return typeof trim === "string" ? null : trim;
   }
+  if (kind === RECORD_KIND.cleaning) {
+    const cleaning = decode(cleaningPayload, payload);
+    return typeof cleaning === "string" ? null : { cleaning };
+  }
   if (kind === RECORD_KIND.retention) {
     const policy = decode(retentionPolicy, payload);
     return typeof policy === "string" ? null : { retention: policy };
@@ -113,13 +124,25 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
   return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };
 }
 
-const trimPayload = struct({ firstEntry: integer(1, Number.MAX_SAFE_INTEGER) });
+const trimPayload = struct({
+  firstEntry: integer(1, Number.MAX_SAFE_INTEGER),
+  lastClientIndex: uint,
+});
 const formatPayload = struct({ format: u32 });
 const backupPayload = struct({ backedUpTo: integer(1, Number.MAX_SAFE_INTEGER) });
 
-/** Encodes the command to delete all entries before `firstEntry`, which takes effect on commit. */
-export function encodeTrim(firstEntry: LogIndex): Uint8Array {
-  return encode(trimPayload, { firstEntry });
+/**
+ * Encodes the command to delete all entries before `firstEntry`, which takes effect on commit.
+ *
+ * @param lastClientIndex - An upper bound for the index of the last user entry that is deleted.
+ */
+export function encodeTrim(firstEntry: LogIndex, lastClientIndex = firstEntry - 1): Uint8Array {
+  return encode(trimPayload, { firstEntry, lastClientIndex });
+}
+
+/** Encodes the command that makes the copies of a cleaning count. It takes effect on commit. */
+export function encodeCleaning(cleaning: Cleaning): Uint8Array {
+  return encode(cleaningPayload, cleaning);
 }
 
 /** Encodes the command that raises the log's format version for all later entries. */

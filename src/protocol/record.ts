@@ -19,8 +19,8 @@
  * decoder can read a record from offset 8. The checksum is the CRC-32 of everything from offset 4,
  * seeded with the checksum of the previous record, so it covers the entire log up to this record.
  *
- * A record outside a client session has the sequence number 0. In a successor record, that field is
- * the last index that the record covers.
+ * A record outside a client session has the sequence number 0. In a successor record and a
+ * placeholder, that field is the last index that the record covers.
  */
 
 import { assert } from "../base/assert.ts";
@@ -75,6 +75,12 @@ export const RECORD_KIND = {
   checkpoint: 17,
   /** The report that a run of `raft backup` has completed. */
   backup: 18,
+  /** Old user records, which a cleaning has copied forward (see protocol/cleaning.ts). */
+  copy: 19,
+  /** The deletion of all entries before an index, except for the user entries in the copies. */
+  cleaning: 20,
+  /** The stand-in for records that a cleaning has deleted. It occurs only in copies and backups. */
+  placeholder: 21,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
@@ -101,6 +107,9 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.successor]: "configuration",
   [RECORD_KIND.checkpoint]: "checkpoint",
   [RECORD_KIND.backup]: "backup",
+  [RECORD_KIND.copy]: "copy",
+  [RECORD_KIND.cleaning]: "cleaning",
+  [RECORD_KIND.placeholder]: "noop",
 } as const satisfies Record<RecordKind, string>;
 
 /**
@@ -130,8 +139,8 @@ export function isTableChangeKind(kind: RecordKind): boolean {
 export interface RecordHeader {
   readonly firstIndex: LogIndex;
   /**
-   * The last index that the record covers. It is `firstIndex + count - 1`, except in the first
-   * record of a restored or recovered cluster, which also covers the skipped indexes.
+   * The last index that the record covers. It is `firstIndex + count - 1`, except in a record
+   * for which {@link coversRange} is true.
    */
   readonly lastIndex: LogIndex;
   /** The number of entries in the record. */
@@ -152,8 +161,11 @@ export interface RecordHeader {
 
 /** The offset in a record at which the array of payloads starts. */
 export const PAYLOADS_OFFSET = 65;
-/** The maximum size of a record, in bytes. */
-export const MAX_RECORD_BYTES = PAYLOADS_OFFSET + MAX_PAYLOADS_BYTES;
+/**
+ * The maximum size of a record, in bytes. It is that of a copy of the largest user record, which
+ * adds a second header, the headers of its array and of its payload, and a checksum.
+ */
+export const MAX_RECORD_BYTES = 2 * PAYLOADS_OFFSET + MAX_PAYLOADS_BYTES + 5 + 5 + 4;
 /**
  * The size of a record with one empty entry. Because shorter lengths are invalid, a zero-filled
  * part of a file never parses as records.
@@ -348,13 +360,15 @@ function lastIndexOf(
   count: number,
 ): LogIndex {
   const lastIndex = firstIndex + count - 1;
-  return kind === RECORD_KIND.successor ? Math.max(lastIndex, firstSequence) : lastIndex;
+  return coversRange(kind) ? Math.max(lastIndex, firstSequence) : lastIndex;
 }
 
-/**
- * Reports whether a record is the first one that a restored or recovered cluster appended. Only
- * such a record covers more indexes than it has entries.
- */
+/** Reports whether records of a kind cover a range of indexes at which there are no entries. */
+export function coversRange(kind: RecordKind): boolean {
+  return kind === RECORD_KIND.successor || kind === RECORD_KIND.placeholder;
+}
+
+/** Reports whether a record is the first one that a restored or recovered cluster appended. */
 export function startsSuccessorCluster({ kind }: RecordHeader): boolean {
   return kind === RECORD_KIND.successor;
 }
@@ -460,7 +474,7 @@ export function recordKindAt(bytes: Uint8Array, offset: number): RecordKind {
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.backup;
+  return kind <= RECORD_KIND.placeholder;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

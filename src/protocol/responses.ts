@@ -142,6 +142,11 @@ export const responses = variants({
           (ms) => Math.max(0, Math.round(ms)),
         ),
       ),
+      /**
+       * 0 if the page has records of all kinds. Otherwise it is part of a cleaned range (see
+       * cleaning.ts), and this is the index from which the node's log is complete.
+       */
+      cleanedBefore: uint,
     },
   ],
   readIndex: [2, { index: uint, term: uint }],

@@ -35,8 +35,8 @@ export interface SnapshotSizes {
   /** The size of the latest snapshot, or 0 if there is none. */
   readonly snapshotBytes: number;
   /**
-   * The size of the records after it. Chunks do not count, because the snapshots of idle state
-   * machines would otherwise trigger each other forever.
+   * The size of the records after it. Chunks and copies do not count, because the snapshots of idle
+   * state machines and the cleanings would otherwise trigger each other forever.
    */
   readonly logBytes: number;
   /** The size of the snapshot and of the records that a new replica must process after it. */

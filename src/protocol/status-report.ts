@@ -143,19 +143,6 @@ const health = struct({
 /** The part of a status report that lists problems that reduce the cluster's fault tolerance. */
 export type NodeHealth = ValueOf<typeof health>;
 
-const retentionUnset = struct({
-  /** What has turned the default size limit off. */
-  cause: choice("user entry", "consumer"),
-  /** The size of the log on the node's disk. */
-  logBytes: uint,
-  /** A size limit that fits the node's disk. It is a whole number of megabytes. */
-  suggestedLimitBytes: uint,
-  /** The index of a trim that turns the default size limit on again. Null if no trim can. */
-  trimBefore: nullable(uint),
-});
-/** A large log with a state machine that has neither a policy nor the default size limit. */
-export type RetentionUnset = ValueOf<typeof retentionUnset>;
-
 const lastBackup = struct({
   /** The index and the timestamp of the entry that reports the backup. */
   index: uint,
@@ -294,8 +281,12 @@ export const nodeReport = struct({
   leader: nullable(nodeId),
   /** The time that has passed since the current leader became known to this node. */
   leaderSinceMs: nullable(finiteNumber),
-  /** The index of the oldest entry that has not been trimmed. */
+  /** The index from which the log has entries of all kinds. */
   firstIndex: uint,
+  /** The index from which it has all user entries. It is below `firstIndex` after a cleaning. */
+  firstRetainedIndex: uint,
+  /** An upper bound for the index of the last user entry that has been trimmed. */
+  lastTrimmedClientIndex: uint,
   lastIndex: uint,
   /**
    * The term of the last entry. With `lastIndex`, it shows which log is more up to date (§5.4.1).
@@ -306,7 +297,7 @@ export const nodeReport = struct({
    * The retention policy, and the index of the entry that set it. The index is 0 if none is set.
    */
   retention: struct({ index: uint, policy: retentionPolicy }),
-  /** The default size limit of a log with only state machines. Undefined unless it applies. */
+  /** The size above which the log is cleaned. Undefined if the policy has a size limit. */
   defaultLimitBytes: optional(uint),
   configuration: nullable(configuration),
   /** The IDs of the nodes that bootstrap the cluster. */
@@ -374,8 +365,6 @@ export const nodeReport = struct({
   lastBackup: optional(lastBackup),
   /** The node's services. Undefined for a node inside a program. */
   services: optional(list(serviceReport, MAX_SERVICES)),
-  /** Set if the log grows without a limit, although the operator has not asked for that. */
-  retentionUnset: optional(retentionUnset),
 });
 /** One node's view of itself and of its peers. */
 export type NodeReport = ValueOf<typeof nodeReport>;

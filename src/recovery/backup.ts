@@ -2,21 +2,27 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
-import { RaftError } from "../client/errors.ts";
+import { isRaftError, RaftError } from "../client/errors.ts";
 import type { RecordsResponse } from "../client/read-cursor.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { type Disk, DiskFailure, UnsupportedFormatError } from "../os/disk.ts";
 import { clusterIdOf } from "../protocol/cluster-id.ts";
 import { RECORD_KIND, recordHeadersOf } from "../protocol/record.ts";
-import { countEntriesBetween } from "../protocol/successor.ts";
+import type { NodeReport } from "../protocol/status-report.ts";
+import { countEntriesBetween, indexGaps } from "../protocol/successor.ts";
 import {
   BackupWriter,
-  ConcurrentBackupError,
   OTHER_CLUSTER_REASON,
   PREDECESSOR_REASON,
 } from "../storage/offline/backup.ts";
-import { incompleteRows, type StoredStateMachines } from "../storage/offline/inspect.ts";
+import {
+  cleanBackup,
+  firstIndexOfLastState,
+  historyLimitBytes,
+} from "../storage/offline/backup-cleaner.ts";
+import { ConcurrentBackupError } from "../storage/offline/pending-segment.ts";
+import { isRestorable, type StoredStateMachines } from "../storage/offline/inspect.ts";
 import { type Manifest, readManifest, writeManifest } from "../storage/offline/manifest.ts";
 
 /** The surroundings of one run of {@link backUp}. */
@@ -27,12 +33,14 @@ export interface BackupOptions {
   readonly hasKey: boolean;
   /** A random ID that distinguishes this run from a concurrent one. */
   readonly runId: string;
-  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly clock: Pick<Clock, "monotonicMs" | "defer">;
   readonly signal: AbortSignal;
   /** Opens or creates the backup's directory. It is called only if the cluster has a log. */
   readonly openDisk: () => Disk;
   /** Receives the fraction of the missing entries (0 to 1) and the bytes that have been copied. */
   readonly onProgress: (fraction: number, bytes: number) => void;
+  /** The size of the internal entries above which the oldest are deleted. Only tests set it. */
+  readonly historyBytes?: number;
 }
 
 /** The outcome of one successful run of `raft backup`. */
@@ -50,7 +58,7 @@ export interface BackupResult {
   readonly stored: StoredStateMachines;
 }
 
-/** The reason why a backup cannot be started or extended. Its existing files are unchanged. */
+/** The reason why a backup cannot be started or extended. It loses nothing that it had. */
 export type BackupRefusal =
   | { readonly type: "not bootstrapped" }
   /** The backup is not of the running cluster, whose ID is `clusterId`. */
@@ -60,13 +68,19 @@ export type BackupRefusal =
   | { readonly type: "unsupported record"; readonly reason: string }
   /** The new entries do not continue the backup. */
   | { readonly type: "log diverges"; readonly reason: string }
-  | { readonly type: "last entry differs" };
+  | { readonly type: "last entry differs" }
+  /** The cluster has repeatedly deleted a snapshot before the backup could copy it. */
+  | { readonly type: "overtaken" };
 
 /**
  * Starts or extends a backup, so that it has every entry that was acknowledged before the call.
  * After an exception, the next run continues where this one stopped.
  *
- * @throws {RaftError} If the log cannot be read. `TRIMMED` means that the backup would have a gap.
+ * Once the backup is complete, its oldest internal entries are deleted if they exceed a limit. The
+ * complete state that it had before this run always remains.
+ *
+ * @throws {RaftError} If the log cannot be read. `TRIMMED` means that the cluster has deleted user
+ *   entries that the backup lacks.
  * @throws {DiskFailure} If a file cannot be read or written.
  * @throws {CorruptionError} If the existing backup is corrupt.
  * @throws {UnsupportedFormatError} If a newer release wrote the existing backup.
@@ -86,6 +100,15 @@ export async function backUp(
   if (writer === OTHER_CLUSTER_REASON || writer === PREDECESSOR_REASON)
     return { type: "other cluster", reason: writer, clusterId: clusterIdOf(bootstrapRecord) };
   if (typeof writer === "string") return { type: "unusable directory", reason: writer };
+  // No checksum shows whose backup this is if the cluster has cleaned the entries after its end.
+  const { lastIndex } = writer;
+  if (
+    indexGaps(bootstrapRecord.predecessor).some(
+      ({ from, to }) => from <= lastIndex && lastIndex < to,
+    )
+  )
+    return { type: "last entry differs" };
+  const firstNeeded = writer.isEmpty ? 0 : firstIndexOfLastState(disk);
   const previous = readManifest(disk);
   const requiresKey = options.hasKey || previous?.requiresKey === true;
   // Record a new key before the entries that it protects, because the run may be interrupted.
@@ -93,7 +116,25 @@ export async function backUp(
   const outcome = await copyLog(writer, client, sources, options);
   if (outcome.type === "copied")
     saveManifest(disk, { cluster: options.cluster, requiresKey, lastIndex: outcome.last });
+  if (outcome.type === "copied" && isRestorable(writer))
+    await limitHistory(writer, firstNeeded, options);
   return outcome;
+}
+
+/** Cleans the backup before the index `firstNeeded`, as far as its limit requires. */
+async function limitHistory(
+  { run, stateMachines }: BackupWriter,
+  firstNeeded: LogIndex,
+  { historyBytes, clock, signal }: BackupOptions,
+): Promise<void> {
+  const snapshotBytes = stateMachines.reduce(
+    (sum, { snapshot }) => sum + (snapshot?.bytes ?? 0),
+    0,
+  );
+  for (const _ of cleanBackup(run, firstNeeded, historyBytes ?? historyLimitBytes(snapshotBytes))) {
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    signal.throwIfAborted();
+  }
 }
 
 function saveManifest(disk: Disk, manifest: Manifest): void {
@@ -115,29 +156,20 @@ async function copyLog(
 ): Promise<BackupResult | BackupRefusal> {
   const startedMs = clock.monotonicMs();
   const { lastIndex } = writer;
-  const isNew = lastIndex < writer.firstIndex;
+  const isNew = writer.isEmpty;
   const countAddedEntries = (index: LogIndex): number =>
     countEntriesBetween(
       client.bootstrapRecord?.predecessor ?? null,
-      Math.max(lastIndex, writer.firstIndex - 1),
+      Math.max(lastIndex, writer.firstRetainedIndex - 1),
       index,
     );
   let bytes = 0;
   try {
     for await (const page of readMissingPages(writer, client, sources, signal)) {
       if (!isNew && bytes === 0 && hasOnlyBackupEntries(page)) break;
-      const isFirstPage = isNew && bytes === 0;
-      if (isFirstPage && page.firstIndex > 1)
-        writer.seedStateMachines(await client.stateMachines(), page.firstIndex);
-      // A new backup also stores the cluster's leases (locks, jobs and consumers). Fetch the leases
-      // after the first page, so that they are not older than the backup's first entry.
-      const leases = isFirstPage ? await client.leases() : [];
-      if (isFirstPage && page.firstIndex > 1)
-        writer.setTrimmedSessions(await client.sessionTable(), page.firstIndex);
-      // The first record may begin with entries that have been trimmed.
-      const trimmedTo = isFirstPage ? firstRetainedIndex(await client.status()) : 0;
-      const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo, page.lastIndex));
-      const problem = writer.add(page, leases, firstEntry);
+      const problem = writer.needsStateFor(page)
+        ? await addWithState(writer, client, page)
+        : writer.add(page);
       if (problem !== null) {
         writer.close();
         return problem instanceof UnsupportedFormatError
@@ -157,15 +189,21 @@ async function copyLog(
     else writer.close();
     throw error;
   }
+  // Tell a backup that was too slow from one of a cluster whose own log is incomplete.
+  if (!isRestorable(writer) && writer.firstIndex > writer.firstRetainedIndex) {
+    const { firstIndex = 0 } = (await leaderReport(client)) ?? {};
+    if (firstIndex > writer.firstIndex || writer.firstIndex > writer.lastIndex)
+      return { type: "overtaken" };
+  }
   if (bytes === 0) {
     const pages = readRecordPages(client, sources, lastIndex, signal);
     if (!(await hasSameLastEntry(writer, pages))) return { type: "last entry differs" };
   }
   return {
     type: "copied",
-    first: writer.firstIndex,
+    first: writer.firstRetainedIndex,
     last: writer.lastIndex,
-    firstAdded: isNew ? writer.firstIndex : lastIndex + 1,
+    firstAdded: isNew ? writer.firstRetainedIndex : lastIndex + 1,
     addedEntries: countAddedEntries(writer.lastIndex),
     addedBytes: bytes,
     source: sources[0],
@@ -175,12 +213,38 @@ async function copyLog(
 }
 
 /**
+ * Adds a page before which the backup lacks records, together with the cluster's state machines,
+ * leases (locks, jobs and consumers) and sessions. They are fetched after the page, so that they
+ * are not older than its first entry.
+ */
+async function addWithState(
+  writer: BackupWriter,
+  client: RaftClient,
+  page: RecordsResponse,
+): Promise<ReturnType<BackupWriter["add"]>> {
+  const firstComplete = Math.max(page.firstIndex, page.cleanedBefore);
+  // Fetch everything first. If a request fails, the writer must still describe what it has.
+  const rows = firstComplete > 1 ? await client.stateMachines() : null;
+  const leases = await client.leases();
+  const sessions = page.firstIndex > 1 ? await client.sessionTable() : null;
+  // The first record may begin with entries that have been trimmed.
+  const trimmedTo = writer.isEmpty ? (await leaderReport(client))?.firstRetainedIndex : 0;
+  if (rows !== null) writer.seedStateMachines(rows, firstComplete);
+  if (sessions !== null) writer.setTrimmedSessions(sessions, page.firstIndex);
+  const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo ?? 0, page.lastIndex));
+  return writer.add(page, leases, firstEntry);
+}
+
+/** The number of passes after which a run gives up, because the cluster writes faster than it. */
+const MAX_PASSES = 5;
+
+/**
  * Fetches the log entries that the backup lacks, in pages. The caller must add each page to the
- * backup before it requests the next.
+ * backup before it requests the next. Skips trimmed entries if none of them was a user entry.
  *
- * A first backup may need two passes. If the cluster trims its log just as the first pass begins,
- * that pass can miss both the old commands of a state machine and the new snapshot that replaces
- * them. The second pass fetches that snapshot.
+ * A run may need several passes. If the cluster trims or cleans its log during a pass, that pass
+ * can miss both the old commands of a state machine and the new snapshot that replaces them. The
+ * next pass fetches that snapshot.
  */
 export async function* readMissingPages(
   writer: BackupWriter,
@@ -188,10 +252,25 @@ export async function* readMissingPages(
   sources: BackupSource[],
   signal: AbortSignal,
 ): AsyncGenerator<RecordsResponse, void> {
-  const isNew = writer.lastIndex < writer.firstIndex;
-  yield* readRecordPages(client, sources, isNew ? undefined : writer.lastIndex + 1, signal);
-  if (isNew && incompleteRows(writer).length > 0)
-    yield* readRecordPages(client, sources, writer.lastIndex + 1, signal);
+  let from = writer.isEmpty ? undefined : writer.lastIndex + 1;
+  for (let passes = 1; ; passes += 1) {
+    const { firstIndex } = writer;
+    try {
+      yield* readRecordPages(client, sources, from, signal);
+      if (writer.firstIndex === firstIndex || isRestorable(writer) || passes >= MAX_PASSES) return;
+      from = writer.lastIndex + 1;
+    } catch (error) {
+      if (!isRaftError(error, "TRIMMED")) throw error;
+      from = error.details.firstIndex;
+      // The report must be newer than the error, so that it covers the same trim.
+      const report = await leaderReport(client);
+      const isHarmless =
+        report !== undefined &&
+        report.firstRetainedIndex >= from &&
+        report.lastTrimmedClientIndex <= writer.lastIndex;
+      if (!isHarmless) throw error;
+    }
+  }
 }
 
 /**
@@ -204,11 +283,12 @@ function hasOnlyBackupEntries({ bytes, lastIndex, commitIndex }: RecordsResponse
 }
 
 /**
- * Returns the leader's first retained index, or 0 if it is unknown. The index comes from the
- * cluster status because `client.retention` fails if this machine reaches only a follower.
+ * Returns the leader's report, or undefined if it is unknown. The report comes from the cluster
+ * status because `client.retention` fails if this machine reaches only a follower.
  */
-function firstRetainedIndex({ nodes, leader }: ClusterStatus): LogIndex {
-  return nodes.find(({ id }) => id === leader)?.firstIndex ?? 0;
+async function leaderReport(client: RaftClient): Promise<NodeReport | undefined> {
+  const { reports, leader } = await client.status();
+  return reports.find(({ id }) => id === leader);
 }
 
 /** Compares the backup's last entry with the cluster's, because two clusters that were restored

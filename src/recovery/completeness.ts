@@ -4,7 +4,11 @@ import type { LogIndex } from "../base/types.ts";
 import { UnusableEntryError } from "../kv/replica/errors.ts";
 import type { Disk } from "../os/disk.ts";
 import type { Revision } from "../protocol/kv/messages.ts";
-import { incompleteRows, type StoredStateMachines } from "../storage/offline/inspect.ts";
+import {
+  incompleteRows,
+  isRestorable,
+  type StoredStateMachines,
+} from "../storage/offline/inspect.ts";
 import { readManifest } from "../storage/offline/manifest.ts";
 import { isBackupDirectory, type OfflineLog } from "../storage/offline/offline-log.ts";
 import { loadStore, type LogSteps } from "./offline-store.ts";
@@ -12,6 +16,8 @@ import { loadStore, type LogSteps } from "./offline-store.ts";
 /** The evidence that a backup does not reach the end of any finished run. */
 export type UnfinishedRun =
   | { readonly type: "no manifest" }
+  /** The last run began a new stretch, and stopped before its snapshots. `--to` can avoid that. */
+  | { readonly type: "interrupted"; readonly restoreIndex: LogIndex }
   | { readonly type: "ends early"; readonly lastIndex: LogIndex; readonly expectedIndex: LogIndex };
 
 /** A reason why a cluster that is restored from a log would lack data. */
@@ -57,6 +63,7 @@ export function* checkCompleteness(
   const stored = { stateMachines: log.stateMachines(), firstIndex: log.firstIndex };
   const unfinished = to === null ? findUnfinishedRun(log, disk) : null;
   const defects: LogDefect[] = unfinished === null ? [] : [unfinished];
+  if (unfinished?.type === "interrupted") return { stored, store: null, defects };
   if (incompleteRows(stored).length > 0) defects.push({ type: "incomplete", stored });
   try {
     const store = yield* loadStore(log, to ?? log.lastIndex);
@@ -73,13 +80,20 @@ export function* checkCompleteness(
 
 /**
  * Compares the end of a backup with its manifest. Returns null for a node's log, and for a backup
- * that has all entries of its latest finished run, even if a later run was interrupted.
+ * that has all entries of its latest finished run, even if a later run was interrupted, unless that
+ * has left the end of the backup without a complete state.
  *
  * @throws {DiskFailure} If the manifest cannot be read.
  */
-export function findUnfinishedRun({ lastIndex }: OfflineLog, disk: Disk): UnfinishedRun | null {
+export function findUnfinishedRun(log: OfflineLog, disk: Disk): UnfinishedRun | null {
+  const { firstIndex, lastIndex } = log;
   if (!isBackupDirectory(disk)) return null;
   const expectedIndex = readManifest(disk)?.lastIndex;
   if (expectedIndex === undefined) return { type: "no manifest" };
+  if (
+    firstIndex > expectedIndex &&
+    !isRestorable({ firstIndex, lastIndex, stateMachines: log.stateMachines() })
+  )
+    return { type: "interrupted", restoreIndex: expectedIndex };
   return lastIndex < expectedIndex ? { type: "ends early", lastIndex, expectedIndex } : null;
 }

@@ -181,12 +181,12 @@ export class ReplicatedState {
 
   /**
    * The index of the latest entry that starts a term, changes the configuration, sets the retention
-   * policy, trims the log or deletes a state machine. These essential entries may use the reserved
-   * disk space, because an operator may need them to deal with a full disk. Lease entries do not
-   * count.
+   * policy, trims or cleans the log or deletes a state machine. These essential entries may use the
+   * reserved disk space, because an operator may need them to deal with a full disk. Lease entries
+   * do not count.
    */
   get lastEssentialIndex(): LogIndex {
-    const { retention, trim, stateMachines } = this.summary;
+    const { retention, trim, cleaning, stateMachines } = this.summary;
     const termStart = this.termRuns.at(-1)?.firstIndex ?? 0;
     const configurationIndex = this.configurations.at(-1)?.index ?? 0;
     return Math.max(
@@ -194,6 +194,7 @@ export class ReplicatedState {
       configurationIndex,
       retention.index,
       trim.index,
+      cleaning.index,
       stateMachines.lastDeleteIndex,
     );
   }

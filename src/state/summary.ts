@@ -1,10 +1,18 @@
 /** The fixed-size part of the replicated state, and how each record changes it. */
 
 import type { LogIndex, WallMs } from "../base/types.ts";
+import type { Cleaning } from "../protocol/cleaning.ts";
 import type { ControlCommand } from "../protocol/control-command.ts";
 import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
 import { applyStateMachineChange, type StateMachineTable } from "../protocol/state-machines.ts";
-import { applyTrim, INITIAL_RETENTION, type RetentionState, type TrimState } from "./retention.ts";
+import {
+  applyTrim,
+  type CleaningState,
+  INITIAL_RETENTION,
+  type RetentionState,
+  trimCleaning,
+  type TrimState,
+} from "./retention.ts";
 import type { SessionUndo } from "./session-table.ts";
 
 /**
@@ -24,6 +32,8 @@ export interface LogSummary {
   readonly evictedUpTo: LogIndex;
   /** The latest trim entry. */
   readonly trim: TrimState;
+  /** The latest cleaning. A restored or recovered cluster inherits it. */
+  readonly cleaning: CleaningState;
   /** The latest retention policy. */
   readonly retention: RetentionState;
   /**
@@ -31,6 +41,8 @@ export interface LogSummary {
    * values.
    */
   readonly recordBytes: number;
+  /** The part of `recordBytes` that is in the records of user entries. Copies do not count. */
+  readonly clientBytes: number;
   /** The highest timestamp of any record. A leader with a slow clock does not decrease it. */
   readonly newestTimeMs: WallMs;
   /**
@@ -73,8 +85,10 @@ export function copySummary(summary: LogSummary): LogSummary {
     lastClientIndex,
     evictedUpTo,
     trim,
+    cleaning: summary.cleaning,
     retention,
     recordBytes,
+    clientBytes: summary.clientBytes,
     newestTimeMs,
     format,
     stateMachines: summary.stateMachines,
@@ -86,21 +100,31 @@ export function copySummary(summary: LogSummary): LogSummary {
 export function summarizeRecord(
   before: LogSummary,
   header: RecordHeader,
-  { firstEntry, retention: policy, format, stateMachineChange }: ControlCommand,
+  command: ControlCommand,
   sessionUndo: SessionUndo | null,
 ): AppliedRecord {
+  const { firstEntry, retention: policy, format, stateMachineChange } = command;
   const index = header.firstIndex;
+  const isClient = header.kind === RECORD_KIND.client;
   const evictedUpTo = sessionUndo?.evicted?.session.lastIndex ?? 0;
   const inherited = startsSuccessorCluster(header) ? INITIAL_RETENTION : before;
+  const trim =
+    firstEntry === undefined
+      ? inherited.trim
+      : applyTrim(before.trim, index, firstEntry, command.lastClientIndex);
+  const cleaning =
+    command.cleaning === undefined ? before.cleaning : cleaningStateOf(command.cleaning, index);
   return {
     firstIndex: index,
     lastIndex: header.lastIndex,
     sessionUndo,
-    lastClientIndex: header.kind === RECORD_KIND.client ? header.lastIndex : before.lastClientIndex,
+    lastClientIndex: isClient ? header.lastIndex : before.lastClientIndex,
     evictedUpTo: Math.max(before.evictedUpTo, evictedUpTo),
-    trim: firstEntry === undefined ? inherited.trim : applyTrim(before.trim, index, firstEntry),
+    trim,
+    cleaning: trimCleaning(cleaning, trim),
     retention: policy === undefined ? inherited.retention : { index, policy: policy },
     recordBytes: before.recordBytes + header.bytes,
+    clientBytes: before.clientBytes + (isClient ? header.bytes : 0),
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
     format: Math.max(before.format, format ?? 0),
     stateMachines:
@@ -110,4 +134,9 @@ export function summarizeRecord(
     lastBackup:
       header.kind === RECORD_KIND.backup ? { index, timeMs: header.timeMs } : before.lastBackup,
   };
+}
+
+/** Whatever the record at `index` contains, it never deletes itself. */
+function cleaningStateOf({ firstEntry, before, bytes }: Cleaning, index: LogIndex): CleaningState {
+  return { index, firstEntry, before: Math.min(before, index), bytes };
 }

@@ -28,8 +28,12 @@ export interface ClosedSegment {
    * The index of the last client entry in this segment or an earlier one, or 0 if there is none.
    */
   readonly lastClientIndex: LogIndex;
+  /** The chained checksum of the segment's last record. */
+  readonly lastChecksum: number;
   /** The total size of the records in this segment, without headers and unused space. */
   readonly recordBytes: number;
+  /** The part of `recordBytes` that is in the records of user entries. */
+  readonly clientBytes: number;
   /** The highest record timestamp in this segment or an earlier one. */
   readonly newestTimeMs: WallMs;
 }

@@ -84,14 +84,6 @@ describe("the health of a node with a store", () => {
     await server(1).post("kv/range", { key: btoa("large/0") });
     await server(1).post("kv/deleterange", { key: btoa("large/"), range_end: btoa("large0") });
     await expectGet("/readyz", /^200 \{"ready":true\}/);
-
-    await fill(0, 17);
-    await node.waitForLine(/retention\.unset/);
-    await expectGet("/metrics", /^raft_retention_suggested_bytes [1-9]/m);
-    await expectCheck(/^0 [^]*is never trimmed/);
-    const [, limit] = / retention (\d+MB)/.exec(await fixture.mustRun(["status"]))!;
-    await fixture.mustRun(["retention", limit!, "--yes"]);
-    expect(await json()).toMatchObject({ retentionUnset: null });
   });
 });
 

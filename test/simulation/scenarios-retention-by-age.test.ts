@@ -99,7 +99,7 @@ describe("retention by age", () => {
 
 describe("AgeLimitSearches (finds the oldest unexpired entry)", () => {
   it("advances the trim point at most once per 1% of the retention period, so that the log is not trimmed constantly", () => {
-    const log = { commitIndex: 0, read: () => null, isReadPending: () => false };
+    const log = { commitIndex: 0, readRetained: () => null, isRetainedReadPending: () => false };
     const searches = new AgeLimitSearches(log);
     const ageMs = 1_000_000;
     expect(searches.findExpired(10, ageMs, 0)?.afterUserEntries).toBe(10);

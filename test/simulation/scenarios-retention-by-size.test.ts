@@ -67,7 +67,10 @@ describe("retention by size", () => {
         (error: Error) => error.message,
       );
     let rejection: string | null = null;
-    for (let tries = 0; rejection === null && tries < 300; tries++) rejection = await trySend();
+    // The headers of segments take space too, so a disk can fill up just before the leader expects
+    // it.
+    for (let tries = 0; !rejection?.includes("not appended") && tries < 300; tries++)
+      rejection = await trySend();
     expect(rejection).toMatch(
       /^the entr.* not appended: .* enough free disk space\n.*odes \d and \d /,
     );

@@ -124,43 +124,35 @@ describe("the default size limit", () => {
     expect(await wait((await replicate()).read(({ count }) => count))).toBe(150);
   });
 
-  it("warns before one user entry fills a small disk, and resumes after the suggested trim", async () => {
-    await startCluster(DISK_BYTES);
-    const { index } = await wait(client.send("hello"));
-    const replica = await replicate();
-    await proposeMany(replica, Math.ceil(300_000 / PADDING.length));
-    await wait(replica.snapshot());
-    await runSeconds(3);
-    const status = await wait(client.status());
-    expect(status.healthy).toBe(true);
-    expect(diagnoseCluster(status)).toMatchObject([
-      { type: "retention unset", trimBefore: index + 1 },
-    ]);
-    expect((await retention()).firstIndex).toBe(1);
-    await wait(client.trim(index + 1));
-    await runSeconds(3);
-    expect(diagnoseCluster(await wait(client.status()))).toEqual([]);
-    expect((await retention()).firstIndex).toBeGreaterThan(index + 1);
-  });
-
-  const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
-  it.each<[string, () => Promise<unknown>]>([
-    ["one user entry", () => client.send("keep me")],
-    ["a saved offset", () => client.acquire("mailer", "consumer", holder)],
-    ["a policy without limits", () => client.setRetention({ bytes: null, ageMs: null })],
-  ])("is 256 MB on a large disk, and is turned off by %s", async (_, turnOff) => {
+  it("is 256 MB on a large disk, and is replaced only by the size limit of a policy", async () => {
     await startCluster();
-    expect((await retention()).defaultLimitBytes).toBeNull();
-    const replica = await replicate();
+    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
+    await wait(client.send("keep me"));
+    await wait(client.acquire("mailer", "consumer", holder));
+    await wait(client.setRetention({ bytes: null, ageMs: 1e9 }));
     expect((await retention()).defaultLimitBytes).toBe(256e6);
-    await wait(turnOff());
+    await setLimit(1e9);
+    const replica = await replicate();
     await proposeMany(replica, 40);
     await wait(replica.snapshot());
     for (const { disk } of fixture.cluster.machines.values()) disk.capacityBytes = DISK_BYTES;
     await fixture.replaceLeader();
     await runSeconds(5);
-    expect(await retention()).toMatchObject({ defaultLimitBytes: null, firstIndex: 1 });
-    expect(await warnings()).toEqual([]);
+    expect(await retention()).toMatchObject({ defaultLimitBytes: null, cleanedBefore: 1 });
+  });
+
+  it("is blocked by a state machine without a replica, which the status says", async () => {
+    await startCluster(DISK_BYTES);
+    await wait(client.send("hello"));
+    const replica = await replicate();
+    await proposeMany(replica, 45);
+    // A replica that is closed would first write a snapshot.
+    fixture.cluster.clients.at(-1)!.kill();
+    client = await fixture.connectClient();
+    await runSeconds(65);
+    expect(await warnings()).toEqual([
+      expect.stringMatching(/^state machine "text" keeps the log/),
+    ]);
   });
 });
 

@@ -46,7 +46,8 @@ class CorruptingLogModel extends LogModel {
       const offset = contentsOf(this.disk, name).indexOf(record.hex, "hex");
       if (offset < 0) continue;
       this.disk.flipBit(name, (offset + 90) * 8);
-      this.flipped.add(record.hex);
+      // The flipped bytes may be those of a copy of the record.
+      for (const { hex } of this.records) if (hex.includes(record.hex)) this.flipped.add(hex);
       this.corruptions += 1;
       this.lastCorruptIndex = record.header.firstIndex;
       return;

@@ -20,8 +20,8 @@ import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
-import { ConcurrentBackupError } from "../../storage/offline/backup.ts";
 import { incompleteRows } from "../../storage/offline/inspect.ts";
+import { ConcurrentBackupError } from "../../storage/offline/pending-segment.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -50,10 +50,11 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
-    "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds files with the new entries and changes no existing log file, so you can copy DIR at any time. An interrupted backup continues at the next run.",
+    "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds the new entries, also if the cluster has deleted old commands in between. An interrupted backup continues at the next run.",
+    "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store. Copy DIR between two runs.",
     "The command exits with code 7 if the backup lacks a part of the key-value store or of a state machine. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
-    "You can delete the oldest files in DIR, but the store and each state machine need the files from their latest snapshot on. Move old files elsewhere and run `raft verify DIR` before you delete them.",
-    "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the newest file.",
+    "To drop old user entries, delete the oldest files in DIR. The store and each state machine need the files from their latest snapshot on, so move old files elsewhere and run `raft verify DIR` first.",
+    "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
     "For scheduled backups, see `raft help operations`. Give them --cluster if this machine may also have a node of another cluster.",
@@ -179,7 +180,7 @@ async function backUpTo(
         terminal.showProgress(`Backing up: ${Math.floor(fraction * 100)}% (${formatSize(bytes)})`),
     });
     if (outcome.type === "copied") return outcome;
-    const exitCode = outcome.type === "not bootstrapped" ? 4 : 8;
+    const exitCode = outcome.type === "not bootstrapped" || outcome.type === "overtaken" ? 4 : 8;
     throw new CommandError(formatRefusal(outcome, directory, commandClient), exitCode);
   } catch (error) {
     // The advice about an incomplete backup applies only once the directory exists.
@@ -216,6 +217,8 @@ function formatRefusal(
       return `cannot copy the cluster's log: ${refusal.reason}\nRun the backup with the same version of raft as the nodes.`;
     case "log diverges":
       return `cannot extend the backup: its entries do not match the cluster's log (${refusal.reason})\nThe backup probably belongs to another cluster that was restored or recovered from the same log. ${NEW_DIRECTORY_ADVICE}`;
+    case "overtaken":
+      return `the backup is incomplete, because the cluster deleted old entries faster than this command could copy them\nBack up to a faster disk, or at a quieter time. The backup will continue where it stopped.`;
     case "last entry differs":
       return `cannot extend the backup: it belongs to another cluster\n${NEW_DIRECTORY_ADVICE}`;
   }
@@ -252,7 +255,7 @@ function toCommandError(error: unknown, directory: string, executable: string): 
     );
   if (isRaftError(error, "TRIMMED"))
     return new CommandError(
-      `cannot extend the backup in ${directory}: the cluster has trimmed entries that were not backed up yet\nThe log now starts at index ${error.details.firstIndex}, so the backup would have a gap. ${NEW_DIRECTORY_ADVICE}`,
+      `cannot extend the backup in ${directory}: the cluster has trimmed user entries that were not backed up yet\nThe log now starts at index ${error.details.firstIndex}, so the backup would have a gap. ${NEW_DIRECTORY_ADVICE}`,
       8,
     );
   return error;

@@ -1,5 +1,6 @@
 /** `raft restore` creates a new one-node cluster from a backup or from a stopped node's log. */
 
+import { formatList } from "../../base/lists.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import {
@@ -26,13 +27,14 @@ import { connectedInterfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { startsSuccessorCluster } from "../../protocol/record.ts";
-import { checkCompleteness } from "../../recovery/completeness.ts";
+import { checkCompleteness, findUnfinishedRun } from "../../recovery/completeness.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
-import { parseSegmentName } from "../../storage/log/file-names.ts";
 import { readManifest, requiresKey } from "../../storage/offline/manifest.ts";
 import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-directory.ts";
+import { isRestorable } from "../../storage/offline/inspect.ts";
+import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -58,7 +60,7 @@ import { saveOldData } from "../host/old-data.ts";
 import { formatOtherVoters } from "../host/other-voters.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
-import { formatRestoreDefect } from "../output/log-defects.ts";
+import { formatRestoreDefect, formatUnfinishedRun } from "../output/log-defects.ts";
 import { formatComplete } from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft restore`. */
@@ -247,19 +249,35 @@ function formatOmitted(first: LogIndex, last: LogIndex): readonly string[] {
  * @throws {CommandError} With exit code 8 if the source cannot reconstruct the state at `to`.
  * @throws {CorruptionError} If the source is corrupt.
  */
-function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null): LogIndex {
-  if (log.corruption !== null) throw log.corruption;
-  if (to === null) return log.lastIndex;
-  const minIndex = firstRestorableIndex(log);
+function chooseLastIndex({ log: whole, directory }: OfflineSource, to: LogIndex | null): LogIndex {
+  if (whole.corruption !== null) throw whole.corruption;
   const refusal = (reason: string, nextStep: string) =>
     new CommandError(
-      `cannot restore to index ${to}: ${reason}\nNothing was restored. ${directory} can be restored to indexes ${minIndex} to ${log.lastIndex}. ${nextStep}`,
+      `cannot restore ${to === null ? directory : `to index ${to}`}: ${reason}\nNothing was restored. ${formatRestorable(whole, directory)}${nextStep}`,
       EXIT.rejected,
     );
+  if (to === null) {
+    const unfinished = findUnfinishedRun(whole, openOfflineDisk(directory));
+    if (unfinished?.type === "interrupted")
+      throw refusal(
+        formatUnfinishedRun(unfinished),
+        `For the state of the previous run, use --to ${unfinished.restoreIndex}.`,
+      );
+    if (whole.firstIndex > whole.lastIndex)
+      throw refusal("the backup has only old user entries so far", "Run the backup again.");
+    return whole.lastIndex;
+  }
+  const log = whole.stretchAt(to);
   const useOlder = "For an earlier index, you need a backup that was started earlier.";
-  if (to > log.lastIndex)
+  if (to > whole.lastIndex)
     throw refusal("the log ends before it", "To restore all entries, omit --to.");
-  if (to < log.firstIndex) throw refusal("the log begins after it", useOlder);
+  if (to < whole.firstRetainedIndex) throw refusal("the log begins after it", useOlder);
+  if (to < log.firstIndex || to > log.lastIndex)
+    throw refusal(
+      "only the user entries of that time remain",
+      "To read those, use 'raft log --offline'.",
+    );
+  const minIndex = firstRestorableIndex(log);
   const record = log.headerAt(to);
   const { firstIndex: first, lastIndex: last } = record;
   if (last < minIndex)
@@ -280,6 +298,27 @@ function chooseLastIndex({ log, directory }: OfflineSource, to: LogIndex | null)
 }
 
 /**
+ * Returns the sentence that lists the values of `--to` that a log allows, or "" if there are none.
+ */
+function formatRestorable(log: OfflineLog, directory: string): string {
+  const ranges: string[] = [];
+  for (let stretch: OfflineLog | null = log; stretch !== null; stretch = stretch.earlier()) {
+    const { firstIndex, lastIndex } = stretch;
+    const isUsable = isRestorable({
+      firstIndex,
+      lastIndex,
+      stateMachines: stretch.stateMachines(),
+    });
+    // A log with a single stretch can still be restored with --ignore-incomplete.
+    if (isUsable || (firstIndex <= lastIndex && firstIndex === log.firstRetainedIndex))
+      ranges.unshift(`${firstRestorableIndex(stretch)} to ${lastIndex}`);
+  }
+  return ranges.length === 0
+    ? ""
+    : `${directory} can be restored to indexes ${formatList(ranges)}. `;
+}
+
+/**
  * Checks that the source is complete up to `to`, or to its end if that is null.
  *
  * @param isIgnored - True to warn of the defects instead of failing.
@@ -293,7 +332,11 @@ async function checkSource(
   context: CommandContext,
 ): Promise<void> {
   const { log, directory } = source;
-  const steps = checkCompleteness(log, openOfflineDisk(directory), to);
+  const steps = checkCompleteness(
+    to === null ? log : log.stretchAt(to),
+    openOfflineDisk(directory),
+    to,
+  );
   const { defects } = await runLogSteps(steps, "Loading the store", source, context);
   const messages = defects.map((defect) => formatRestoreDefect(defect, directory, suggestions));
   if (isIgnored || messages.length === 0) {
@@ -437,14 +480,15 @@ function formatCorruptBackupAdvice(
 
 /** Groups the intact files of a backup into runs of consecutive files. Each run can be restored. */
 function intactGroups(files: readonly FileReport[]): readonly (readonly FileReport[])[] {
-  const intact = files.filter(({ state }) => state === "intact");
-  // Consecutive files have the same difference between segment number and list position.
-  return [
-    ...Map.groupBy(
-      intact,
-      ({ file }, position) => (parseSegmentName(file) ?? 0) - position,
-    ).values(),
-  ];
+  const groups: FileReport[][] = [];
+  for (const file of files.filter(
+    ({ state, firstIndex }) => state === "intact" && firstIndex !== null,
+  )) {
+    const group = groups.at(-1);
+    if (group?.at(-1)!.lastIndex === file.firstIndex! - 1) group.push(file);
+    else groups.push([file]);
+  }
+  return groups;
 }
 
 /**

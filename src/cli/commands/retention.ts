@@ -6,6 +6,7 @@
 import { parseFailure, type Parsed } from "../../base/parse.ts";
 import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
+import { ignoreRaftError } from "../../client/errors.ts";
 import type { RetentionInfo } from "../../client/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { formatRetentionAge, labeled, formatSize } from "../../diagnostics/format.ts";
@@ -32,7 +33,7 @@ export const retentionCommand: RaftCommand = {
   name: "retention",
   notes: [
     "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store or a state machine needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
-    "Without a policy, user entries are never trimmed. A log with only the key-value store or state machines, and no consumer, is limited to 256 MB, or a quarter of the disk space if that is less.",
+    "Without a policy, user entries are never deleted. Unless the policy has a SIZE, the leader deletes the internal entries around them, such as old commands of the key-value store, once the log exceeds 256 MB, or a quarter of the disk space if that is less. To keep more of that history, set a SIZE.",
     "A policy applies to all members, and replaces both earlier limits. If it would delete entries immediately, the command asks for confirmation.",
     "After its process starts or its clock jumps, the leader waits up to an hour before it trims by age, in case the clock is wrong. To trim immediately, set the same policy again.",
     TRIMMED_ENTRIES_NOTE,
@@ -45,7 +46,7 @@ export const retentionCommand: RaftCommand = {
     ["retention 30GB", "Keep the newest 30 GB of the log"],
     ["retention 30d --yes", "Keep the last 30 days, without a prompt"],
     ["retention 30GB 30d", "Apply both limits"],
-    ["retention unlimited", "Remove all limits"],
+    ["retention unlimited", "Keep all user entries, as by default"],
   ],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
@@ -86,7 +87,8 @@ export const retentionCommand: RaftCommand = {
         after = {
           ...before,
           firstIndex,
-          defaultLimitBytes: null,
+          cleanedBefore: Math.max(firstIndex, before.cleanedBefore),
+          defaultLimitBytes: policy.bytes === null ? await readDefaultLimit(client) : null,
           policy,
           bytes: firstIndex > before.firstIndex ? null : before.bytes,
         };
@@ -103,6 +105,11 @@ export const retentionCommand: RaftCommand = {
     });
   },
 };
+
+/** Returns the default size limit, or null if it cannot be read. That must not fail the command. */
+async function readDefaultLimit(client: Pick<RaftClient, "retention">): Promise<number | null> {
+  return (await client.retention().catch(ignoreRaftError))?.defaultLimitBytes ?? null;
+}
 
 /**
  * Returns the state machine that keeps a new policy from trimming beyond `firstIndex` for now, and
@@ -167,18 +174,21 @@ export function parseRetentionLimit(text: string): Parsed<Partial<RetentionPolic
   );
 }
 
-/** Describes a retention policy, or the default size limit if that applies instead. */
+/** Describes a retention policy, and the default size limit if that applies too. */
 export function formatPolicy(
   { bytes, ageMs }: RetentionPolicy,
   defaultLimitBytes: number | null = null,
 ): string {
-  if (defaultLimitBytes !== null)
-    return `Retention policy: keep up to ${formatSize(defaultLimitBytes)} (the default while the log holds only the key-value store or state machines).`;
+  const cleaning =
+    defaultLimitBytes === null
+      ? ""
+      : `\nOld internal entries, such as commands of the key-value store, are deleted once the log exceeds ${formatSize(defaultLimitBytes)}.`;
   const limits = [
     ...(bytes === null ? [] : [formatSize(bytes)]),
     ...(ageMs === null ? [] : [formatRetentionAge(ageMs)]),
   ];
-  if (limits.length === 0) return "Retention policy: unlimited (no automatic trimming).";
+  if (limits.length === 0)
+    return `Retention policy: unlimited (user entries are never deleted).${cleaning}`;
   const whichever = limits.length > 1 ? ", whichever limit is reached first" : "";
-  return `Retention policy: keep up to ${limits.join(" or ")}${whichever}.`;
+  return `Retention policy: keep up to ${limits.join(" or ")}${whichever}.${cleaning}`;
 }

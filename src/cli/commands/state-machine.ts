@@ -78,7 +78,7 @@ export const stateMachineCommand: RaftCommand = {
 async function readTable({ client }: CommandClient) {
   // Read the first index before the table. Otherwise a snapshot and a trim between the two requests
   // would make a state machine appear incomplete.
-  const { firstIndex } = await client.retention();
+  const { cleanedBefore: firstIndex } = await client.retention();
   return { rows: await client.stateMachines(), firstIndex };
 }
 

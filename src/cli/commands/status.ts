@@ -39,7 +39,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], retentionUnset, services: [{node, kind, address, state, problem, warnings, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], services: [{node, kind, address, state, problem, warnings, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -60,10 +60,6 @@ export const statusCommand: RaftCommand = {
         "Time at which the node last finished checking its log for corruption, as Unix time in milliseconds",
       ],
       ["stateMachines", "The state machines; see `raft state-machine --help`"],
-      [
-        "retentionUnset",
-        "Null unless user entries or a consumer keep a large log from being trimmed automatically; then {cause, logBytes, suggestedLimitBytes, trimBefore}",
-      ],
       ["state", "A service is starting, loading, waiting (for a quorum), serving or down"],
       ["warnings", "Problems in spite of which the service serves its clients"],
       [

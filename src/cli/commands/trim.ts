@@ -46,7 +46,8 @@ export const trimCommand: RaftCommand = {
       if (!mayProceed) return 4;
       const firstIndex = await client.trim(index);
       const bytes = firstIndex > before.firstIndex ? null : before.bytes;
-      const after = { ...before, firstIndex, bytes };
+      const cleanedBefore = Math.max(firstIndex, before.cleanedBefore);
+      const after = { ...before, firstIndex, cleanedBefore, bytes };
       const text = args.isEnabled("json")
         ? formatRetainedJson(cluster, after)
         : await formatAfterChange(client, after);

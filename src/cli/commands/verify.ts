@@ -216,7 +216,10 @@ const STATUS_NAMES: Readonly<Record<FileReport["state"], string>> = {
 /** Explanations of the file statuses for which the verification gives no reason of its own. */
 const STATUS_LEGEND = [
   ["prepared", "A preallocated file is empty and reserves disk space for future entries."],
-  ["replaced", "An obsolete file is no longer part of the log. The node deletes it by itself."],
+  [
+    "replaced",
+    "An obsolete file is no longer part of the log. The node or the next backup deletes it.",
+  ],
 ] as const;
 
 const COLUMNS: readonly Column<FileReport>[] = [

@@ -67,9 +67,9 @@ export function openOfflineLog(
     OfflineLog.open(openOfflineDisk(directory), from),
   );
   if (log === null) throw new CommandError(`the log in ${directory} has no entries`, EXIT.usage);
-  if ((from ?? log.firstIndex) < log.firstIndex)
+  if (from !== undefined && from < log.firstRetainedIndex)
     throw new CommandError(
-      `cannot read from index ${from}: the log in ${directory} starts at index ${log.firstIndex}\nTo read from the oldest available entry, omit --from.`,
+      `cannot read from index ${from}: the log in ${directory} starts at index ${log.firstRetainedIndex}\nTo read from the oldest available entry, omit --from.`,
       EXIT.rejected,
     );
   return { log, directory };
@@ -152,7 +152,7 @@ export async function* readOfflineLog(
   context: CommandContext,
 ): AsyncGenerator<LogPage, void> {
   const { log, directory } = openOfflineLog(path, context, options.from);
-  const { firstIndex, lastIndex, corruption: cause } = log;
+  const { firstRetainedIndex: firstIndex, lastIndex, corruption: cause } = log;
   // Respond to read requests like a node that has committed every entry in its log.
   const handleRead = async ({
     from,
@@ -162,7 +162,7 @@ export async function* readOfflineLog(
       from > lastIndex
         ? { bytes: NO_BYTES, firstIndex: from, lastIndex: from - 1, prevChecksum: 0 }
         : withCorruptionReport(directory, () => log.read(from, bytesMax), SKIP_CORRUPTION_ADVICE);
-    return { type: "records", ...read, commitIndex: lastIndex, staleMs: null };
+    return { type: "records", ...read, commitIndex: lastIndex, staleMs: null, cleanedBefore: 0 };
   };
   yield* readLog(handleRead, { ...options, from: options.from ?? firstIndex });
   if (cause !== null && (options.to ?? Infinity) > lastIndex)

@@ -2,6 +2,7 @@
 
 import { formatList } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
+import type { LogIndex } from "../../base/types.ts";
 import { toEntry, toRange } from "../../client/kv/conversions.ts";
 import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
@@ -67,7 +68,15 @@ export async function getKeysOffline(
 
 /** Returns the unbroken logs that may hold earlier revisions, newest first. */
 function historyOf({ log }: OfflineSource): readonly OfflineLog[] {
-  return [log];
+  const logs: OfflineLog[] = [];
+  let storeId: LogIndex | undefined;
+  for (let stretch: OfflineLog | null = log; stretch !== null; stretch = stretch.earlier()) {
+    // The revisions of a store that was deleted are unrelated to those of its successor.
+    const id = stretch.stateMachines().find(({ name }) => name === RESERVED_NAME)?.id;
+    storeId ??= id;
+    if (id === storeId) logs.push(stretch);
+  }
+  return logs;
 }
 
 /** Evaluates a range at the end of the log. */
@@ -81,8 +90,17 @@ function* readLatest(
   const store = yield* loadStore(log);
   if (store === null) {
     const held = yield* readHistory(source, { ...range, revision: Number.MAX_SAFE_INTEGER });
-    checkComplete(source);
     const last = Array.isArray(held) ? held.at(-1) : undefined;
+    const unfinished = findUnfinishedRun(log, openOfflineDisk(directory));
+    if (unfinished?.type === "interrupted" && last !== undefined)
+      throw new CommandError(
+        advice(
+          `${formatUnfinishedRun(unfinished)}\nRun the backup again. To read the newest revision that it has:`,
+          command(last.to),
+        ),
+        EXIT.corrupt,
+      );
+    checkComplete(source);
     if (last !== undefined)
       throw new CommandError(
         advice(

@@ -78,6 +78,10 @@ function formatEntryBody(entry: LogEntry, name: string | null): string {
       return `(membership: ${formatMembers(entry)})`;
     case "trim":
       return `(trim: entries before index ${entry.firstEntry} are deleted)`;
+    case "copy":
+      return `(copy of old user entries, ${formatCount(entry.bytes.length, "byte")})`;
+    case "cleaning":
+      return `(cleaning: internal entries before index ${entry.cleanedBefore} are deleted)`;
     case "retention":
       return `(retention policy: ${formatRetentionPolicy(entry.retention ?? { bytes: null, ageMs: null })})`;
     case "acquire":

@@ -193,6 +193,12 @@ function describe(
         `trimmed the entries before index ${event.firstIndex}, as the retention policy requires`,
         { firstIndex: event.firstIndex },
       );
+    case "cleaned":
+      return record(
+        "log.cleaned",
+        `deleted the internal entries before index ${event.before}, which are no longer needed; all user entries remain`,
+        { before: event.before },
+      );
     case "peer recovered":
       return record(
         "peer.recovered",

@@ -28,6 +28,8 @@ export function formatVerifyDefect(
     case "no manifest":
     case "ends early":
       return `${summary}\nIf this directory is a copy, copy the remaining files. Otherwise, run the backup again.`;
+    case "interrupted":
+      return `${summary}\nRun the backup again. Until then, 'raft restore' with --to ${defect.restoreIndex} brings back the state of the previous run.`;
     case "incomplete": {
       const rows = incompleteRows(defect.stored);
       if (isBackup) return lines(summary, incompleteBackupAdvice(rows));
@@ -63,6 +65,7 @@ function formatSummary(defect: LogDefect, place: string): string {
   switch (defect.type) {
     case "no manifest":
     case "ends early":
+    case "interrupted":
       return formatUnfinishedRun(defect);
     case "incomplete":
       return formatIncompleteSummary(defect.stored, place);
@@ -75,6 +78,8 @@ function formatSummary(defect: LogDefect, place: string): string {
 
 /** Says why a backup may lack the newest entries. */
 export function formatUnfinishedRun(run: UnfinishedRun): string {
+  if (run.type === "interrupted")
+    return `the last run of the backup was interrupted before it had a complete state`;
   return run.type === "no manifest"
     ? `the backup may lack the newest entries: its first run has not finished, or its file ${MANIFEST_FILE} is missing or corrupt`
     : `the backup lacks its newest files: it ends at index ${run.lastIndex}, but its last run reached index ${run.expectedIndex}`;

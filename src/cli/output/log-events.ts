@@ -95,9 +95,9 @@ export const EVENT_LEVELS = {
   "retention.trimmed": "info",
   "retention.delayed": "info",
   "retention.blocked": "warn",
-  "retention.unset": "warn",
   "retention.clock_skew": "warn",
   "log.trimmed": "info",
+  "log.cleaned": "info",
   "state_machine.deleted": "info",
   "log.read_trimmed": "warn",
 
@@ -200,7 +200,6 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "clock skew": ["retention.clock_skew", "diagnostic.cleared"],
   "retention delayed": ["retention.delayed", null],
   "retention blocked": ["retention.blocked", "diagnostic.cleared"],
-  "retention unset": ["retention.unset", "diagnostic.cleared"],
   "corrupt entries": ["storage.corrupt", "diagnostic.cleared"],
   trimmed: ["log.read_trimmed", null],
   "disk full": ["disk.full", "disk.space_available"],

@@ -13,17 +13,18 @@ export const TRIMMED_ENTRIES_NOTE =
 
 /** The help text for the output of {@link formatRetainedJson}. */
 export const RETAINED_JSON_HELP: JsonHelp = {
-  shape: "{cluster, bytes, ageMs, first, last, logBytes, defaultBytes}",
+  shape: "{cluster, bytes, ageMs, first, cleanedBefore, last, logBytes, defaultBytes}",
   fields: [
     [
       "bytes, ageMs",
       "Size limit and age limit of the retention policy; null if there is no such limit",
     ],
     ["first, last", "Indexes of the oldest and newest entry in the log"],
+    ["cleanedBefore", "Index before which the log has only user entries"],
     ["logBytes", "Size of the log on each node; null if this command has just trimmed the log"],
     [
       "defaultBytes",
-      "Default size limit of a log with only state machines; null unless it applies",
+      "Size of the log above which old internal entries are deleted; null if the policy has a size limit",
     ],
   ],
 };
@@ -40,7 +41,7 @@ export type DatedEntry = Pick<LogEntry, "index"> & { readonly timeMs: number | n
  * @param oldest - The first client entry in the log, or null if there is none.
  */
 export function formatRetained(
-  { firstIndex, lastIndex, gaps, bytes, oldestStateMachine }: RetainedLog,
+  { firstIndex, cleanedBefore, lastIndex, gaps, bytes, oldestStateMachine }: RetainedLog,
   oldest: DatedEntry | null,
 ): string {
   const trimmed = formatTrimmed(firstIndex);
@@ -53,11 +54,13 @@ export function formatRetained(
       ({ from, to }) =>
         `\nA restore or recovery left a gap: there are no entries at indexes ${from} to ${to}.`,
     );
+  const cleaned =
+    cleanedBefore > firstIndex ? `\nBefore index ${cleanedBefore}, it has only user entries.` : "";
   const needed =
     oldestStateMachine === null
       ? ""
       : `\n${capitalize(formatStateMachine(oldestStateMachine.name))} needs the entries from index ${oldestStateMachine.firstIndex} on.`;
-  return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${skipped.join("")}${needed}`;
+  return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${cleaned}${skipped.join("")}${needed}`;
 }
 
 function formatOldest(oldest: DatedEntry | null): string {
@@ -70,7 +73,8 @@ function formatOldest(oldest: DatedEntry | null): string {
 
 /** Returns the `--json` output of `raft trim` and `raft retention`. */
 export function formatRetainedJson(cluster: string, log: RetainedLog): string {
-  const entries = { first: log.firstIndex, last: log.lastIndex, logBytes: log.bytes };
+  const { firstIndex: first, cleanedBefore, lastIndex: last, bytes: logBytes } = log;
+  const entries = { first, cleanedBefore, last, logBytes };
   return JSON.stringify({
     cluster,
     ...log.policy,

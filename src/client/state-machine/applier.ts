@@ -132,7 +132,7 @@ export class Applier<State extends object, Command, Result> {
         `a replica at index ${this.appliedIndex} was given the entries ${header.firstIndex} to ${header.lastIndex}`,
     );
     const { kind } = header;
-    if (kind !== RECORD_KIND.chunk) {
+    if (kind !== RECORD_KIND.chunk && kind !== RECORD_KIND.copy) {
       this.bytesSinceSnapshot += header.bytes;
       this.#readBytes += header.bytes;
     }

@@ -4,6 +4,7 @@ import type { LogIndex } from "../../base/types.ts";
 import { sleep } from "../../os/clock.ts";
 import type { ReadRequest } from "../../protocol/requests.ts";
 import { RaftError } from "../errors.ts";
+import { trimmedError } from "../failures.ts";
 import type { RecordPage, RecordsResponse } from "../read-cursor.ts";
 import { followRecords } from "../reader.ts";
 import type { RpcClient } from "../rpc.ts";
@@ -53,8 +54,12 @@ export function followLog(
   };
   // Without `waitMs`, the reader asks for entries that it knows to be committed. Any node can serve
   // those, and the reader handles a failure itself.
-  const fetchPage = (request: ReadRequest): Promise<RecordsResponse> =>
-    request.waitMs === 0 ? send(request, "any") : poll(request);
+  const fetchPage = async (request: ReadRequest): Promise<RecordsResponse> => {
+    const page = await (request.waitMs === 0 ? send(request, "any") : poll(request));
+    // A cleaning has deleted the commands that the replica needs.
+    if (page.cleanedBefore > 0) throw trimmedError(request.from, page.cleanedBefore);
+    return page;
+  };
   return followRecords(fetchPage, from);
 }
 

@@ -2,7 +2,6 @@
 
 import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
 import { formatStateMachine } from "../../protocol/state-machines.ts";
-import type { RetentionUnset } from "../../protocol/status-report.ts";
 import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
 import {
   advice,
@@ -31,7 +30,6 @@ export type StorageDiagnostic =
   | ClockSkewDiagnostic
   | RetentionDelayedDiagnostic
   | RetentionBlockedDiagnostic
-  | RetentionUnsetDiagnostic
   | CorruptEntriesDiagnostic
   | TrimmedDiagnostic
   | DiskFullDiagnostic
@@ -59,11 +57,6 @@ export interface RetentionDelayedDiagnostic {
 export interface RetentionBlockedDiagnostic {
   readonly type: "retention blocked";
   readonly stateMachine: RetainingStateMachine;
-}
-
-/** Reports a large log with a state machine that has neither a policy nor the default limit. */
-export interface RetentionUnsetDiagnostic extends RetentionUnset {
-  readonly type: "retention unset";
 }
 
 /** Reports the corrupt or unreadable entries that the local node has found since it started. */
@@ -156,25 +149,6 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       `${formatStateMachine(stateMachine.name)} keeps the log from being trimmed to its limits`,
       formatRetainer(stateMachine),
       deleteStateMachineAdvice(stateMachine, suggestions),
-    ),
-
-  "retention unset": ({ cause, logBytes, suggestedLimitBytes, trimBefore }, { suggestions }) =>
-    lines(
-      `the log has grown to ${formatSize(logBytes)} and is never trimmed, because no retention policy is set`,
-      `Every write to the key-value store or a state machine adds to it, until the disk is full. Automatic trimming is off, because ${cause === "consumer" ? "a consumer has a saved offset" : "the log has user entries, which raft deletes only on request"}.`,
-      advice(
-        "To limit the log, which permanently deletes its oldest user entries, but no stored key or state:",
-        suggestions.command(`retention ${suggestedLimitBytes / 1e6}MB`),
-      ),
-      trimBefore !== null &&
-        advice(
-          "Or, to permanently delete all user entries so far, which turns automatic trimming on until the next one:",
-          suggestions.command(`trim --before ${trimBefore}`),
-        ),
-      advice(
-        "To end this warning and never delete any entries:",
-        suggestions.command("retention unlimited"),
-      ),
     ),
 
   "corrupt entries": ({ repaired, remaining, intactFrom }, { suggestions, machine }) => {

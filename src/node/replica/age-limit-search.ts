@@ -28,7 +28,7 @@ const MAX_SEARCHES = 4;
 /** The number of reads, of `STEP_BYTES` each, in one step of a search. */
 const READS_PER_STEP = 4;
 
-type Log = Pick<LogStore, "read" | "isReadPending" | "commitIndex">;
+type Log = Pick<LogStore, "readRetained" | "isRetainedReadPending" | "commitIndex">;
 
 /** The ends of the expired entries that a search has found. */
 export interface ExpiredEntries {
@@ -118,8 +118,8 @@ function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<Expired
   const { commitIndex } = log;
   const found = { afterUserEntries: from, afterCommands: from };
   for (let next = from; next <= commitIndex;) {
-    const page = log.read(next, STEP_BYTES);
-    if (page === null && !log.isReadPending(next)) break;
+    const page = log.readRetained(next, STEP_BYTES);
+    if (page === null && !log.isRetainedReadPending(next)) break;
     for (const { kind, lastIndex, timeMs } of page === null ? [] : recordHeadersOf(page.bytes)) {
       if (lastIndex > commitIndex || timeMs >= cutoffMs) return found;
       if (kind === RECORD_KIND.client) found.afterUserEntries = lastIndex + 1;

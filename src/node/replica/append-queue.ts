@@ -96,8 +96,9 @@ export interface AppendQueueDependencies {
     | "acceptsEntries"
     | "state"
     | "appendNew"
-    | "read"
-    | "isReadPending"
+    | "firstRetainedIndex"
+    | "readRetained"
+    | "isRetainedReadPending"
   >;
   readonly reads: Pick<ReadQueue, "handleRequest">;
   readonly diskQuorum: Pick<DiskQuorum, "isFull">;
@@ -401,7 +402,7 @@ export class AppendQueue {
     const offset = request.firstSequence - (header?.firstSequence ?? 0);
     const isSameContent = header !== undefined && hasSamePayloads(log, header, offset, request);
     const { lastIndex = 0, lastSequence = 0 } = log.state.sessions.get(request.clientId) ?? {};
-    if (!isSameContent && log.isReadPending(lastIndex))
+    if (!isSameContent && log.isRetainedReadPending(lastIndex))
       return respond(
         rejection(
           "unknown",

@@ -27,7 +27,10 @@ const MAX_SEARCH_PAGES = 512;
 /** The number of bytes that the search for an original record reads from the log at a time. */
 const SEARCH_PAGE_BYTES = 32_768;
 
-type SearchableLog = Pick<LogStore, "baseIndex" | "state" | "read" | "isReadPending">;
+type SearchableLog = Pick<
+  LogStore,
+  "baseIndex" | "firstRetainedIndex" | "state" | "readRetained" | "isRetainedReadPending"
+>;
 
 /**
  * Finds the record that contains all sequence numbers of a duplicate request.
@@ -85,7 +88,7 @@ export function hasSamePayloads(
 ): boolean {
   const { count, payloads } = request;
   if (header.kind !== RECORD_KIND[appendKindOf(request)]) return false;
-  const read = log.read(header.firstIndex, 0);
+  const read = log.readRetained(header.firstIndex, 0);
   const all = read === null ? null : payloadsOf(read.bytes, 0);
   const stored = all?.slice(offset, offset + count) ?? [];
   // Equal payloads have equal encodings, so one native comparison is enough. Clients retransmit
@@ -105,11 +108,11 @@ function readHeadersEndingAt(
   maxEntries: number,
 ): readonly RecordHeader[] {
   for (let distance = maxEntries - 1; ;) {
-    const from = Math.max(index - distance, log.baseIndex + 1);
-    const read = log.read(from, SEARCH_PAGE_BYTES);
+    const from = Math.max(index - distance, Math.min(log.baseIndex + 1, log.firstRetainedIndex));
+    const read = log.readRetained(from, SEARCH_PAGE_BYTES);
     const lastIndex = read?.lastIndex ?? from;
     if (read !== null && lastIndex >= index) return recordHeadersOf(read.bytes, index);
-    if (read === null && (from === index || log.isReadPending(from))) return [];
+    if (read === null && (from === index || log.isRetainedReadPending(from))) return [];
     // The read did not reach `index`, so start closer. If the records have similar sizes, the next
     // read returns about as many entries as this read.
     distance = Math.min(distance >>> 1, lastIndex - from);

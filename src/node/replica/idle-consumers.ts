@@ -14,7 +14,7 @@ import type { LogStore } from "../../storage/log/store.ts";
 /** The maximum number of expired internal records that are retained for an idle consumer. */
 const MAX_RECORDS_RETAINED_FOR_CONSUMER = 10_000;
 
-type Log = Pick<LogStore, "state" | "closedSegments" | "firstReadableIndex">;
+type Log = Pick<LogStore, "state" | "closedSegments" | "firstRetainedIndex">;
 
 /**
  * Moves a trim point back so that it does not pass the saved offset of a consumer that has already
@@ -40,11 +40,19 @@ export function retainForConsumers(firstEntry: LogIndex, log: Log): LogIndex {
  */
 export function offsetsToAdvance(firstEntry: LogIndex, log: Log): readonly LeaseChange[] {
   const lastTrimmed = firstEntry - 1;
-  const { lastClientIndex } =
-    log.closedSegments.find(({ lastIndex }) => lastIndex >= lastTrimmed) ?? log.state.summary;
+  const lastClientIndex = lastClientIndexNear(firstEntry, log);
   return consumersOf(log)
     .filter(({ offset }) => offset >= lastClientIndex && offset < lastTrimmed)
     .map(({ name, token }) => ({ type: "offset", name, token, offset: lastTrimmed }));
+}
+
+/**
+ * Returns the index of the last user entry up to the end of the segment that has the entry before
+ * `firstEntry`. If the result is below `firstEntry`, it is the last user entry before `firstEntry`.
+ */
+export function lastClientIndexNear(firstEntry: LogIndex, log: Log): LogIndex {
+  const segment = log.closedSegments.find(({ lastIndex }) => lastIndex >= firstEntry - 1);
+  return (segment ?? log.state.summary).lastClientIndex;
 }
 
 /**
@@ -59,8 +67,8 @@ export function hasConsumerBacklog(log: Log): boolean {
  * Returns the consumers that can continue. An earlier trim or a restore may have deleted user
  * entries that any other consumer has not processed, so its offset must stay as it is.
  */
-function consumersOf({ state, firstReadableIndex }: Log) {
+function consumersOf({ state, firstRetainedIndex }: Log) {
   return [...state.leases.active].flatMap(({ name, token, offset }) =>
-    offset === null || offset + 1 < firstReadableIndex ? [] : { name, token, offset },
+    offset === null || offset + 1 < firstRetainedIndex ? [] : { name, token, offset },
   );
 }

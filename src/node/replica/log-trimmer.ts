@@ -8,11 +8,16 @@
  * `LogTrimmer` appends a trim entry with the first index to retain. Each member deletes its own
  * segments once that entry is committed and durable (storage/log/writer.ts).
  *
- * No trim deletes an entry that a new replica of a state machine needs, that is, an entry after the
- * lowest S in the table at the end of the log. If that keeps the log above its policy for too long,
+ * Unless the policy has a size limit, the default size limit applies too. It deletes no user entry,
+ * so it leads to a cleaning (log-cleaner.ts) instead of a trim.
+ *
+ * Neither deletes an entry that a new replica of a state machine needs, that is, an entry after the
+ * lowest S in the table at the end of the log. If that keeps the log above its limits for too long,
  * the leader asks the replicas for a snapshot, and then warns the operator.
  */
 
+import { buggify } from "../../base/buggify.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
 import type { RetentionPolicy, LogIndex, MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
@@ -31,22 +36,26 @@ import {
   type StateMachineRow,
 } from "../../protocol/state-machines.ts";
 import type { Core } from "../../raft/core.ts";
+import type { TrimState } from "../../state/retention.ts";
 import type { LogStore } from "../../storage/log/store.ts";
+import type { ClosedSegment } from "../../storage/types.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import { AgeLimitSearches } from "./age-limit-search.ts";
-import type { DiskQuorum } from "./disk-quorum.ts";
-import { hasConsumerBacklog, offsetsToAdvance, retainForConsumers } from "./idle-consumers.ts";
 import {
-  type PendingResponse,
-  immediateRejection,
-  type AppendInternal,
-} from "./internal-entries.ts";
+  hasConsumerBacklog,
+  lastClientIndexNear,
+  offsetsToAdvance,
+  retainForConsumers,
+} from "./idle-consumers.ts";
+import { type PendingResponse, immediateRejection } from "./internal-entries.ts";
+import { LogCleaner, type LogCleanerDependencies } from "./log-cleaner.ts";
 import { retainedBytesOf } from "./state-machine-manager.ts";
 import {
   defaultLimitBytes,
-  defaultLimitObstacle,
   hasHadStateMachine,
   isSnapshotOverdue,
+  isWorthCleaning,
+  MIN_CLEANING_FACTOR,
   oldestStateMachine,
   snapshotGraceMs,
   snapshotHeadroomBytes,
@@ -54,12 +63,8 @@ import {
 } from "./state-machine-space.ts";
 
 /** The dependencies of `LogTrimmer`. */
-export interface LogTrimmerDependencies {
-  readonly core: Pick<Core, "term" | "commitIndex" | "termAt">;
-  readonly log: LogStore;
+export interface LogTrimmerDependencies extends LogCleanerDependencies {
   readonly clusterClock: Pick<ClusterClock, "agreedTimeMs" | "steadyTimeMs">;
-  readonly diskQuorum: Pick<DiskQuorum, "availableBytes">;
-  readonly append: AppendInternal;
 }
 
 /** The leader's request for a new snapshot of one state machine. */
@@ -81,6 +86,7 @@ interface SnapshotDemand {
 export class LogTrimmer {
   readonly #deps: LogTrimmerDependencies;
   readonly #searches: AgeLimitSearches;
+  readonly #cleaner: LogCleaner;
   #nextStepMs: MonotonicMs = 0;
   /** Whether the trimming of expired entries is delayed because the clock was set recently. */
   #isDelayed = false;
@@ -89,6 +95,7 @@ export class LogTrimmer {
   constructor(deps: LogTrimmerDependencies) {
     this.#deps = deps;
     this.#searches = new AgeLimitSearches(deps.log);
+    this.#cleaner = new LogCleaner(deps);
   }
 
   /**
@@ -112,8 +119,7 @@ export class LogTrimmer {
     const response = { type: "retained", firstEntry } as const;
     const current = log.state.summary.retention;
     if (replacesIndex === null) return { index: 0, response };
-    // A first policy without limits is a change too, because it turns the default size limit off.
-    const isRepeated = current.index > 0 && isSamePolicy(current.policy, policy);
+    const isRepeated = isSamePolicy(current.policy, policy);
     if (!isRepeated && current.index !== replacesIndex)
       return immediateRejection(
         "outdated",
@@ -128,11 +134,13 @@ export class LogTrimmer {
     return { index: Math.max(policyChange.index, trim.index), response: trim.response };
   }
 
-  /** Trims the entries that the retention policy no longer retains. Call once a second. */
+  /**
+   * Trims the entries that the retention policy no longer retains, and starts a cleaning if the
+   * default size limit requires one. Call once a second.
+   */
   applyRetentionPolicy(nowMs: MonotonicMs): void {
     const { core, log, clusterClock } = this.#deps;
-    const { index } = log.state.summary.retention;
-    const { policy } = this;
+    const { index, policy } = log.state.summary.retention;
     this.#isDelayed = false;
     if (!this.#hasCommittedInTerm() || index > core.commitIndex) return;
     const steadyMs = clusterClock.steadyTimeMs(nowMs, policy.ageMs ?? 0);
@@ -142,24 +150,73 @@ export class LogTrimmer {
     const firstAllowed = this.#stopAtStateMachines(firstEntry);
     this.#isDelayed =
       firstByPolicy !== null && this.#stopAtStateMachines(firstByPolicy) > firstAllowed;
-    this.#updateDemand(firstEntry, steadyMs, nowMs);
+    const isEarly = buggify("early cleaning");
+    const firstByDefault = this.#planCleaning(Infinity, isEarly)?.before ?? 0;
+    this.#updateDemand(Math.max(firstEntry, firstByDefault), steadyMs, nowMs);
     this.#trimBefore(firstAllowed);
+    const plan =
+      firstByDefault > 0
+        ? this.#planCleaning(this.#stopAtStateMachines(firstByDefault), isEarly)
+        : null;
+    if (plan !== null) this.#cleaner.maybeStart(plan.before, plan.copyBytes);
   }
 
-  /** The policy that the leader applies: the operator's, or else the default size limit, if any. */
-  get policy(): RetentionPolicy {
-    const bytes = this.defaultLimitBytes;
-    return bytes === null ? this.#deps.log.state.summary.retention.policy : { bytes, ageMs: null };
+  /** The size above which the log is cleaned, in bytes, or null if the policy has a size limit. */
+  get defaultLimitBytes(): number | null {
+    const { log, diskQuorum } = this.#deps;
+    if (log.state.summary.retention.policy.bytes !== null) return null;
+    return defaultLimitBytes(log, diskQuorum.availableBytes());
+  }
+
+  /** The size that the log can reach before the leader trims or cleans it, in bytes. */
+  get sizeLimitBytes(): number {
+    const { closedSegments, state } = this.#deps.log;
+    const { bytes } = state.summary.retention.policy;
+    if (bytes !== null) return bytes;
+    const clientBytes = closedSegments.reduce((sum, segment) => sum + segment.clientBytes, 0);
+    const userBytes = this.copiedBytes + clientBytes;
+    return Math.ceil(this.defaultLimitBytes! + MIN_CLEANING_FACTOR * userBytes);
   }
 
   /**
-   * The default size limit in bytes, or null if it does not apply. Commands are of no use once a
-   * snapshot includes them, so a log that holds nothing else needs no operator to limit it.
+   * Returns the end of the segments that exceed the default size limit, and the size of the user
+   * entries before it. Returns null if there are no such segments, or if cleaning them gains
+   * little.
+   *
+   * @param limit - The highest index at which the cleaned range may end.
+   * @param isEarly - True in a simulation that ignores the size limit and the gain.
    */
-  get defaultLimitBytes(): number | null {
-    const { log, diskQuorum } = this.#deps;
-    if (!this.#lacksPolicyForCommands() || defaultLimitObstacle(log) !== null) return null;
-    return defaultLimitBytes(log, diskQuorum.availableBytes());
+  #planCleaning(
+    limit: LogIndex,
+    isEarly: boolean,
+  ): { readonly before: LogIndex; readonly copyBytes: number } | null {
+    const { core, log, diskQuorum } = this.#deps;
+    const bytes = isEarly ? 0 : this.defaultLimitBytes;
+    if (bytes === null) return null;
+    const end = Math.min(firstRetainedBySegment({ bytes, ageMs: null }, log, core, null), limit);
+    const old = log.closedSegments.filter(({ lastIndex }) => lastIndex < end);
+    const before = (old.at(-1)?.lastIndex ?? 0) + 1;
+    if (before <= log.firstReadableIndex) return null;
+    let [freedBytes, copyBytes] = [0, this.copiedBytes];
+    for (const { recordBytes, clientBytes, lastClientIndex } of old) {
+      freedBytes += recordBytes;
+      if (lastClientIndex >= log.firstReadableIndex) copyBytes += clientBytes;
+    }
+    const spareBytes = diskQuorum.availableBytes() - snapshotHeadroomBytes(log);
+    return isEarly || isWorthCleaning(freedBytes, copyBytes, spareBytes)
+      ? { before, copyBytes }
+      : null;
+  }
+
+  /** The size of the copies whose entries have not been trimmed since the last cleaning. */
+  get copiedBytes(): number {
+    const { log } = this.#deps;
+    const { firstRetainedIndex } = log;
+    if (firstRetainedIndex === log.firstReadableIndex) return 0;
+    // The copies have about the same size.
+    const list = log.copies.list ?? [];
+    const trimmed = partitionPoint(list, ({ firstIndex }) => firstIndex <= firstRetainedIndex) - 1;
+    return log.state.summary.cleaning.bytes * (trimmed > 0 ? 1 - trimmed / list.length : 1);
   }
 
   /** The ID of the state machine from whose replicas the leader needs a snapshot now, or null. */
@@ -167,16 +224,11 @@ export class LogTrimmer {
     return this.#demandedRow()?.id ?? null;
   }
 
-  #lacksPolicyForCommands(): boolean {
-    const { retention, stateMachines } = this.#deps.log.state.summary;
-    return retention.index === 0 && hasHadStateMachine(stateMachines);
-  }
-
   /**
    * Decides whether to ask for a snapshot. Only the oldest state machine is asked, because no other
    * snapshot lets the log be trimmed, and each one uses up headroom.
    *
-   * @param firstByPolicy - The first index that the policy would retain without state machines.
+   * @param firstByPolicy - The first index that the limits would retain without state machines.
    * @param wallMs - The current time, or null if the leader does not trust its clock.
    */
   #updateDemand(firstByPolicy: LogIndex, wallMs: WallMs | null, nowMs: MonotonicMs): void {
@@ -197,12 +249,14 @@ export class LogTrimmer {
    */
   #isSnapshotUrgent(row: StateMachineRow, wallMs: WallMs | null): boolean {
     const { log, diskQuorum } = this.#deps;
-    const { ageMs } = this.policy;
+    const { ageMs } = log.state.summary.retention.policy;
     if (ageMs !== null && wallMs !== null && (row.snapshot?.timeMs ?? 0) + ageMs < wallMs)
       return true;
-    if (isSnapshotOverdue(row, log) || describeRetainer(row, log).isIncomplete) return true;
-    const isSpaceLow = diskQuorum.availableBytes() <= 2 * snapshotHeadroomBytes(log);
-    return isSpaceLow && wouldSnapshotsShrinkLog(row, log);
+    const copyBytes = this.copiedBytes;
+    if (isSnapshotOverdue(row, log, copyBytes) || describeRetainer(row, log).isIncomplete)
+      return true;
+    const isSpaceLow = diskQuorum.availableBytes() <= 2 * (snapshotHeadroomBytes(log) + copyBytes);
+    return isSpaceLow && wouldSnapshotsShrinkLog(row, log, copyBytes);
   }
 
   /** Returns the row of the state machine that has not yet satisfied this leader's request. */
@@ -215,15 +269,16 @@ export class LogTrimmer {
     );
   }
 
-  /** Returns the time at which `tick` is next due, or Infinity if no search is in progress. */
+  /** Returns the time at which `tick` is next due, or Infinity if no work is in progress. */
   nextDeadlineMs(): MonotonicMs {
-    return this.#searches.isBusy ? this.#nextStepMs : Infinity;
+    return this.#searches.isBusy || this.#cleaner.isBusy ? this.#nextStepMs : Infinity;
   }
 
-  /** Continues the search for expired entries. */
+  /** Continues the search for expired entries, and the cleaning. */
   tick(nowMs: MonotonicMs): void {
     this.#nextStepMs = nowMs + STEP_INTERVAL_MS;
     this.#searches.step();
+    this.#cleaner.step();
   }
 
   /** The diagnostics that explain why this leader is not trimming the log. */
@@ -264,10 +319,7 @@ export class LogTrimmer {
    */
   #firstRetained(policy: RetentionPolicy, wallMs: WallMs | null): LogIndex | null {
     const { core, log } = this.#deps;
-    const bySize = Math.max(
-      firstRetainedBySegment(policy, log, core, null),
-      log.firstReadableIndex,
-    );
+    const bySize = Math.max(this.#firstRetainedBySize(policy), log.firstRetainedIndex);
     if (policy.ageMs === null || wallMs === null) return bySize;
     const boundary = firstRetainedBySegment(policy, log, core, wallMs);
     const mayHaveCommands = hasHadStateMachine(log.state.summary.stateMachines);
@@ -279,15 +331,28 @@ export class LogTrimmer {
     return Math.max(bySize, expired.afterUserEntries, byCommands);
   }
 
+  /**
+   * Returns the first index that the size limit of a policy retains. The copies of a cleaning hold
+   * the oldest entries, so they go first, although the log stores them after newer entries.
+   */
+  #firstRetainedBySize(policy: RetentionPolicy): LogIndex {
+    const { core, log } = this.#deps;
+    const share = (log.recordBytes - (policy.bytes ?? Infinity)) / log.state.summary.cleaning.bytes;
+    if (log.firstRetainedIndex === log.firstReadableIndex || share >= 1)
+      return firstRetainedBySegment(policy, log, core, null);
+    const list = log.copies.list ?? [];
+    return list[Math.floor(share * list.length)]?.firstIndex ?? 0;
+  }
+
   /** Moves a trim point back so that no state machine loses an entry that it needs. */
   #stopAtStateMachines(firstEntry: LogIndex): LogIndex {
     const { log } = this.#deps;
     const row = oldestStateMachine(log.state.summary.stateMachines);
     if (row === undefined || firstEntry <= this.#firstNeededBy(row)) return firstEntry;
     const firstNeeded = this.#firstNeededBy(row);
-    if (!hasConsumerBacklog(log)) return firstNeeded;
-    // Stop at the end of a segment, where the log knows whether a consumer misses anything. This
-    // costs no disk space, because only whole segments are deleted.
+    if (lastClientIndexNear(firstNeeded, log) < firstNeeded) return firstNeeded;
+    // Stop at the end of a segment, where the log knows whether a consumer or a backup misses
+    // anything. This costs no disk space, because only whole segments are deleted.
     const last = log.closedSegments.findLast(({ lastIndex }) => lastIndex < firstNeeded);
     return Math.max((last?.lastIndex ?? 0) + 1, log.firstReadableIndex);
   }
@@ -337,14 +402,15 @@ export class LogTrimmer {
     const { log, append } = this.#deps;
     const { trim } = log.state.summary;
     // A log that was restored from a backup may start later than its last trim entry specifies.
-    const trimmedTo = Math.max(trim.firstEntry, log.firstReadableIndex);
+    const trimmedTo = Math.max(trim.firstEntry, log.firstRetainedIndex);
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
     if (hasHadStateMachine(log.state.summary.stateMachines))
       for (const change of offsetsToAdvance(firstEntry, log))
         if (append(RECORD_KIND.offset, encode(leaseChange, change)) === null)
           return immediateRejection("busy");
-    return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry), response);
+    const lastClientIndex = Math.min(lastClientIndexNear(firstEntry, log), firstEntry - 1);
+    return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry, lastClientIndex), response);
   }
 
   #append(kind: RecordKind, payload: Uint8Array, response: Response): PendingResponse {
@@ -384,8 +450,9 @@ export function firstRetainedBySegment(
     closedSegments,
     recordBytes,
     state: { summary },
-  }: Pick<LogStore, "closedSegments" | "recordBytes"> & {
-    readonly state: { readonly summary: Pick<LogStore["state"]["summary"], "trim"> };
+  }: Pick<LogStore, "recordBytes"> & {
+    readonly closedSegments: readonly Omit<ClosedSegment, "lastChecksum" | "clientBytes">[];
+    readonly state: { readonly summary: { readonly trim: Pick<TrimState, "firstEntry"> } };
   },
   { commitIndex }: Pick<Core, "commitIndex">,
   wallMs: WallMs | null,

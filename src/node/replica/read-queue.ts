@@ -4,7 +4,8 @@
  *     1. Obtain a read index. The leader confirms its commit index with a quorum after the read has
  *        arrived. A follower asks the leader to do so. A stale read uses the local commit index.
  *     2. Wait until the local commit index reaches the read index.
- *     3. Respond with committed records. If there are none yet, a long poll first waits for a commit
+ *     3. Respond with committed records. If there are none yet, a long poll first waits for a
+ *     commit
  *        or for its timeout.
  *
  * A response never contains an entry that this node does not know to be committed.
@@ -85,7 +86,18 @@ interface PendingRead {
 export interface ReadQueueDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
-  readonly log: Pick<LogStore, "firstReadableIndex" | "read" | "isReadPending" | "state">;
+  readonly log: Pick<
+    LogStore,
+    | "firstReadableIndex"
+    | "firstRetainedIndex"
+    | "readRetained"
+    | "isRetainedReadPending"
+    | "state"
+    | "isStateKnown"
+    | "durableIndex"
+  >;
+  /** Returns the highest index that a leader is known to have committed. */
+  readonly leaderCommitIndex: () => LogIndex;
   readonly peers: Pick<Peers, "leaderConnection">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
 }
@@ -252,7 +264,7 @@ export class ReadQueue {
       const index = indexes[payloads.length]!;
       if (index > core.commitIndex) payloads.push(null);
       else {
-        const read = index < log.firstReadableIndex ? null : log.read(index, 0);
+        const read = index < log.firstRetainedIndex ? null : log.readRetained(index, 0);
         if (read === null) break;
         this.#iterationBytes += Math.max(read.bytes.length, SEEK_COST_BYTES);
         const { bytes } = committedPrefix(read, core.commitIndex);
@@ -379,11 +391,12 @@ export class ReadQueue {
   #readRecords({ from, maxBytes }: ReadRequest, nowMs: MonotonicMs): Response | null {
     const { core, log } = this.#deps;
     const commitIndex = core.commitIndex;
-    if (from < log.firstReadableIndex) return rejection("trimmed", "", log.firstReadableIndex);
+    if (from < log.firstReadableIndex && from < log.firstRetainedIndex)
+      return this.#rejectOld(from);
     const isEmpty = from > commitIndex;
-    const read = isEmpty ? null : log.read(from, Math.min(maxBytes, MAX_RESPONSE_BYTES));
+    const read = isEmpty ? null : log.readRetained(from, Math.min(maxBytes, MAX_RESPONSE_BYTES));
     if (!isEmpty && read === null) {
-      if (log.isReadPending(from)) return null;
+      if (log.isRetainedReadPending(from)) return null;
       return rejection(
         "corrupt",
         `entry ${from} is corrupt on the node that received the read, and has not been repaired yet`,
@@ -402,7 +415,22 @@ export class ReadQueue {
       prevChecksum: read?.prevChecksum ?? 0,
       commitIndex,
       staleMs: this.#staleMs(nowMs),
+      cleanedBefore: from < log.firstReadableIndex ? log.firstReadableIndex : 0,
     };
+  }
+
+  /**
+   * Rejects a read of an entry that this node does not have. A node that catches up deletes the old
+   * part of its log before it has the copies, and must not claim that their entries are gone.
+   */
+  #rejectOld(from: LogIndex): Response {
+    const { core, log, leaderCommitIndex } = this.#deps;
+    const { trim } = log.state.summaryAt(core.commitIndex);
+    const settledIndex = Math.min(core.commitIndex, log.durableIndex);
+    const isBehind = settledIndex < leaderCommitIndex() || !log.isStateKnown;
+    return isBehind && from >= trim.firstEntry
+      ? rejection("busy", `the node is catching up, and does not have entry ${from} yet`)
+      : rejection("trimmed", "", log.firstRetainedIndex);
   }
 
   /**

@@ -161,7 +161,7 @@ export class Replica {
 
   constructor(deps: ReplicaDependencies, store: OpenedStore) {
     const { self, clock, entropy, timings, receiveWindowBytes } = deps;
-    const { endpoint, maxDatagramBytes, peers, outgoing, directory, scheduler } = deps;
+    const { endpoint, maxDatagramBytes, peers, outgoing, directory, scheduler, emit } = deps;
     const { log } = store;
     this.#deps = deps;
     this.#store = store;
@@ -190,7 +190,8 @@ export class Replica {
     const recorder = new Recorder({ id: self.id, core, log, clock, listener: deps.traceListener });
     this.recorder = recorder;
     const append = this.proposeInternalEntry.bind(this);
-    const reads = new ReadQueue({ clock, core, log, peers, outgoing });
+    const leaderCommitIndex = (): LogIndex => this.leaderCommitIndex;
+    const reads = new ReadQueue({ clock, core, log, leaderCommitIndex, peers, outgoing });
     const diskQuorum = new DiskQuorum({ self, core, log, directory });
     const clusterClock = new ClusterClock({ self, clock, core, log });
     this.reads = reads;
@@ -207,7 +208,7 @@ export class Replica {
       scheduler,
       recorder,
     });
-    const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append });
+    const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append, emit });
     this.#trimmer = trimmer;
     this.#leases = new LeaseManager({
       timings,
@@ -355,7 +356,7 @@ export class Replica {
    */
   #hasTakenEffect({ index, response }: PendingResponse): boolean {
     const firstEntry = response.type === "retained" ? response.firstEntry : 0;
-    return index <= this.core.commitIndex && firstEntry <= this.log.firstReadableIndex;
+    return index <= this.core.commitIndex && firstEntry <= this.log.firstRetainedIndex;
   }
 
   /**
@@ -569,8 +570,11 @@ export class Replica {
     return [...diagnostics, ...this.#corruptionTracker.diagnostics];
   }
 
-  /** The retention policy in effect, any default size limit, and the snapshot that it waits for. */
-  get retention(): Pick<LogTrimmer, "policy" | "defaultLimitBytes" | "snapshotNeededId"> {
+  /** The size limits in effect, and the snapshot for which the leader waits. */
+  get retention(): Pick<
+    LogTrimmer,
+    "defaultLimitBytes" | "sizeLimitBytes" | "copiedBytes" | "snapshotNeededId"
+  > {
     return this.#trimmer;
   }
 

@@ -18,19 +18,16 @@ import {
   type StateMachineRow,
   type StateMachineTable,
 } from "../../protocol/state-machines.ts";
-import type { RetentionUnset } from "../../protocol/status-report.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
-/** The size limit of a log that holds only state machines, if the disk is large enough. */
+/** The size of the newest part of the log, which is not cleaned, if the disk is large enough. */
 const DEFAULT_LIMIT_BYTES = 256e6;
 /** The largest share of the log's disk space that the default size limit uses. */
 const DEFAULT_LIMIT_FRACTION = 0.25;
-/**
- * The log size from which a node warns that the log grows without a limit, as a share of the
- * default size limit. That default is turned off once the log has a user entry or a consumer.
- */
-const WARNING_FRACTION = 0.25;
-const MEGABYTE = 1e6;
+/** The space that a cleaning must free, as a multiple of the size of its copies. */
+export const MIN_CLEANING_FACTOR = 2;
+/** The same on a disk that is filling up. */
+const MIN_URGENT_CLEANING_FACTOR = 1.25;
 /** The part of the headroom that does not depend on earlier snapshots. It covers the first ones. */
 const BASE_HEADROOM_BYTES = 128e6;
 /**
@@ -50,7 +47,7 @@ const MAX_GRACE_MS = 600_000;
 /** The speed at which a slow replica writes a snapshot, which is 5 MB/s. */
 const SLOW_BYTES_PER_MS = 5_000;
 
-type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "firstReadableIndex">;
+type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes">;
 
 /** Reports whether the log has ever had a state machine, so that it may contain commands. */
 export function hasHadStateMachine({ rows, lastDeleteIndex }: StateMachineTable): boolean {
@@ -78,42 +75,21 @@ export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): 
 }
 
 /**
- * Returns why the default size limit does not apply to a log that has had a state machine and has
- * no retention policy. Returns null if the limit applies.
+ * Reports whether a cleaning is worth its cost. The ratio limits the writes of all cleanings to the
+ * size of the entries that they delete, and leaves a log alone that is mostly user entries.
  *
- * The answer covers the whole log, including uncommitted entries, and a trim deletes only committed
- * entries. A user entry that arrives later therefore follows everything that the limit deletes.
+ * @param freedBytes - The size of the segments that the cleaning deletes.
+ * @param copyBytes - The size of the user entries that it must copy.
+ * @param spareBytes - The number of bytes by which the log can grow before it reaches the headroom.
  */
-export function defaultLimitObstacle(log: Log): RetentionUnset["cause"] | null {
-  if (log.state.summary.lastClientIndex >= log.firstReadableIndex) return "user entry";
-  return hasConsumer(log) ? "consumer" : null;
-}
-
-function hasConsumer({ state }: Log): boolean {
-  return [...state.leases.active].some(({ offset }) => offset !== null);
-}
-
-/**
- * Describes a log whose state machines will fill the disk, because a user entry or a consumer has
- * turned the default size limit off. Returns undefined for any other log, and for a small one.
- *
- * A trim deletes the start of the log, so it cannot delete commands and spare earlier user entries.
- * Only the operator can decide between them.
- *
- * @param availableBytes - The number of bytes by which the log can still grow, or Infinity.
- */
-export function findRetentionUnset(log: Log, availableBytes: number): RetentionUnset | undefined {
-  const { retention, stateMachines, lastClientIndex } = log.state.summary;
-  const oldest = oldestStateMachine(stateMachines);
-  if (retention.index > 0 || oldest === undefined) return undefined;
-  const megabytes = Math.max(1, Math.floor(defaultLimitBytes(log, availableBytes) / MEGABYTE));
-  const suggestedLimitBytes = megabytes * MEGABYTE;
-  if (log.recordBytes < WARNING_FRACTION * suggestedLimitBytes) return undefined;
-  const cause = defaultLimitObstacle(log);
-  if (cause === null) return undefined;
-  const canTrim = !hasConsumer(log) && lastClientIndex <= lastIncludedIndexOf(oldest);
-  const trimBefore = canTrim ? lastClientIndex + 1 : null;
-  return { cause, logBytes: log.recordBytes, suggestedLimitBytes, trimBefore };
+export function isWorthCleaning(
+  freedBytes: number,
+  copyBytes: number,
+  spareBytes: number,
+): boolean {
+  // If the copies might soon no longer fit, a small gain is better than a full disk.
+  const factor = spareBytes < 2 * copyBytes ? MIN_URGENT_CLEANING_FACTOR : MIN_CLEANING_FACTOR;
+  return freedBytes > factor * copyBytes;
 }
 
 /**
@@ -134,28 +110,41 @@ export function snapshotGraceMs(logBytes: number): number {
   return Math.min(Math.max(logBytes / SLOW_BYTES_PER_MS, MIN_GRACE_MS), MAX_GRACE_MS);
 }
 
-/** Reports whether a state machine retains so much log that a running replica would have acted. */
-export function isSnapshotOverdue(row: StateMachineRow, log: Log): boolean {
+/**
+ * Reports whether a state machine retains so much log that a running replica would have acted.
+ *
+ * @param copyBytes - The size of the copies that are still needed. No snapshot frees them.
+ */
+export function isSnapshotOverdue(row: StateMachineRow, log: Log, copyBytes = 0): boolean {
   const snapshotBytes = snapshotBytesOf(log.state.summary.stateMachines);
-  return bytesAfter(row, log) > MAX_STATE_GROWTH * snapshotBytes + OVERDUE_MARGIN_BYTES;
+  return bytesAfter(row, log, copyBytes) > MAX_STATE_GROWTH * snapshotBytes + OVERDUE_MARGIN_BYTES;
 }
 
 /**
  * Reports whether the log would become smaller if every state machine wrote a new snapshot. This is
  * false directly after they have done so, which keeps replicas from writing snapshots in a loop.
+ *
+ * @param copyBytes - As for {@link isSnapshotOverdue}.
  */
-export function wouldSnapshotsShrinkLog(oldest: StateMachineRow, log: Log): boolean {
+export function wouldSnapshotsShrinkLog(oldest: StateMachineRow, log: Log, copyBytes = 0): boolean {
   const snapshotBytes = snapshotBytesOf(log.state.summary.stateMachines);
-  return bytesAfter(oldest, log) > CHUNK_OVERHEAD_FACTOR * snapshotBytes + MIN_GAIN_BYTES;
+  return (
+    bytesAfter(oldest, log, copyBytes) > CHUNK_OVERHEAD_FACTOR * snapshotBytes + MIN_GAIN_BYTES
+  );
 }
 
 function snapshotBytesOf({ rows }: StateMachineTable): number {
   return rows.reduce((sum, { snapshot }) => sum + (snapshot?.bytes ?? 0), 0);
 }
 
-/** Returns the size of the segments that begin after S, a lower bound for the log after S. */
-function bytesAfter(row: StateMachineRow, { closedSegments, recordBytes }: Log): number {
+/**
+ * Returns the size of the segments that begin after S, without the copies that are still needed. It
+ * is a lower bound for the log that a new snapshot releases.
+ */
+function bytesAfter(row: StateMachineRow, log: Log, copyBytes: number): number {
+  const { closedSegments, state } = log;
   const index = lastIncludedIndexOf(row);
+  const recordBytes = log.recordBytes - (state.summary.cleaning.index > index ? copyBytes : 0);
   if (index > (closedSegments.at(-1)?.lastIndex ?? 0)) return 0;
   return closedSegments
     .filter(({ firstIndex }) => firstIndex <= index)

@@ -255,7 +255,7 @@ function selectRuns(bytes: Uint8Array, position: Position, mayLoad: boolean): Ui
       position.hasChunk ||= hasPayload(bytes, offset, id);
     } else if (kind === RECORD_KIND.command && hasPayload(bytes, offset, id)) continue;
     else if (kind === RECORD_KIND.snapshot && isSnapshotOf(bytes, offset, id)) continue;
-    else position.otherBytes += end - offset;
+    else if (kind !== RECORD_KIND.copy) position.otherBytes += end - offset;
     if (start < offset) runs.push(bytes.subarray(start, offset));
     start = end;
   }

@@ -6,7 +6,7 @@ import { NO_STATE_MACHINES } from "../../protocol/state-machines.ts";
 import type { Member } from "../../raft/types.ts";
 import { NO_LEASES } from "../../state/lease-table.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
-import { INITIAL_RETENTION } from "../../state/retention.ts";
+import { INITIAL_RETENTION, NO_CLEANING } from "../../state/retention.ts";
 
 /** Returns the replicated state before the first log entry, in which all initial members vote. */
 export function initialStateOf(record: BootstrapRecord): StateSnapshot {
@@ -21,7 +21,9 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
       lastClientIndex: 0,
       evictedUpTo: 0,
       ...INITIAL_RETENTION,
+      cleaning: NO_CLEANING,
       recordBytes: 0,
+      clientBytes: 0,
       newestTimeMs: 0,
       format: FIRST_FORMAT,
       stateMachines: NO_STATE_MACHINES,

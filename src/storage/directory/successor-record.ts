@@ -3,7 +3,7 @@
  * this record skips indexes and terms.
  */
 
-import type { BootstrapRecord, Term, WallMs } from "../../base/types.ts";
+import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../os/disk.ts";
 import { encodeMembers } from "../../protocol/control-command.ts";
 import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
@@ -32,6 +32,16 @@ export function maybeAppendSuccessorRecord(
     const reason = `the log ends at index ${log.lastIndex}, but entries up to ${predecessor.index} had been synced to disk`;
     throw new CorruptionError(reason, log.activeSegmentName, 0);
   }
+  log.append(encodeSuccessorRecord({ ...bootstrapRecord, predecessor }, term, timeMs));
+}
+
+/** Encodes the record that {@link maybeAppendSuccessorRecord} appends, from the same arguments. */
+export function encodeSuccessorRecord(
+  bootstrapRecord: BootstrapRecord & { readonly predecessor: Predecessor },
+  term: Term,
+  timeMs: WallMs,
+): Uint8Array {
+  const { predecessor } = bootstrapRecord;
   const { members = [] } = initialStateOf(bootstrapRecord).configurations[0] ?? {};
   const fields = {
     firstIndex: predecessor.index + 1,
@@ -41,5 +51,5 @@ export function maybeAppendSuccessorRecord(
     clientId: NO_CLIENT,
     firstSequence: predecessor.gapEnd,
   };
-  log.append(encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum));
+  return encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum);
 }

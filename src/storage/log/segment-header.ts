@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *     | fixed (216 bytes) | terms | configurations | state machines | sessions | leases | CRC-32 |
+ *     | fixed (264 bytes) | terms | configurations | state machines | sessions | leases | CRC-32 |
  *     |<---------------------- brief header ----------------------->|
  *
  * A header is also the Raft snapshot (§7), because it contains the replicated state before the
@@ -27,7 +27,7 @@ import type { LogSummary } from "../../state/summary.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 /** The size of the fields that precede the variable-length lists of a segment header. */
-const FIXED_BYTES = 216;
+const FIXED_BYTES = 264;
 /** The offsets of a header's fixed fields. Those from `lastClientIndex` on are in the snapshot. */
 const OFFSET = {
   format: 8,
@@ -55,11 +55,17 @@ const OFFSET = {
   newestTimeMs: 168,
   backupIndex: 176,
   backupTimeMs: 184,
-  maxReleasedToken: 192,
-  termCount: 200,
-  configurationCount: 204,
-  sessionCount: 208,
-  leasesBytes: 212,
+  clientBytes: 192,
+  trimLastClientIndex: 200,
+  cleaningIndex: 208,
+  cleaningFirstEntry: 216,
+  cleaningBefore: 224,
+  cleaningBytes: 232,
+  maxReleasedToken: 240,
+  termCount: 248,
+  configurationCount: 252,
+  sessionCount: 256,
+  leasesBytes: 260,
 } as const;
 /** The stored value for a retention limit that is not set. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
@@ -177,7 +183,10 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   return bytes;
 }
 
-function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSummary): void {
+function writeSummary(
+  bytes: Uint8Array,
+  { trim, cleaning, retention, ...summary }: LogSummary,
+): void {
   writeU64(bytes, OFFSET.lastClientIndex, summary.lastClientIndex);
   writeU64(bytes, OFFSET.evictedUpTo, summary.evictedUpTo);
   writeU64(bytes, OFFSET.trimIndex, trim.index);
@@ -189,6 +198,12 @@ function writeSummary(bytes: Uint8Array, { trim, retention, ...summary }: LogSum
   writeU64(bytes, OFFSET.newestTimeMs, summary.newestTimeMs);
   writeU64(bytes, OFFSET.backupIndex, summary.lastBackup?.index ?? 0);
   writeU64(bytes, OFFSET.backupTimeMs, summary.lastBackup?.timeMs ?? 0);
+  writeU64(bytes, OFFSET.clientBytes, summary.clientBytes);
+  writeU64(bytes, OFFSET.trimLastClientIndex, trim.lastClientIndex);
+  writeU64(bytes, OFFSET.cleaningIndex, cleaning.index);
+  writeU64(bytes, OFFSET.cleaningFirstEntry, cleaning.firstEntry);
+  writeU64(bytes, OFFSET.cleaningBefore, cleaning.before);
+  writeU64(bytes, OFFSET.cleaningBytes, cleaning.bytes);
 }
 
 function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSummary {
@@ -206,12 +221,20 @@ function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSu
     trim: {
       index: readU64(bytes, OFFSET.trimIndex),
       firstEntry: readU64(bytes, OFFSET.trimFirstEntry),
+      lastClientIndex: readU64(bytes, OFFSET.trimLastClientIndex),
+    },
+    cleaning: {
+      index: readU64(bytes, OFFSET.cleaningIndex),
+      firstEntry: readU64(bytes, OFFSET.cleaningFirstEntry),
+      before: readU64(bytes, OFFSET.cleaningBefore),
+      bytes: readU64(bytes, OFFSET.cleaningBytes),
     },
     retention: {
       index: readU64(bytes, OFFSET.retentionIndex),
       policy: { bytes: readLimit(OFFSET.retentionBytes), ageMs: readLimit(OFFSET.retentionAgeMs) },
     },
     recordBytes: readU64(bytes, OFFSET.recordBytes),
+    clientBytes: readU64(bytes, OFFSET.clientBytes),
     newestTimeMs: readU64(bytes, OFFSET.newestTimeMs),
     format: readU32(bytes, OFFSET.format),
     stateMachines,
@@ -275,7 +298,7 @@ export function isHeaderOf(bytes: Uint8Array, header: BriefHeader): boolean {
 /**
  * Returns the number of bytes that `decodeBriefHeader` needs.
  *
- * @param start - At least the first 216 bytes of the header.
+ * @param start - At least the first 264 bytes of the header.
  */
 export function briefHeaderBytes(start: Uint8Array): number {
   const size = segmentHeaderBytes(start);

@@ -24,9 +24,11 @@ import {
 } from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
+import { type CleaningState, firstRetainedIndexOf, NO_CLEANING } from "../../state/retention.ts";
 import { termAtIndex } from "../../state/terms.ts";
 import type { ClosedSegment, LogLimits, LogRead } from "../types.ts";
 import { LogCache } from "./cache.ts";
+import { CopyReader } from "./copy-reader.ts";
 import { DiskReader } from "./disk-reader.ts";
 import { HeaderScrubber } from "./header-scrubber.ts";
 import { SegmentRepair } from "./repair.ts";
@@ -66,6 +68,7 @@ export interface LogStart extends WriterStart {
  * Only this class may assign to the public fields. The indexes are related as follows:
  *
  *     baseIndex < firstReadableIndex <= lastIndex + 1
+ *     firstRetainedIndex <= firstReadableIndex
  *     baseIndex <= commitIndex <= lastIndex
  *     baseIndex <= durableIndex <= lastIndex
  */
@@ -73,9 +76,9 @@ export class LogStore {
   /** The ID of the cluster that started this log. A restored or recovered cluster inherits it. */
   readonly logId: ClusterId;
   /**
-   * The first index that clients can read, which is 1 if nothing has been trimmed. It increases
-   * when a trim becomes durable and never decreases, even across a restart. The first segment can
-   * still contain earlier entries, which are sent only to other members.
+   * The first index from which clients can read entries of all kinds, which is 1 in a new log. It
+   * increases when a trim or a cleaning becomes durable and never decreases, even across a restart.
+   * The first segment can still contain earlier entries, which are sent only to other members.
    */
   firstReadableIndex: LogIndex;
   /** The index before the first stored entry. The paper calls it "last included index" (§7). */
@@ -114,6 +117,9 @@ export class LogStore {
   private readonly predecessorIndex: LogIndex;
   private readonly corruptionMarker: LogCorruptionMarker;
   private cache: LogCache;
+  private copyReader: CopyReader | null = null;
+  /** The last index that the log has had without a change since it was opened. */
+  private recoveredIndex: LogIndex;
   private baseChecksum: number;
   /** The record bytes that the writer has written since the log was opened, or has yet to write. */
   private appendedBytes = 0;
@@ -135,6 +141,7 @@ export class LogStore {
     this.lastIndex = start.lastIndex;
     this.lastChecksum = start.lastChecksum;
     this.durableIndex = start.lastIndex;
+    this.recoveredIndex = start.lastIndex;
     this.cache = new LogCache(start.lastIndex, start.lastChecksum, start.limits);
     const base = this.segments.first.header;
     this.firstReadableIndex = Math.max(
@@ -249,6 +256,8 @@ export class LogStore {
       this.isStateKnown = false;
     }
     this.reader.cancelSeek();
+    this.copyReader = null;
+    this.recoveredIndex = Math.min(this.recoveredIndex, index - 1);
     this.lastIndex = index - 1;
     this.lastChecksum = checksum;
     this.cache.truncate(index, checksum);
@@ -287,6 +296,8 @@ export class LogStore {
     this.lastChecksum = this.baseChecksum;
     this.commitIndex = this.baseIndex;
     this.durableIndex = this.baseIndex;
+    this.recoveredIndex = 0;
+    this.copyReader = null;
     this.cache = new LogCache(this.lastIndex, this.lastChecksum, this.limits);
     this.writer.install(this.baseIndex, this.baseChecksum);
     this.appendedBytes = this.writer.writtenBytes;
@@ -340,6 +351,41 @@ export class LogStore {
   }
 
   /**
+   * Reads like `read`, but from the copies if a cleaning has deleted the record at `index`. The
+   * result then has placeholders for all but the user records.
+   */
+  readRetained(index: LogIndex, maxBytes: number): LogRead | null {
+    return this.isCopied(index) ? this.copies.read(index, maxBytes) : this.read(index, maxBytes);
+  }
+
+  /** The first index from which clients can read all user entries. See `readRetained`. */
+  get firstRetainedIndex(): LogIndex {
+    return firstRetainedIndexOf(this.cleaning, this.firstReadableIndex);
+  }
+
+  /** The reader of the copies. Use it only if `firstRetainedIndex < firstReadableIndex`. */
+  get copies(): CopyReader {
+    const { index } = this.cleaning;
+    if (this.copyReader?.cleaningIndex !== index)
+      this.copyReader = new CopyReader(index, (recordIndex) => this.read(recordIndex, 0));
+    return this.copyReader;
+  }
+
+  /**
+   * The latest cleaning that is committed and durable. The commit index is not stored, so after a
+   * restart the whole log counts, or else trimmed copies would reappear. The copies of an
+   * uncommitted cleaning are just as true, because a leader copies only committed entries.
+   */
+  private get cleaning(): CleaningState {
+    const index = Math.max(Math.min(this.commitIndex, this.durableIndex), this.recoveredIndex);
+    return this.isStateKnown ? this.state.summaryAt(index).cleaning : NO_CLEANING;
+  }
+
+  private isCopied(index: LogIndex): boolean {
+    return index < this.firstReadableIndex && index >= this.firstRetainedIndex;
+  }
+
+  /**
    * Returns the record that contains `index` if it is in memory, and otherwise null. The returned
    * bytes are valid only until the end of the current event loop iteration.
    */
@@ -361,6 +407,11 @@ export class LogStore {
     if (this.writer.isStopped) return true;
     if (index <= this.baseIndex) return index >= this.firstReadableIndex;
     return this.reader.isSeeking && this.segments.containing(index)?.isCorruptAt(index) === false;
+  }
+
+  /** Works like `isReadPending`, for a failed `readRetained`. */
+  isRetainedReadPending(index: LogIndex): boolean {
+    return this.isReadPending(this.isCopied(index) ? this.copies.neededIndexFor(index) : index);
   }
 
   /** Invalidates the bytes of all earlier reads. Call this at the end of each loop iteration. */
@@ -418,14 +469,18 @@ export class LogStore {
   get closedSegments(): readonly ClosedSegment[] {
     // The log can start only at a header with a snapshot, so other segments count as part of the
     // segment before them.
-    const starts = this.segments.all.flatMap(({ header: { firstIndex, snapshot } }) => {
-      return snapshot === null ? [] : [{ firstIndex, ...snapshot.summary }];
-    });
+    const starts = this.segments.all.flatMap(
+      ({ header: { firstIndex, checksumBefore, snapshot } }) => {
+        return snapshot === null ? [] : [{ firstIndex, checksumBefore, ...snapshot.summary }];
+      },
+    );
     return starts.slice(1).map((next, i) => ({
       firstIndex: starts[i]!.firstIndex,
       lastIndex: next.firstIndex - 1,
       lastClientIndex: next.lastClientIndex,
+      lastChecksum: next.checksumBefore,
       recordBytes: next.recordBytes - starts[i]!.recordBytes,
+      clientBytes: next.clientBytes - starts[i]!.clientBytes,
       newestTimeMs: next.newestTimeMs,
     }));
   }
@@ -502,17 +557,20 @@ export class LogStore {
 
   /**
    * Discards the undo information of the entries that are both committed and durable, and executes
-   * the latest trim entry among them. Committed entries that are not durable need their undo
-   * information, because the header of a new segment may have to record the state before them.
+   * the latest trim entry and cleaning among them. Committed entries that are not durable need
+   * their undo information, because the header of a new segment may have to record the state before
+   * them.
    */
   private settle(): void {
     const settledIndex = Math.min(this.commitIndex, this.durableIndex);
-    const { trim } = this.state.settle(settledIndex);
+    const { trim, cleaning } = this.state.settle(settledIndex);
     // After a restart, the loaded snapshot can contain a trim entry that is not known to be
     // committed. Trim entries inherited from a predecessor cluster are ignored, because a restored
     // log can contain the entries that the predecessor had trimmed.
     if (trim.index <= settledIndex && trim.index > this.predecessorIndex)
       this.writer.trim(trim.firstEntry);
+    if (cleaning.index <= settledIndex && cleaning.index > this.predecessorIndex)
+      this.writer.trim(cleaning.before);
     if (this.lostUpTo > 0) this.maybeClearCorruptionMarker();
   }
 

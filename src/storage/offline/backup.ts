@@ -1,50 +1,49 @@
 /**
- * Writes a backup by adding closed segment files to it. Existing segments are never changed.
- * `raft restore` creates the log of the new node in the same way.
- *
- * Each segment is written under a temporary name, with its header last, and is renamed once it is
- * durable. A tool that copies the directory meanwhile therefore sees only complete segments. An
- * interrupted run leaves at most one temporary file, which the next run replaces.
- *
- * Concurrent runs exclude each other without a lock, because many network shares have no working
- * locks. Each run creates its own temporary file, deletes the temporary files of other runs, and
- * then checks that the segment does not exist yet. If two runs write the same segment, the later
- * run either finds the finished segment or has deleted the file that the earlier run would rename.
+ * Writes a backup by adding closed segment files to it (pending-segment.ts). `raft restore` creates
+ * the log of the new node in the same way.
  */
 
 import type { BootstrapRecord, LogIndex, Term } from "../../base/types.ts";
-import {
-  type Disk,
-  DiskFailure,
-  type DiskFile,
-  orNull,
-  CorruptionError,
-  UnsupportedFormatError,
-} from "../../os/disk.ts";
+import { type Disk, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
+import { RangeCleaner, type RunEnd } from "../../protocol/cleaning.ts";
 import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
 import { unknownFormatReason } from "../../protocol/format.ts";
 import type { Lease } from "../../protocol/leases.ts";
-import { recordHeadersOf, verifyRecords } from "../../protocol/record.ts";
+import {
+  readRecordHeader,
+  RECORD_KIND,
+  recordHeadersOf,
+  verifyRecords,
+} from "../../protocol/record.ts";
 import { seedTable, type StateMachineRow } from "../../protocol/state-machines.ts";
-import { ReplicatedState } from "../../state/replicated-state.ts";
+import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
+import { NO_LEASES } from "../../state/lease-table.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
-import {
-  BACKUP_INCARNATION,
-  BATCH_HEADER_BYTES,
-  batchSeed,
-  encodeBatchHeader,
-} from "../log/batch-header.ts";
-import { preparingName, listSegmentNames, segmentName } from "../log/file-names.ts";
+import { BACKUP_INCARNATION } from "../log/batch-header.ts";
+import { listSegmentNames, segmentName } from "../log/file-names.ts";
 import { findLog, INCOMPLETE_FILE_REASON } from "../log/find-segments.ts";
 import { readSegmentHeader } from "../log/segment-file.ts";
-import { encodeSegmentHeader, type SegmentHeader } from "../log/segment-header.ts";
+import type { SegmentHeader } from "../log/segment-header.ts";
 import { SegmentList } from "../log/segment-list.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
 import { replayState } from "../log/state-replay.ts";
 import { LOG_LIMITS, type LogRead } from "../types.ts";
-import { type LogOwner, logOwnerOf } from "./offline-log.ts";
+import { replacedNames } from "./backup-cleaner.ts";
+import {
+  firstReadableIndexOf,
+  firstRetainedIndexOfBackup,
+  lastStretchOf,
+  type LogOwner,
+  logOwnerOf,
+} from "./offline-log.ts";
+import {
+  PendingSegment,
+  TEMPORARY_NAME,
+  temporaryNames,
+  type WritingRun,
+} from "./pending-segment.ts";
 
 /** The size at which a backup closes its current segment file and starts the next one. */
 const MAX_SEGMENT_BYTES = LOG_LIMITS.maxSegmentBytes;
@@ -53,8 +52,6 @@ const MAX_SEGMENT_BYTES = LOG_LIMITS.maxSegmentBytes;
  * header grow with the number of clients, and `restore` rebuilds them from the records.
  */
 const MAX_SESSIONS_IN_HEADER = 1;
-/** Matches the name of a segment file that is being written, with an optional run ID. */
-const TEMPORARY_NAME = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
 /**
  * The names that may exist in a directory that becomes a backup: temporary files, and files
  * that file systems, file servers and file managers create.
@@ -74,19 +71,14 @@ export const OTHER_CLUSTER_REASON = "the directory contains a backup of another 
 export const PREDECESSOR_REASON =
   "the directory contains a backup of the older cluster from which this cluster was restored or recovered";
 
-/** The error with which a run of `raft backup` stops if another run writes to its directory. */
-export class ConcurrentBackupError extends DiskFailure {
-  constructor() {
-    super("EBUSY", ".", "another backup is being written to this directory");
-  }
-}
-
-const NO_RECORDS = new Uint8Array(0);
+/** Records from a cluster's log. `cleanedBefore` is as in the response to a read. */
+type Page = LogRead & { readonly cleanedBefore?: LogIndex };
 
 /** Describes the records in a backup, including those in the segment that is being written. */
 interface BackupContents {
-  firstIndex: LogIndex;
   /** The first index that was not trimmed. It may be in the middle of the first record. */
+  firstRetainedIndex: LogIndex;
+  /** The start of the last stretch, or `lastIndex + 1` if the backup ends with a cleaned range. */
   firstReadableIndex: LogIndex;
   lastIndex: LogIndex;
   lastChecksum: number;
@@ -96,35 +88,17 @@ interface BackupContents {
   newest: Pick<SegmentHeader, "segmentNumber" | "firstIndex" | "firstStoredIndex"> | null;
 }
 
-/** The segment that is being written. */
-interface OpenSegment {
-  readonly header: Omit<SegmentHeader, "headerBytes">;
-  readonly seed: number;
-  /** The temporary name of `file`. */
-  readonly name: string;
-  readonly file: DiskFile;
-  /** The byte offset in the file at which the next batch of records will be written. */
-  offset: number;
-  batchNumber: number;
-}
-
 /** Appends verified records to a backup, or to the new log of a restored node. */
 export class BackupWriter {
-  readonly #disk: Disk;
-  readonly #owner: LogOwner;
+  /** The directory and this run, for a cleaning of the backup after the writer has been closed. */
+  readonly run: WritingRun;
   readonly #contents: BackupContents;
-  readonly #runId: string;
-  /** The temporary files that existed when this run started. */
-  readonly #leftovers: readonly string[];
-  #openSegment: OpenSegment | null = null;
-  /** The client sessions for the header of the first segment, or null if there are none to add. */
+  #openSegment: PendingSegment | null = null;
+  /** The client sessions for the header that begins a stretch, or null if there are none to add. */
   #trimmedSessions: Uint8Array | null = null;
 
   private constructor(disk: Disk, owner: LogOwner, contents: BackupContents, runId: string) {
-    this.#runId = runId;
-    this.#leftovers = temporaryNames(disk);
-    this.#disk = disk;
-    this.#owner = owner;
+    this.run = { disk, owner, runId, leftovers: temporaryNames(disk) };
     this.#contents = contents;
   }
 
@@ -135,7 +109,13 @@ export class BackupWriter {
     replicatedState: ReplicatedState,
     runId = "",
   ): BackupWriter {
-    const empty = { firstIndex: 1, lastIndex: 0, lastChecksum: 0, lastTerm: 0, newest: null };
+    const empty = {
+      firstRetainedIndex: 1,
+      lastIndex: 0,
+      lastChecksum: 0,
+      lastTerm: 0,
+      newest: null,
+    };
     return new BackupWriter(
       disk,
       owner,
@@ -184,14 +164,33 @@ export class BackupWriter {
     return recordHeadersOf(bytes)[0]?.checksum === this.#contents.lastChecksum;
   }
 
-  /** The index of the first entry in the backup. */
+  /** Whether no record has been added to the backup yet. */
+  get isEmpty(): boolean {
+    return this.#contents.newest === null && this.#openSegment === null;
+  }
+
+  /** The index from which the backup has all user entries. */
+  get firstRetainedIndex(): LogIndex {
+    return this.#contents.firstRetainedIndex;
+  }
+
+  /** The index from which the backup has entries of all kinds. */
   get firstIndex(): LogIndex {
-    return Math.max(this.#contents.firstIndex, this.#contents.firstReadableIndex);
+    return Math.max(this.#contents.firstReadableIndex, this.firstRetainedIndex);
   }
 
   /** The index of the last entry that was added. It is below `firstIndex` if there is none. */
   get lastIndex(): LogIndex {
     return this.#contents.lastIndex;
+  }
+
+  /**
+   * Reports whether `page` begins the backup, a stretch or a cleaned range. The backup then lacks
+   * records that have changed the cluster's state, so the caller must supply that state.
+   */
+  needsStateFor({ firstIndex, cleanedBefore = 0 }: Page): boolean {
+    const endsCleaned = this.firstIndex > this.lastIndex;
+    return this.isEmpty || firstIndex > this.lastIndex + 1 || cleanedBefore > 0 !== endsCleaned;
   }
 
   /** The state machines after the last entry that was added. */
@@ -200,67 +199,114 @@ export class BackupWriter {
   }
 
   /**
-   * Stores the state machines whose create records were trimmed before this backup was started.
-   * Call it before the first `add` to an empty backup.
+   * Stores the state machines whose create records the backup lacks. Call it before `add` if
+   * `needsStateFor` is true.
    *
-   * @param rows - The cluster's table, read after the records that will be added first.
-   * @param firstIndex - The index of the first of those records.
+   * @param rows - The cluster's table, read after the records that will be added next.
+   * @param firstIndex - The index from which the cluster's log is complete.
    */
   seedStateMachines(rows: readonly StateMachineRow[], firstIndex: LogIndex): void {
-    const snapshot = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
-    const stateMachines = seedTable(rows, firstIndex);
-    const summary = { ...snapshot.summary, stateMachines };
-    this.#contents.replicatedState = new ReplicatedState(
-      { ...snapshot, summary },
-      MAX_SESSIONS_IN_HEADER,
-    );
+    this.#changeState(({ summary }) => ({
+      summary: { ...summary, stateMachines: seedTable(rows, firstIndex) },
+    }));
   }
 
   /**
-   * Stores the request IDs of entries that were trimmed before this backup was started. Call it
-   * before the first `add` to an empty backup.
+   * Stores the request IDs of entries that the backup lacks. Call it before `add` if
+   * `needsStateFor` is true.
    *
    * @param rows - The cluster's encoded session table.
-   * @param firstIndex - The index at which the backup starts.
+   * @param firstIndex - The index of the first record that will be added next.
    */
   setTrimmedSessions(rows: Uint8Array, firstIndex: LogIndex): void {
-    const snapshot = this.#contents.replicatedState.snapshotBefore(firstIndex, 0);
     // A client that is missing from `rows` may have appended trimmed entries, so a restored cluster
     // must reject its retries instead of appending them again.
-    const summary = { ...snapshot.summary, evictedUpTo: firstIndex - 1 };
+    this.#changeState(({ summary }) => ({ summary: { ...summary, evictedUpTo: firstIndex - 1 } }));
+    this.#trimmedSessions = sessionsBefore(rows, firstIndex);
+  }
+
+  #changeState(change: (state: StateSnapshot) => Partial<StateSnapshot>): void {
+    const state = this.#contents.replicatedState.snapshotBefore(Infinity, 0);
     this.#contents.replicatedState = new ReplicatedState(
-      { ...snapshot, summary },
+      { ...state, ...change(state) },
       MAX_SESSIONS_IN_HEADER,
     );
-    this.#trimmedSessions = sessionsBefore(rows, firstIndex);
   }
 
   /**
    * Verifies one or more complete records and appends them to the backup.
    *
-   * @param leases - The cluster's current leases, needed if the entries that created them have been
-   *   trimmed. Used only in the first call for a new backup.
-   * @param firstReadableIndex - The first index that the source has not trimmed. Used only in that
-   *   call.
+   * @param page - Records that continue the backup. They may begin with a placeholder that covers
+   *   its last index, or with a later record if the caller knows that no user entry lies between.
+   * @param leases - The cluster's current leases. Pass them if `needsStateFor` is true, unless the
+   *   writer was created with the exact state.
+   * @param firstRetainedIndex - The first index that the source has not trimmed. Used only in the
+   *   first call for a new backup.
    * @returns Null on success. Otherwise the reason why the records cannot be added.
    * @throws {DiskFailure} If the backup cannot be written.
    */
   add(
-    { bytes, firstIndex, prevChecksum }: LogRead,
-    leases: readonly Lease[] = [],
-    firstReadableIndex = firstIndex,
+    page: Page,
+    leases: readonly Lease[] | null = null,
+    firstRetainedIndex = page.firstIndex,
   ): UnsupportedFormatError | string | null {
+    const { bytes, firstIndex, prevChecksum, cleanedBefore = 0 } = page;
     const contents = this.#contents;
-    // A new backup starts wherever the source log starts, which is after index 1 if it was trimmed.
-    if (contents.newest === null && this.#openSegment === null) {
-      Object.assign(contents, {
-        firstIndex,
-        firstReadableIndex,
-        lastIndex: firstIndex - 1,
-        lastChecksum: prevChecksum,
-      });
-      if (firstIndex > 1) contents.replicatedState.leases.seedFromLater(leases, firstIndex);
+    const isCleaned = cleanedBefore > 0;
+    if (this.isEmpty) this.#begin(page, firstRetainedIndex);
+    else if (this.needsStateFor(page) && leases !== null) {
+      this.close();
+      if (firstIndex > contents.lastIndex + 1) {
+        const end = { lastIndex: firstIndex - 1, term: contents.lastTerm, checksum: prevChecksum };
+        this.#write(this.#placeholderUpTo(end), true);
+        this.close();
+      }
     }
+    if (leases !== null && firstIndex > 1) {
+      this.#changeState(() => ({ leases: NO_LEASES }));
+      contents.replicatedState.leases.seedFromLater(leases, firstIndex);
+    }
+    // A placeholder can begin before the end of the backup, and must then be shortened.
+    const first = readRecordHeader(bytes, 0);
+    const isOverlapping =
+      typeof first !== "string" &&
+      first.kind === RECORD_KIND.placeholder &&
+      first.firstIndex <= contents.lastIndex &&
+      first.lastIndex > contents.lastIndex;
+    if (!isOverlapping) return this.#write(bytes, isCleaned);
+    const received = verifyRecords(bytes, prevChecksum, firstIndex);
+    if ("reason" in received) return received.reason;
+    const shortened = [this.#placeholderUpTo(first), bytes.subarray(first.bytes)];
+    return this.#write(Buffer.concat(shortened), isCleaned);
+  }
+
+  /**
+   * Starts a new backup wherever the source log starts, which is after index 1 if it was trimmed.
+   */
+  #begin({ firstIndex, prevChecksum }: Page, firstRetainedIndex: LogIndex): void {
+    Object.assign(this.#contents, {
+      firstRetainedIndex,
+      firstReadableIndex: firstRetainedIndex,
+      lastIndex: firstIndex - 1,
+      lastChecksum: prevChecksum,
+    });
+    // A cleaning of the backup preserves the state in the first header, but not its other fields.
+    if (firstRetainedIndex > firstIndex && this.run.owner.incarnation === BACKUP_INCARNATION)
+      this.#changeState(({ summary }) => ({
+        summary: { ...summary, trim: { ...summary.trim, firstEntry: firstRetainedIndex } },
+      }));
+  }
+
+  /** Returns the placeholder for the records between the end of the backup and `end`. */
+  #placeholderUpTo(end: RunEnd): Uint8Array {
+    const cleaner = new RangeCleaner(this.lastIndex + 1, this.#contents.lastChecksum);
+    cleaner.skip(end);
+    cleaner.finish();
+    return cleaner.takePieces()[0]!.bytes;
+  }
+
+  #write(bytes: Uint8Array, isCleaned: boolean): UnsupportedFormatError | string | null {
+    const contents = this.#contents;
     const verified = verifyRecords(bytes, contents.lastChecksum, contents.lastIndex + 1);
     if ("reason" in verified)
       return verified.isTooNew
@@ -276,12 +322,10 @@ export class BackupWriter {
       offset += size;
     }
     const last = verified.headers.at(-1)!;
-    if (this.#openSegment === null) {
-      this.#openSegment = this.#startSegment();
-      this.#excludeOtherRuns(this.#openSegment);
-    }
-    const segment = this.#openSegment;
-    this.#writeBatch(segment, bytes);
+    const segment = this.#openSegment ?? this.#startSegment();
+    segment.write(bytes, contents.lastIndex + 1, contents.lastChecksum);
+    if (isCleaned) contents.firstReadableIndex = last.lastIndex + 1;
+    else this.#trimmedSessions = null;
     contents.replicatedState.applyRecords(bytes);
     contents.replicatedState.settle(last.lastIndex);
     contents.lastIndex = last.lastIndex;
@@ -298,24 +342,9 @@ export class BackupWriter {
    */
   close(): void {
     if (this.#openSegment === null) return;
-    const { header, name, file } = this.#openSegment;
-    // End with an empty batch as a sync marker. Without it, corruption in the last batch would be
-    // indistinguishable from an interrupted write.
-    this.#writeBatch(this.#openSegment, NO_RECORDS);
-    const segmentBytes = this.#openSegment.offset;
-    file.writeSync(0, encodeSegmentHeader({ ...header, segmentBytes }));
-    file.fsyncSync();
-    // Close the file first, because some network shares cannot rename an open file.
-    file.close();
-    try {
-      this.#disk.rename(name, segmentName(header.segmentNumber));
-    } catch (thrown) {
-      throw thrown instanceof DiskFailure && thrown.code === "ENOENT"
-        ? new ConcurrentBackupError()
-        : thrown;
-    }
-    this.#disk.syncDirectory();
-    this.#contents.newest = header;
+    const { lastIndex, lastChecksum, firstReadableIndex } = this.#contents;
+    this.#openSegment.finish(lastIndex, lastChecksum, firstReadableIndex);
+    this.#contents.newest = this.#openSegment.header;
     this.#openSegment = null;
   }
 
@@ -324,23 +353,20 @@ export class BackupWriter {
    * be used afterwards. If the deletion fails, the next run deletes the file.
    */
   discard(): void {
-    if (this.#openSegment === null) return;
-    const { name, file } = this.#openSegment;
-    orNull(() => file.close());
-    orNull(() => this.#disk.remove(name));
+    this.#openSegment?.discard();
     this.#openSegment = null;
   }
 
-  #startSegment(): OpenSegment {
-    const { newest, firstIndex, lastIndex, lastChecksum, lastTerm, replicatedState } =
-      this.#contents;
-    const { logId, incarnation } = this.#owner;
+  #startSegment(): PendingSegment {
+    const { newest, lastIndex, lastChecksum, lastTerm, replicatedState } = this.#contents;
+    const { disk, owner } = this.run;
+    const { logId } = owner;
     const segmentNumber = (newest?.segmentNumber ?? 0) + 1;
     // Keep the original start of the log, because segments that were deleted from this directory
     // may still exist in a copy of it, or may be put back.
-    const firstStoredIndex = newest?.firstStoredIndex ?? firstIndex;
+    const firstStoredIndex = newest?.firstStoredIndex ?? lastIndex + 1;
     const state = replicatedState.snapshotBefore(lastIndex + 1, newest?.firstIndex ?? 0);
-    const sessions = (newest === null ? this.#trimmedSessions : null) ?? state.sessions;
+    const sessions = this.#trimmedSessions ?? state.sessions;
     const header = {
       segmentBytes: 0,
       segmentNumber,
@@ -354,56 +380,9 @@ export class BackupWriter {
       previousSegment: newest?.segmentNumber ?? 0,
       snapshot: { ...state, sessions },
     };
-    const name = preparingName(segmentNumber) + (this.#runId === "" ? "" : `.${this.#runId}`);
-    if (this.#disk.exists(name)) this.#disk.remove(name);
-    const file = this.#disk.open(name, true);
-    const seed = batchSeed(logId, incarnation, segmentNumber);
-    return {
-      header,
-      seed,
-      name,
-      file,
-      offset: encodeSegmentHeader(header).length,
-      batchNumber: 1,
-    };
-  }
-
-  /** Ensures that no other run can finish the segment that this run has just started. */
-  #excludeOtherRuns({ header, name }: OpenSegment): void {
-    const disk = this.#disk;
-    const isFinished = (): boolean => disk.exists(segmentName(header.segmentNumber));
-    const others = temporaryNames(disk).filter((other) => other !== name);
-    // Two runs that start together must not delete each other's files, so the lower name wins.
-    const yields = others.some((other) => other < name && !this.#leftovers.includes(other));
-    if (yields || isFinished()) throw new ConcurrentBackupError();
-    for (const other of others) {
-      try {
-        disk.remove(other);
-      } catch (thrown) {
-        // An SMB server refuses to delete a file that another process has open.
-        if (thrown instanceof DiskFailure && thrown.code === "EBUSY")
-          throw new ConcurrentBackupError();
-        if (disk.exists(other)) throw thrown;
-      }
-    }
-    if (isFinished()) throw new ConcurrentBackupError();
-  }
-
-  #writeBatch(segment: OpenSegment, records: Uint8Array): void {
-    const { file, seed, offset, batchNumber: number } = segment;
-    const { lastIndex, lastChecksum: checksumBefore } = this.#contents;
-    const isFirst = number === 1;
-    const batch = {
-      isFirst,
-      length: records.length,
-      number,
-      firstIndex: lastIndex + 1,
-      checksumBefore,
-    };
-    file.writeSync(offset, encodeBatchHeader(batch, seed));
-    file.writeSync(offset + BATCH_HEADER_BYTES, records);
-    segment.offset += BATCH_HEADER_BYTES + records.length;
-    segment.batchNumber += 1;
+    this.#openSegment = new PendingSegment(this.run, header);
+    this.#openSegment.excludeOtherRuns(() => disk.exists(segmentName(segmentNumber)));
+    return this.#openSegment;
   }
 }
 
@@ -418,10 +397,6 @@ function wasStartedBy(disk: Disk, { initialMembers }: BootstrapRecord): boolean 
   return initial?.members.some((member) => member.incarnation === incarnation) ?? false;
 }
 
-function temporaryNames(disk: Disk): readonly string[] {
-  return disk.list().filter((name) => TEMPORARY_NAME.test(name));
-}
-
 /**
  * Scans an existing backup to find its last record and the replicated state at that point.
  *
@@ -434,21 +409,23 @@ function scanBackup(disk: Disk, owner: LogOwner): BackupContents {
   const fileNames = listSegmentNames(disk);
   const { segments, scan } = findLog({ disk, ...owner, limits: LOG_LIMITS });
   const list = new SegmentList(segments);
-  const { first, active: last } = list;
+  const last = list.active;
   const [range] = scan.corruptRanges;
   if (range !== undefined)
     throw new CorruptionError(formatCorruption(range), last.name, range.offset);
-  const reached = segments.map(({ name }) => name);
-  const other = fileNames.find((name) => !reached.includes(name));
+  const known = new Set([...segments.map(({ name }) => name), ...replacedNames(disk, segments)]);
+  const other = fileNames.find((name) => !known.has(name));
   if (other !== undefined) throw new CorruptionError(INCOMPLETE_FILE_REASON, other, 0);
-  const { state: replicatedState } = replayState(segments, last, scan, MAX_SESSIONS_IN_HEADER);
+  const stretch = lastStretchOf(segments);
+  const { state: replicatedState } = replayState(stretch, last, scan, MAX_SESSIONS_IN_HEADER);
   list.close();
   return {
-    firstIndex: first.firstIndex,
-    firstReadableIndex: last.header.firstReadableIndex,
+    firstRetainedIndex: firstRetainedIndexOfBackup(segments),
+    // Ignore where the oldest file begins, because older ones may be put back.
+    firstReadableIndex: firstReadableIndexOf(segments, 0),
     lastIndex: scan.lastIndex,
     lastChecksum: scan.lastChecksum,
-    lastTerm: replicatedState.termRuns.at(-1)?.term ?? first.header.termBefore,
+    lastTerm: replicatedState.termRuns.at(-1)?.term ?? stretch[0]!.header.termBefore,
     replicatedState,
     newest: last.header,
   };

@@ -105,6 +105,11 @@ export function incompleteRows(stored: StoredStateMachines | null): readonly Sta
   return stateMachines.filter((row) => incompleteReasonOf(row, firstIndex) !== null);
 }
 
+/** Reports whether the last stretch of a log has entries, and all that its state machines need. */
+export function isRestorable(log: StoredStateMachines & { readonly lastIndex: LogIndex }): boolean {
+  return log.firstIndex <= log.lastIndex && incompleteRows(log).length === 0;
+}
+
 const EMPTY_LOG = { entries: 0, lastIndex: 0, lastTerm: 0 };
 const UNKNOWN_LOG = { entries: null, lastIndex: null, lastTerm: null };
 

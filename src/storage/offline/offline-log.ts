@@ -2,17 +2,20 @@
  * Reads a log that no node is writing to, such as a backup or the log of a stopped node. Nothing on
  * disk is changed.
  *
- * A backup is a directory of closed segment files without an identity file or a stored vote.
+ * A backup is a directory of closed segment files without an identity file or a stored vote. Its
+ * log consists of *stretches*, which have entries of all kinds, and of cleaned segments before and
+ * between them, which have only user entries (README.md).
  */
 
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
-import { type Disk, CorruptionError } from "../../os/disk.ts";
-import { type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
+import { type Disk, CorruptionError, orNull } from "../../os/disk.ts";
+import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
-import { MAX_SESSIONS } from "../../state/session-table.ts";
+import { type CleaningState, firstRetainedIndexOf, NO_CLEANING } from "../../state/retention.ts";
+import { MAX_SESSIONS, SessionTable } from "../../state/session-table.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
@@ -20,6 +23,7 @@ import { HARD_STATE_FILE } from "../directory/hard-state.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { tryReadIdentity } from "../directory/identity.ts";
 import { BACKUP_INCARNATION } from "../log/batch-header.ts";
+import { CopyReader } from "../log/copy-reader.ts";
 import { listSegmentNames } from "../log/file-names.ts";
 import { findLog } from "../log/find-segments.ts";
 import { ReadBufferPool } from "../log/read-buffers.ts";
@@ -83,40 +87,125 @@ export function logOwnerOf(
   return null;
 }
 
+/** Reports whether a segment of a backup, which ends at `lastIndex`, has only user entries. */
+export function isCleanedSegment({ header }: SegmentFile, lastIndex: LogIndex): boolean {
+  return header.firstReadableIndex > lastIndex;
+}
+
+/** Returns the index from which a log has entries of all kinds, up to its end. */
+export function firstReadableIndexOf(
+  segments: readonly SegmentFile[],
+  atLeast = segments[0]!.firstIndex,
+): LogIndex {
+  // In a backup, an older segment may have been cleaned after the newest one was written.
+  const indexes = segments.map(({ header }) => header.firstReadableIndex);
+  return indexes.reduce((a, b) => Math.max(a, b), atLeast);
+}
+
+/** Returns the segments of the last stretch of a backup, or its last segment if that is cleaned. */
+export function lastStretchOf(segments: readonly SegmentFile[]): readonly SegmentFile[] {
+  const start = firstReadableIndexOf(segments);
+  return segments.slice(segments.findLastIndex(({ firstIndex }) => firstIndex <= start));
+}
+
+/** Returns the index from which a backup has all user entries. It may be inside a record. */
+export function firstRetainedIndexOfBackup(segments: readonly SegmentFile[]): LogIndex {
+  const { firstIndex, snapshot } = segments[0]!.header;
+  return Math.max(firstIndex, snapshot?.summary.trim.firstEntry ?? 0);
+}
+
 /** Read-only access to the log in a backup or in the data directory of a stopped node. */
 export class OfflineLog {
   /** The ID of the cluster that created the log. */
   readonly logId: ClusterId;
-  /** The index of the oldest entry that can be read. */
+  /**
+   * The index from which the log has entries of all kinds. It is above `lastIndex` if a backup was
+   * interrupted while it copied a cleaned range.
+   */
   readonly firstIndex: LogIndex;
   /** The index of the newest entry. In a node's log, the last entries may be uncommitted. */
   readonly lastIndex: LogIndex;
   /** The corruption that may hide entries after `lastIndex`, or null if the log is complete. */
   readonly corruption: CorruptionError | null;
+  readonly #owner: LogOwner;
   readonly #segments: SegmentList;
+  /** The segments from which the state is computed. */
+  readonly #stretch: readonly SegmentFile[];
   /** Computes the state at the end of the log. */
   readonly #replay: () => ReplicatedState;
   /** The read buffers. They are never recycled, so the results of earlier reads remain valid. */
   readonly #buffers = new ReadBufferPool();
   /** The most recent segment whose entire header has been verified. */
   #verifiedSegment: SegmentFile | null = null;
+  /** The latest cleaning in a node's log, and the reader of its copies. Null until first needed. */
+  #copies: { readonly cleaning: CleaningState; readonly reader: CopyReader } | null = null;
 
   private constructor(
-    logId: ClusterId,
+    owner: LogOwner,
     files: readonly SegmentFile[],
     scan: SegmentScan,
     corruption: CorruptionError | null,
   ) {
     const segments = new SegmentList(files);
-    this.logId = logId;
-    this.#replay = () => replayState(files, segments.active, scan, MAX_SESSIONS).state;
+    this.logId = owner.logId;
+    this.#owner = owner;
+    this.#stretch = this.#isBackup ? lastStretchOf(files) : files;
+    this.#replay = () => replayState(this.#stretch, segments.active, scan, MAX_SESSIONS).state;
     this.corruption = corruption;
     this.#segments = segments;
-    this.firstIndex = Math.max(
-      segments.first.firstIndex,
-      segments.active.header.firstReadableIndex,
-    );
+    this.firstIndex = firstReadableIndexOf(files);
     this.lastIndex = scan.lastIndex;
+  }
+
+  get #isBackup(): boolean {
+    return this.#owner.incarnation === BACKUP_INCARNATION;
+  }
+
+  /** The segments of the log, oldest first. */
+  get segments(): readonly SegmentFile[] {
+    return this.#segments.all;
+  }
+
+  /** The index from which the log has all user entries. It is at most `firstIndex`. */
+  get firstRetainedIndex(): LogIndex {
+    if (this.#isBackup) return firstRetainedIndexOfBackup(this.segments);
+    if (this.firstIndex === 1) return 1;
+    return firstRetainedIndexOf(this.#openCopies().cleaning, this.firstIndex);
+  }
+
+  #openCopies(): { readonly cleaning: CleaningState; readonly reader: CopyReader } {
+    if (this.#copies !== null) return this.#copies;
+    // If the last header is corrupt, an earlier one may still name a cleaning that is recent
+    // enough.
+    const { cleaning = NO_CLEANING } =
+      orNull(() => this.#replay().summary) ??
+      this.segments.findLast(({ header }) => header.snapshot !== null)?.header.snapshot?.summary ??
+      {};
+    const reader = new CopyReader(cleaning.index, (index) => this.read(index, 0));
+    return (this.#copies = { cleaning, reader });
+  }
+
+  /**
+   * Returns the log as it was at the end of the previous stretch of a backup, or null if there is
+   * no such stretch. The result shares the files of this log, so only one of them need be closed.
+   *
+   * @throws {DiskFailure} If a file cannot be read.
+   */
+  earlier(): OfflineLog | null {
+    if (!this.#isBackup) return null;
+    const { segments } = this;
+    const start = segments.length - this.#stretch.length;
+    const last = segments
+      .slice(0, start)
+      .findLastIndex((segment, i) => !isCleanedSegment(segment, segments[i + 1]!.firstIndex - 1));
+    if (last < 0) return null;
+    return new OfflineLog(this.#owner, segments.slice(0, last + 1), segments[last]!.scan(), null);
+  }
+
+  /** Returns this log or the `earlier` one whose stretch begins last, at or before `index`. */
+  stretchAt(index: LogIndex): OfflineLog {
+    const earlier = index < this.firstIndex ? this.earlier() : null;
+    return earlier === null ? this : earlier.stretchAt(index);
   }
 
   /**
@@ -140,17 +229,26 @@ export class OfflineLog {
     // Check the header of an empty last segment here, because `read` never opens that segment.
     if (last.firstIndex > scan.lastIndex && !last.isHeaderIntact())
       recordError(new CorruptionError(CORRUPT_HEADER_REASON, last.name, 0));
-    const log = new OfflineLog(owner.logId, segments, scan, errors[0] ?? null);
-    return log.lastIndex < log.firstIndex && log.corruption === null ? null : log;
+    const log = new OfflineLog(owner, segments, scan, errors[0] ?? null);
+    const isEmpty = log.lastIndex < log.firstIndex && log.lastIndex < log.firstRetainedIndex;
+    return isEmpty && log.corruption === null ? null : log;
   }
 
   /**
-   * Reads the record that contains `index`, and at most `maxBytes` of the records after it.
+   * Reads the record that contains `index`, and at most `maxBytes` of the records after it. Before
+   * `firstIndex`, the records may be placeholders for all but the user entries.
    *
    * @throws {CorruptionError} If the record is corrupt.
    * @throws {DiskFailure} If a file cannot be read.
    */
   read(index: LogIndex, maxBytes: number): LogRead {
+    const isCopied = !this.#isBackup && index < this.firstIndex && index >= this.firstRetainedIndex;
+    return isCopied
+      ? this.#openCopies().reader.read(index, maxBytes)!
+      : this.#readStored(index, maxBytes);
+  }
+
+  #readStored(index: LogIndex, maxBytes: number): LogRead {
     const segment = this.#segments.containing(index);
     assert(segment !== undefined, () => `entry ${index} is not in the log`);
     if (segment !== this.#verifiedSegment && !segment.isHeaderIntact())
@@ -182,11 +280,11 @@ export class OfflineLog {
    * @throws {CorruptionError} If a record that is needed is corrupt.
    */
   stateBeforeFirstEntry(lastIndex = this.lastIndex): StateSnapshot {
-    const { first } = this.#segments;
+    const first = this.#stretch[0]!;
     const state = new ReplicatedState(first.readFullHeader().snapshot!);
-    const { firstIndex } = this.read(this.firstIndex, 0);
+    const { firstIndex } = this.read(Math.min(this.firstIndex, this.lastIndex), 0);
     for (let next = first.firstIndex; next < firstIndex;) {
-      const read = this.read(next, READ_CHUNK_BYTES);
+      const read = this.#readStored(next, READ_CHUNK_BYTES);
       state.applyRecords(read.bytes);
       next = read.lastIndex + 1;
     }
@@ -197,6 +295,30 @@ export class OfflineLog {
       (row.offset ?? 0) > lastIndex ? { ...row, offset: lastIndex } : row,
     );
     return { ...snapshot, leases: { ...leases, rows } };
+  }
+
+  /**
+   * Completes the encoded sessions of `stateBeforeFirstEntry` with the clients of all earlier user
+   * entries, because most headers of a backup lack them.
+   *
+   * @throws {CorruptionError} If one of those entries is corrupt.
+   */
+  addEarlierSessions(rows: Uint8Array): Uint8Array {
+    const { first } = this.#segments;
+    if (first === this.#stretch[0]) return rows;
+    const earlier = new SessionTable();
+    earlier.load(first.readFullHeader().snapshot!.sessions);
+    for (let next = first.firstIndex; next < this.#stretch[0]!.firstIndex;) {
+      const read = this.read(next, READ_CHUNK_BYTES);
+      for (const { kind, clientId, firstSequence, count, lastIndex } of recordHeadersOf(read.bytes))
+        if (kind === RECORD_KIND.client)
+          earlier.recordAppend(clientId, firstSequence + count - 1, lastIndex);
+      next = read.lastIndex + 1;
+    }
+    // Loading applies the rows in the order of their indexes, so the newest row of a client counts.
+    const merged = new SessionTable();
+    merged.load(Buffer.concat([earlier.encode(), rows]));
+    return merged.encode();
   }
 
   /**

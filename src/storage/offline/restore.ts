@@ -2,15 +2,20 @@
  * Creates a new single-node cluster from the log of another cluster. `restore` copies a log into an
  * empty directory, and `recover` reuses the log of a stopped node in place. The node appends the
  * new cluster's first record when it first starts (see protocol/successor.ts).
+ *
+ * A node's log has no placeholders. If the source has user entries before its complete part, a
+ * restore therefore appends that first record itself, followed by a cleaning with those entries.
  */
 
 import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
 import type {
   BootstrapRecord,
   Incarnation,
   IndexGap,
   LogIndex,
   NodeId,
+  Predecessor,
   WallMs,
 } from "../../base/types.ts";
 import {
@@ -19,7 +24,22 @@ import {
   CorruptionError,
   UnsupportedFormatError,
 } from "../../os/disk.ts";
-import { recordHeadersOf, startsSuccessorCluster } from "../../protocol/record.ts";
+import {
+  type CopyLocation,
+  encodeCopy,
+  encodeCopyList,
+  pieceBytesFor,
+  RangeCleaner,
+} from "../../protocol/cleaning.ts";
+import { encodeCleaning } from "../../protocol/control-command.ts";
+import {
+  encodePayloads,
+  encodeRecord,
+  RECORD_KIND,
+  recordHeadersOf,
+  type RecordKind,
+  startsSuccessorCluster,
+} from "../../protocol/record.ts";
 import { MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
 import {
   applyStateMachineChange,
@@ -34,6 +54,7 @@ import { syncFiles } from "../directory/files.ts";
 import { createHardState } from "../directory/hard-state.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { freshIdentity, writeIdentity } from "../directory/identity.ts";
+import { encodeSuccessorRecord } from "../directory/successor-record.ts";
 import { beginWipe, endWipe } from "../directory/wipe.ts";
 import { openStore, type StoreProblem } from "../open.ts";
 import { LOG_LIMITS } from "../types.ts";
@@ -67,21 +88,20 @@ interface InitialMemberOptions {
  * @throws {DiskFailure} If a file cannot be read or written.
  */
 export function* restore(
-  source: OfflineLog,
+  log: OfflineLog,
   disk: Disk,
   member: InitialMemberOptions,
-  lastIndex = source.lastIndex,
+  lastIndex = log.lastIndex,
 ): Generator<LogIndex, Identity, void> {
-  if (source.corruption !== null) throw source.corruption;
+  if (log.corruption !== null) throw log.corruption;
+  const source = log.stretchAt(lastIndex);
   beginWipe(disk);
   const owner = { logId: source.logId, incarnation: member.incarnation };
   // Retain the old configuration, so that `raft status` knows how many voters the old cluster had.
   // The new cluster's first record replaces that configuration before the node runs.
-  const copy = BackupWriter.create(
-    disk,
-    owner,
-    new ReplicatedState(source.stateBeforeFirstEntry(lastIndex)),
-  );
+  const state = source.stateBeforeFirstEntry(lastIndex);
+  const sessions = source.addEarlierSessions(state.sessions);
+  const copy = BackupWriter.create(disk, owner, new ReplicatedState({ ...state, sessions }));
   const gaps: IndexGap[] = [];
   for (let next = source.firstIndex; next <= lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, READ_CHUNK_BYTES);
@@ -89,7 +109,7 @@ export function* restore(
     const size = headers.reduce((sum, { bytes }) => sum + bytes, 0);
     const problem = copy.add(
       { ...read, bytes: read.bytes.subarray(0, size) },
-      [],
+      null,
       source.firstIndex,
     );
     if (problem instanceof UnsupportedFormatError) throw problem;
@@ -98,15 +118,68 @@ export function* restore(
     gaps.push(...successorStarts.map((start) => ({ from: start.firstIndex, to: start.lastIndex })));
     yield copy.lastIndex;
   }
-  copy.close();
-  const bootstrapRecord = successorRecordFor(source, lastIndex, gaps, member);
+  const bootstrapRecord = successorRecordFor(log, lastIndex, gaps, member);
   // Start at the last term of the whole source log, even if only a part was copied. Clients may
   // have seen that term, and terms must not go backward.
-  createHardState(disk, { term: source.headerAt(source.lastIndex).term, votedFor: null });
+  const { term } = log.headerAt(log.lastIndex);
+  if (source.firstRetainedIndex < source.firstIndex) {
+    const { timeMs } = source.headerAt(lastIndex);
+    const successor = encodeSuccessorRecord(bootstrapRecord, term, timeMs);
+    for (const _ of appendCleaning(source, copy, successor)) yield lastIndex;
+  }
+  copy.close();
+  createHardState(disk, { term, votedFor: null });
   const identity = successorIdentity(bootstrapRecord, member.incarnation, member);
   writeIdentity(disk, identity);
   endWipe(disk);
   return identity;
+}
+
+/**
+ * Appends the first record of the new cluster, and then the copies and the cleaning record for the
+ * user entries that `source` has before its complete part.
+ */
+function* appendCleaning(
+  source: OfflineLog,
+  copy: BackupWriter,
+  successor: Uint8Array,
+): Steps<void> {
+  let last = recordHeadersOf(successor)[0]!;
+  const add = (bytes: Uint8Array): void => {
+    last = recordHeadersOf(bytes)[0]!;
+    const problem = copy.add({ ...last, bytes, prevChecksum: 0 });
+    assert(problem === null, () => `cannot append to the restored log: ${problem}`);
+  };
+  const append = (kind: RecordKind, payload: Uint8Array): LogIndex => {
+    const fields = { ...last, firstIndex: last.lastIndex + 1, kind, firstSequence: 0 };
+    add(encodeRecord(fields, encodePayloads([payload]), last.checksum));
+    return last.firstIndex;
+  };
+  add(successor);
+  const { firstRetainedIndex: firstEntry, firstIndex: before } = source;
+  const start = source.read(firstEntry, 0);
+  const storedBytes = source.segments.reduce((sum, { header }) => sum + header.segmentBytes, 0);
+  const cleaner = new RangeCleaner(
+    start.firstIndex,
+    start.prevChecksum,
+    pieceBytesFor(storedBytes),
+  );
+  const copies: CopyLocation[] = [];
+  let bytes = 0;
+  while (cleaner.nextIndex < before) {
+    // The first record may begin with entries that have been trimmed.
+    const nextIndex = Math.max(cleaner.nextIndex, firstEntry);
+    cleaner.add(source.read(nextIndex, READ_CHUNK_BYTES).bytes, before);
+    if (cleaner.nextIndex >= before) cleaner.finish();
+    for (const piece of cleaner.takePieces()) {
+      const copyIndex = append(RECORD_KIND.copy, encodeCopy(piece));
+      copies.push({ firstIndex: piece.firstIndex, copyIndex });
+      bytes += piece.bytes.length;
+    }
+    yield;
+  }
+  const cleaning = { firstEntry, before, bytes, copies: encodeCopyList(copies) };
+  append(RECORD_KIND.cleaning, encodeCleaning(cleaning));
 }
 
 /**
@@ -217,7 +290,7 @@ function successorRecordFor(
   lastIndex: LogIndex,
   earlierGaps: readonly IndexGap[],
   { cluster, id, incarnation, nowMs }: InitialMemberOptions,
-): BootstrapRecord {
+): BootstrapRecord & { readonly predecessor: Predecessor } {
   const { lastIndex: recordEnd, term, checksum } = log.headerAt(lastIndex);
   assert(recordEnd === lastIndex, "the log ends in the middle of a record");
   const predecessor = {

@@ -524,6 +524,7 @@ export class FakeCluster {
       prevChecksum,
       commitIndex,
       staleMs: 0,
+      cleanedBefore: 0,
     });
   }
 

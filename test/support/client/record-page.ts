@@ -25,5 +25,6 @@ export function pageOfKinds(kinds: readonly number[], from = 1): RecordsResponse
     prevChecksum: checksums[from - 1] ?? 0,
     commitIndex: kinds.length,
     staleMs: 0,
+    cleanedBefore: 0,
   };
 }

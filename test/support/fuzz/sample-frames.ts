@@ -308,6 +308,7 @@ export const responses: readonly Response[] = [
     prevChecksum: 0xfedc_ba98,
     commitIndex: 6,
     staleMs: 7,
+    cleanedBefore: 8,
   },
   { type: "readIndex", index, term: 4 },
   { type: "leader", leader, commitIndex: 5, bootId: hex16(0xbb), configurationIndex: 3 },
@@ -425,6 +426,8 @@ export const REPORT: NodeReport = {
   votingDisabledReason: null,
   lostData: false,
   defaultLimitBytes: undefined,
+  firstRetainedIndex: 1,
+  lastTrimmedClientIndex: 0,
   networkDisk: false,
   acceptsEntries: true,
   disk: {
@@ -444,7 +447,6 @@ export const REPORT: NodeReport = {
   clock: undefined,
   lastBackup: undefined,
   services: undefined,
-  retentionUnset: undefined,
   isInLocalCluster: undefined,
   warnings: ["10.0.0.9 is heard"],
   peers: [

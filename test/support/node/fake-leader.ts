@@ -49,6 +49,9 @@ export class FakeLeader {
   /** The number of times that a `ReadQueue` has requested a read index from the leader. */
   forwardedReadCount = 0;
   firstReadableIndex = 1;
+  leaderCommitIndex = 0;
+  readonly isStateKnown = true;
+  readonly durableIndex = Infinity;
   /** The IDs of the clients whose sessions count as evicted. */
   readonly evictedSessions = new Set<string>();
   nowMs = 0;
@@ -59,10 +62,16 @@ export class FakeLeader {
   uncommittedBytes = 0;
   readonly leases = new LeaseTable(NO_LEASES);
 
+  /** The fake has no copies. */
+  get firstRetainedIndex(): number {
+    return this.firstReadableIndex;
+  }
+
   /** The dependencies for an `AppendQueue` or a `ReadQueue` that uses this fake. */
   get deps(): AppendQueueDependencies & ReadQueueDependencies {
     return {
       core: this,
+      leaderCommitIndex: () => this.leaderCommitIndex,
       log: stub<AppendQueueDependencies["log"] & ReadQueueDependencies["log"]>(this),
       reads: { handleRequest: (_, respond) => void this.pendingReadIndexes.push(respond) },
       diskQuorum: { isFull: () => this.isQuorumFull },
@@ -83,7 +92,10 @@ export class FakeLeader {
     summary: this,
     leases: this.leases,
     sessions: { get: (clientId: string) => this.session(clientId) },
-    summaryAt: (index: number) => ({ lastClientIndex: this.lastClientIndexAt(index) }),
+    summaryAt: (index: number) => ({
+      lastClientIndex: this.lastClientIndexAt(index),
+      trim: { firstEntry: this.firstReadableIndex },
+    }),
   };
 
   get lastClientIndex(): number {
@@ -121,7 +133,7 @@ export class FakeLeader {
    * Reads records from `index` up to `maxBytes`, but at least one. Returns null after the end of
    * the log.
    */
-  read(index: number, maxBytes: number): LogRead | null {
+  readRetained(index: number, maxBytes: number): LogRead | null {
     const from = this.headers.findIndex((header) => index <= header.lastIndex);
     if (from < 0) return null;
     const records: Uint8Array[] = [];
@@ -151,7 +163,7 @@ export class FakeLeader {
     return this.localReadIds.push(readId) > 0;
   }
 
-  isReadPending(): boolean {
+  isRetainedReadPending(): boolean {
     return false;
   }
 

@@ -38,6 +38,8 @@ export function recordOf(
   const defaults = {
     previous: null,
     firstEntry: null,
+    cleaning: null,
+    copiedHashes: [],
     leaseChange: null,
     payloads: [],
     stateMachineChange: null,

@@ -139,11 +139,14 @@ export function swarmPlan(
     thinkTimeMs: timings.heartbeatMs * pick(random, [0.5, 4, 20]),
     verbose: false,
   };
+  // No run writes enough to reach the default size limit, so some clean their logs regardless.
+  const cleansEarly = withProbability(createRandomStream(seed, "cleanings?"), 0.4);
+  const buggifySites = [...plan.buggifySites, ...(cleansEarly ? ["early cleaning" as const] : [])];
   // Adapted timeouts prevent most elections, and elections are where most bugs are. Only a third of
   // the runs therefore adapt during the fault phase, and those runs also get a slow cluster.
   return withProbability(createRandomStream(seed, "adaptive timeouts?"), 1 / 3)
-    ? { ...plan, nemeses: [...plan.nemeses, slowCluster.name], ...overrides }
-    : { ...plan, buggifySites: [...plan.buggifySites, "fixed timeout"], ...overrides };
+    ? { ...plan, buggifySites, nemeses: [...plan.nemeses, slowCluster.name], ...overrides }
+    : { ...plan, buggifySites: [...buggifySites, "fixed timeout"], ...overrides };
 }
 
 function drawLinkQuality(random: Random, heartbeatMs: number): LinkQuality {

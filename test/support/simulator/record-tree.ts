@@ -7,9 +7,15 @@
 
 import { createHash } from "node:crypto";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
+import { type Cleaning, decodeCopy } from "../../../src/protocol/cleaning.ts";
 import { readControlCommand, NO_COMMAND } from "../../../src/protocol/control-command.ts";
 import type { LeaseChange } from "../../../src/protocol/leases.ts";
-import { payloadsOf, RECORD_KIND, type RecordHeader } from "../../../src/protocol/record.ts";
+import {
+  payloadsOf,
+  RECORD_KIND,
+  type RecordHeader,
+  recordHeadersOf,
+} from "../../../src/protocol/record.ts";
 import {
   type PayloadPrefix,
   PREFIX_BYTES,
@@ -37,9 +43,14 @@ export interface DurableRecord {
   /** The latest configuration in a log that ends with this record, or null if corruption hid it. */
   readonly configuration: Configuration | null;
   /**
-   * For a trim record, the first index that is retained once it commits. Null for other records.
+   * For a trim or cleaning record, the index from which the log is complete once it commits. Null
+   * for other records.
    */
   readonly firstEntry: LogIndex | null;
+  /** The payload of a cleaning record, or null. */
+  readonly cleaning: Cleaning | null;
+  /** The `bodyHash` of each user record in a copy record. Empty for other kinds of record. */
+  readonly copiedHashes: readonly string[];
   /** The change that this record makes to a lock or another lease, or null if it makes none. */
   readonly leaseChange: LeaseChange | null;
   /** The change that this record requests to the table of state machines, or null. */
@@ -141,12 +152,12 @@ function createRecord(
   previous: DurableRecord | null,
   baseConfiguration: Configuration | null,
 ): DurableRecord {
-  const body = bytes.subarray(offset + 8, offset + header.bytes);
+  const record = bytes.subarray(offset, offset + header.bytes);
   const payloads = payloadsOf(bytes, offset) ?? [];
   const hashes = payloads.map((payload) => payloadHash(payload));
   const read = readControlCommand(header.kind, bytes, offset);
   const command = typeof read === "string" ? NO_COMMAND : read;
-  const { members, firstEntry = null, change: leaseChange = null } = command;
+  const { members, cleaning, change: leaseChange = null } = command;
   return {
     header,
     previous,
@@ -154,13 +165,24 @@ function createRecord(
       members === undefined
         ? (previous?.configuration ?? baseConfiguration)
         : { index: header.firstIndex, members },
-    firstEntry,
+    firstEntry: command.firstEntry ?? cleaning?.before ?? null,
+    // Copy the list, because the simulated disk may later overwrite these bytes.
+    cleaning: cleaning ? { ...cleaning, copies: new Uint8Array(cleaning.copies) } : null,
+    copiedHashes: userRecordHashes(decodeCopy(record)?.bytes ?? new Uint8Array(0)),
     leaseChange,
     stateMachineChange: command.stateMachineChange ?? null,
     prefixedPayloads: prefixedPayloadsOf(header, payloads),
     payloads: header.kind === RECORD_KIND.client ? hashes : hashes.map(() => null),
-    bodyHash: createHash("sha256").update(body).digest("hex").slice(0, 16),
+    bodyHash: payloadHash(record.subarray(8)),
   };
+}
+
+function userRecordHashes(records: Uint8Array): readonly string[] {
+  let end = 0;
+  return recordHeadersOf(records).flatMap(({ kind, bytes }) => {
+    end += bytes;
+    return kind === RECORD_KIND.client ? payloadHash(records.subarray(end - bytes + 8, end)) : [];
+  });
 }
 
 function prefixedPayloadsOf(

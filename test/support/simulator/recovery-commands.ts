@@ -55,6 +55,7 @@ export async function backUpTo(
   cluster: FaultyCluster,
   disk: Disk,
   onProgress: BackupOptions["onProgress"] = () => {},
+  overrides: Partial<BackupOptions> = {},
 ): ReturnType<typeof backUp> {
   const program = cluster.addClient({ timeoutMs: cluster.electionTimeoutMs * 10 });
   try {
@@ -66,6 +67,7 @@ export async function backUpTo(
       signal: new AbortController().signal,
       openDisk: () => disk,
       onProgress,
+      ...overrides,
     });
   } finally {
     program.kill();

@@ -231,8 +231,8 @@ export class ScenarioFixture {
   entries(id: NodeId): readonly string[] {
     const { log } = this.replica(id);
     const found: string[] = [];
-    for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
-      const read = log.read(index, 1);
+    for (let index = Math.min(log.baseIndex + 1, log.firstRetainedIndex); index <= log.lastIndex;) {
+      const read = log.readRetained(index, 1);
       if (read === null) throw new Error(`entry ${index} of node ${id} cannot be read`);
       const [record] = recordsIn(read.bytes);
       if (record?.header.kind === RECORD_KIND.client) found.push(...textsIn(read.bytes));

@@ -328,7 +328,10 @@ export class Workload {
     // Remember the node's disk, because the first index can decrease only if the disk is replaced.
     const target = this.#cluster.machines.get(node ?? 0);
     const disk = target?.disk;
-    const isTrimmed = (target?.node?.replica?.log.firstReadableIndex ?? 1) > from;
+    const log = target?.node?.replica?.log;
+    // A node that catches up lacks the copies of a cleaning at first, but gets them later.
+    const { firstEntry: trimmedTo = 1 } = log?.state.summaryAt(log.commitIndex).trim ?? {};
+    const isTrimmed = Math.min(log?.firstRetainedIndex ?? 1, trimmedTo) > from;
     const callNs = this.#nowNs();
     const abortController = new AbortController();
     if (follows)
@@ -340,6 +343,9 @@ export class Workload {
     let count = 0;
     try {
       for await (const entry of follows ? client.follow(options) : client.log(options)) {
+        // A cleaning leaves out internal entries. If the read left out any other, the digest
+        // differs.
+        for (; from + count < entry.index; count += 1) digest.add(from + count, null);
         digest.add(entry.index, entry.kind === "entry" ? payloadHash(entry.bytes) : null);
         last = entry;
         count += 1;

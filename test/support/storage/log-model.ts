@@ -8,16 +8,19 @@ import { expect } from "vitest";
 import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/os/disk.ts";
+import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
 import {
   type ControlCommand,
   readControlCommand,
   encodeRetention,
   encodeBackup,
+  encodeCleaning,
   encodeMembers,
   encodeTrim,
 } from "../../../src/protocol/control-command.ts";
 import { type LeaseChange, leaseChange, type Lease } from "../../../src/protocol/leases.ts";
 import {
+  checksumSeed,
   readRecordHeader,
   RECORD_KIND,
   type RecordHeader,
@@ -148,7 +151,8 @@ export class LogModel {
   /** Performs one random operation. */
   step(): void {
     const choice = this.random();
-    if (choice < 0.35) this.append();
+    if (choice < 0.03) this.clean();
+    else if (choice < 0.35) this.append();
     else if (choice < 0.55) this.flush();
     else if (choice < 0.8) this.runTask();
     else if (choice < 0.87) this.commit();
@@ -177,6 +181,37 @@ export class LogModel {
     );
     this.log.append(record);
     this.addToModel(record);
+  }
+
+  /**
+   * Appends the copies and the cleaning record for a random committed part of the log, as a leader
+   * would. A later truncation can remove some of them, as a change of leader does.
+   */
+  clean(): void {
+    const { trim, cleaning } = summaryOf(this.records);
+    const firstEntry = Math.max(trim.firstEntry, this.log.firstRetainedIndex);
+    const old = this.records.filter(({ header }) => header.lastIndex <= this.commitIndex);
+    const before = (old[this.pick(old.length)]?.header.lastIndex ?? 0) + 1;
+    if (before <= Math.max(firstEntry, cleaning.before, this.log.firstReadableIndex)) return;
+    const start = old.findIndex(({ header }) => header.lastIndex >= firstEntry);
+    const prevChecksum = old[start - 1]?.header.checksum ?? checksumSeed(CLUSTER_ID);
+    const cleaner = new RangeCleaner(old[start]!.header.firstIndex, prevChecksum, 1_000);
+    for (const { hex } of old.slice(start)) cleaner.add(Buffer.from(hex, "hex"), before);
+    cleaner.finish();
+    const append = (kind: RecordKind, payload: Uint8Array): LogIndex => {
+      const record = nextRecord(this.log, this.term, [payload], { kind });
+      this.log.append(record);
+      this.addToModel(record);
+      return this.log.lastIndex;
+    };
+    const list = cleaner.takePieces().map((piece) => {
+      return {
+        firstIndex: piece.firstIndex,
+        copyIndex: append(RECORD_KIND.copy, encodeCopy(piece)),
+      };
+    });
+    const copies = encodeCopyList(list);
+    append(RECORD_KIND.cleaning, encodeCleaning({ firstEntry, before, bytes: 0, copies }));
   }
 
   /** Returns the kind and payload of a random internal entry, such as a no-op or a trim. */
@@ -259,7 +294,7 @@ export class LogModel {
     this.commitIndex = upTo.header.lastIndex;
     for (const record of this.records)
       if (record.header.lastIndex <= this.commitIndex)
-        this.trimmedTo = Math.max(this.trimmedTo, commandOf(record).firstEntry ?? 1);
+        this.trimmedTo = Math.max(this.trimmedTo, firstKeptBy(commandOf(record)));
     this.log.markCommitted(this.commitIndex);
   }
 
@@ -408,10 +443,34 @@ export function expectRecovered(
   const found = recordsOf(log);
   for (const records of logs) {
     const trimmed = records.filter(({ header }) => header.lastIndex <= log.baseIndex);
-    if (found.every(({ hex }, position) => hex === records[trimmed.length + position]?.hex))
-      return [...trimmed, ...found];
+    if (!found.every(({ hex }, position) => hex === records[trimmed.length + position]?.hex))
+      continue;
+    expectCopies(log, [...trimmed, ...found]);
+    return [...trimmed, ...found];
   }
   throw new Error("the recovered log matches none of the expected histories");
+}
+
+function firstKeptBy({ firstEntry = 1, cleaning }: ControlCommand): LogIndex {
+  return cleaning?.before ?? firstEntry;
+}
+
+/** Checks that a reopened log returns the user records that its latest cleaning has preserved. */
+function expectCopies(log: LogStore, records: readonly ModelRecord[]): void {
+  const { firstEntry, before } = summaryOf(records).cleaning;
+  const { firstReadableIndex } = log;
+  // An installed snapshot can leave a hole between the cleaned range and the rest of the log.
+  const first =
+    before < firstReadableIndex ? firstReadableIndex : Math.min(firstEntry, firstReadableIndex);
+  expect(log.firstRetainedIndex).toBe(first);
+  for (const { header, hex } of records) {
+    const index = header.lastIndex;
+    if (header.kind !== RECORD_KIND.client || index < first || index >= firstReadableIndex)
+      continue;
+    let read = log.readRetained(index, 0);
+    while (read === null && log.isRetainedReadPending(index)) read = log.readRetained(index, 0);
+    expect(Buffer.from(read!.bytes).toString("hex")).toBe(hex);
+  }
 }
 
 /** Returns the active leases of a table, keyed by name. */
@@ -458,21 +517,40 @@ function configurationsOf(
 function summaryOf(
   records: readonly ModelRecord[],
 ): Omit<LogSummary, "lastClientIndex" | "evictedUpTo"> {
-  let { trim, retention, format } = initialStateOf(BOOTSTRAP_RECORD).summary;
+  let { trim, cleaning, retention, format } = initialStateOf(BOOTSTRAP_RECORD).summary;
   for (const record of records) {
     const { firstIndex: index } = record.header;
     const { firstEntry, retention: policy, format: newFormat = format } = commandOf(record);
     format = newFormat;
     if (policy !== undefined) retention = { index, policy };
-    if (firstEntry !== undefined)
-      trim = { index, firstEntry: Math.max(firstEntry, trim.firstEntry) };
+    if (firstEntry !== undefined) {
+      const first = Math.max(firstEntry, trim.firstEntry);
+      trim = { index, firstEntry: first, lastClientIndex: first - 1 };
+    }
+    const { copies: _, ...cleaned } = commandOf(record).cleaning ?? { ...cleaning, copies: null };
+    const isCleaning = record.header.kind === RECORD_KIND.cleaning;
+    const first = Math.max(cleaned.firstEntry, trim.firstEntry);
+    cleaning = { ...cleaned, index: isCleaning ? index : cleaning.index, firstEntry: first };
   }
   const recordBytes = records.reduce((sum, { header }) => sum + header.bytes, 0);
   const newestTimeMs = Math.max(0, ...records.map(({ header }) => header.timeMs));
   const backup = records.findLast(({ header }) => header.kind === RECORD_KIND.backup)?.header;
   const lastBackup = backup ? { index: backup.firstIndex, timeMs: backup.timeMs } : null;
   const stateMachines = NO_STATE_MACHINES;
-  return { trim, retention, recordBytes, newestTimeMs, format, stateMachines, lastBackup };
+  const clientBytes = records
+    .filter(({ header }) => header.kind === RECORD_KIND.client)
+    .reduce((sum, { header }) => sum + header.bytes, 0);
+  return {
+    trim,
+    cleaning,
+    retention,
+    recordBytes,
+    clientBytes,
+    newestTimeMs,
+    format,
+    stateMachines,
+    lastBackup,
+  };
 }
 
 /** Checks that the client sessions in `state` are those that result from `records`. */

@@ -31,6 +31,7 @@ describe("ReadCursor.advance", () => {
       prevChecksum,
       commitIndex: last,
       staleMs: 0,
+      cleanedBefore: 0,
       chain: checksum,
     };
   }

@@ -114,6 +114,8 @@ const REPORT: NodeReport = {
   leader: 2,
   leaderSinceMs: 12,
   firstIndex: 4,
+  firstRetainedIndex: 1,
+  lastTrimmedClientIndex: 0,
   lastIndex: 42,
   lastTerm: 6,
   commitIndex: 41,
@@ -177,7 +179,6 @@ const REPORT: NodeReport = {
   clock: undefined,
   lastBackup: undefined,
   services: undefined,
-  retentionUnset: undefined,
   isInLocalCluster: undefined,
 };
 
@@ -189,6 +190,7 @@ const REPORT_TEXT = [
   '"incarnation":"11111111111111111111111111111111",',
   '"bootId":"bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb","version":"1.0.0","state":"non-member",',
   '"role":"pre-candidate","term":7,"votedFor":1,"leader":2,"leaderSinceMs":12,"firstIndex":4,',
+  '"firstRetainedIndex":1,"lastTrimmedClientIndex":0,',
   '"lastIndex":42,"lastTerm":6,"commitIndex":41,"retention":{"index":9,"policy":{"bytes":30000,',
   '"ageMs":60000}},"configuration":{"index":3,"members":[{"id":2,',
   '"incarnation":"22222222222222222222222222222222","role":"joining"}]},"initialVoters":[1,2,3],',

@@ -144,6 +144,7 @@ describe("test vectors in the protocol documents", () => {
         prevChecksum: 0,
         commitIndex: 2,
         staleMs: 0,
+        cleanedBefore: 0,
       }),
     ],
   ])("match the messages that the code encodes (CLIENT.md: '%s')", (name, bytes) => {

@@ -14,9 +14,11 @@ import { pack } from "../../../src/base/msgpack.ts";
 import { encode } from "../../../src/base/schema.ts";
 import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
+import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
 import {
   decodeControlCommand,
   encodeBackup,
+  encodeCleaning,
   encodeFormat,
   encodeRetention,
   encodeMembers,
@@ -122,6 +124,14 @@ const changes: readonly LeaseChange[] = [
   { type: "checkpoint", name: "vip", token: 9, ageMs: 250 },
 ];
 
+const cleaner = new RangeCleaner(5, 0xfedc_ba98);
+cleaner.skip({ lastIndex: index, term: 4, checksum: 0x1234_5678 });
+cleaner.finish();
+/** A piece of a cleaned range, which consists of one placeholder. */
+const piece = cleaner.takePieces()[0]!;
+const copies = encodeCopyList([{ firstIndex: 5, copyIndex: index + 9 }]);
+const cleaning = { firstEntry: 6, before: index + 1, bytes: 76, copies };
+
 /**
  * A sample of each record kind: its name, its payloads, and the control command that it decodes to
  * (or null).
@@ -131,7 +141,9 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["noop", [new Uint8Array(0)], null],
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   ["successor", [encodeMembers(configuration.members)], { members: configuration.members }],
-  ["trim", [encodeTrim(index)], { firstEntry: index }],
+  ["trim", [encodeTrim(index, 500)], { firstEntry: index, lastClientIndex: 500 }],
+  ["copy", [encodeCopy(piece)], null],
+  ["cleaning", [encodeCleaning(cleaning)], { cleaning }],
   [
     "retention",
     [encodeRetention({ bytes: 30e9, ageMs: null })],
@@ -182,7 +194,9 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
     summary: {
       lastClientIndex: 69_999,
       evictedUpTo: 500,
-      trim: { index: 600, firstEntry: 400 },
+      trim: { index: 600, firstEntry: 400, lastClientIndex: 390 },
+      cleaning: { index: 620, firstEntry: 400, before: 450, bytes: 900 },
+      clientBytes: 4_000_000_000,
       retention: { index: 550, policy: { bytes: 30e9, ageMs: null } },
       recordBytes: 5_000_000_000,
       newestTimeMs: 1_700_000_000_000,

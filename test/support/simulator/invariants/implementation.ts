@@ -1,6 +1,9 @@
 /** Defines the invariants of this implementation that go beyond the Raft paper. */
 
 import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
+import { decodeCopyList } from "../../../../src/protocol/cleaning.ts";
+import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import type { DurableRecord } from "../record-tree.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
 import { MAX_PENDING_RECORDS } from "../../../../src/node/replica/append-queue.ts";
 import { MAX_HELD_REQUESTS } from "../../../../src/node/replica/held-requests.ts";
@@ -69,6 +72,42 @@ export const firstEntry: Invariant = {
           return `node ${machine.id} lowered its first entry from ${previous} to ${current}`;
         if (current <= trimmedTo && baseIndex < trimmedTo) return null;
         return `node ${machine.id} trimmed the entries before ${Math.max(current, baseIndex + 1)}, but committed trims reach only ${trimmedTo}`;
+      },
+    };
+  },
+};
+
+/**
+ * Checks that a cleaning loses nothing. Its copies are committed before it, and hold exactly the
+ * user records that no trim has deleted.
+ */
+export const cleaning: Invariant = {
+  name: "Cleaning",
+  createCheck({ cluster }) {
+    const committed = new Map<LogIndex, DurableRecord>();
+    let trimmedTo = cluster.plan.limits.firstIndex ?? 1;
+    return {
+      onCommit({ newRecords }) {
+        for (const record of newRecords) {
+          const { header, cleaning: cleaned } = record;
+          committed.set(header.firstIndex, record);
+          if (header.kind === RECORD_KIND.trim) trimmedTo = Math.max(trimmedTo, record.firstEntry!);
+          if (cleaned === null) continue;
+          const { firstEntry: from, before, copies } = cleaned;
+          if (from > trimmedTo)
+            return `entry ${header.firstIndex} drops the user entries from ${trimmedTo} to ${from - 1}`;
+          const expected = [...committed.values()]
+            .filter(({ header: { kind, lastIndex } }) => {
+              return kind === RECORD_KIND.client && lastIndex >= from && lastIndex < before;
+            })
+            .map(({ bodyHash }) => bodyHash);
+          const copied = decodeCopyList(copies).flatMap(
+            ({ copyIndex }) => committed.get(copyIndex)?.copiedHashes ?? "missing",
+          );
+          if (copied.join() !== expected.join())
+            return `entry ${header.firstIndex} has copied ${copied.length} user records, which are not the ${expected.length} before index ${before}`;
+        }
+        return null;
       },
     };
   },

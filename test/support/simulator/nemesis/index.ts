@@ -62,6 +62,7 @@ const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "busy read": 0.02,
   "needless transfer": 0.000_5,
   "early discard": 0.2,
+  "early cleaning": 0.7,
   "fixed timeout": 1,
   "free small buffer": 1,
 };

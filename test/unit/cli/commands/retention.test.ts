@@ -12,7 +12,12 @@ import { localTime } from "../../../support/cli/sample-data.ts";
 
 const DAY_MS = 86_400_000;
 const UNLIMITED = { bytes: null, ageMs: null };
-const NO_LIMITS = { policy: UNLIMITED, defaultLimitBytes: null, oldestStateMachine: null };
+const NO_LIMITS = {
+  policy: UNLIMITED,
+  defaultLimitBytes: null,
+  cleanedBefore: 1,
+  oldestStateMachine: null,
+};
 
 describe("parseRetentionLimit", () => {
   it.each([
@@ -43,7 +48,7 @@ function entryAt(index: number): LogEntry {
 
 describe("raft retention output", () => {
   it.each([
-    [UNLIMITED, "unlimited (no automatic trimming)."],
+    [UNLIMITED, "unlimited (user entries are never deleted)."],
     [{ bytes: null, ageMs: DAY_MS }, "keep up to 1 day."],
     [
       { bytes: 30e9, ageMs: 30 * DAY_MS },
@@ -57,6 +62,9 @@ describe("raft retention output", () => {
     const log = { ...NO_LIMITS, firstIndex: 1, lastIndex: 9, gaps: [], bytes: 41e9 };
     expect(formatRetained(log, entryAt(2))).toBe(
       "The log covers indexes 1 to 9 (41 GB on each node). The oldest entry was written on 16 Nov.",
+    );
+    expect(formatRetained({ ...log, cleanedBefore: 7 }, entryAt(2))).toMatch(
+      /\nBefore index 7, it has only user entries\.$/,
     );
     expect(formatRetained(log, null)).toMatch(/^The log covers .*41 GB.* only internal entries/);
     expect(formatRetained({ ...log, firstIndex: 9, bytes: null }, { index: 9, timeMs: null })).toBe(

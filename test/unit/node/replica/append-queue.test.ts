@@ -98,7 +98,7 @@ describe("AppendQueue", () => {
     for (let sequence = 1; sequence <= 1_000; sequence++)
       leader.appendRecord(CLIENT_A, sequence, 1);
     commit();
-    const read = vi.spyOn(leader, "read");
+    const read = vi.spyOn(leader, "readRetained");
     send(CLIENT_A, 17);
     expect(takeResponses()).toEqual(["a17 at 17 t1 duplicate"]);
     expect(read.mock.calls.length).toBeLessThan(4);

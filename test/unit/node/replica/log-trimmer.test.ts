@@ -13,6 +13,7 @@ import {
 import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { NO_STATE_MACHINES } from "../../../../src/protocol/state-machines.ts";
+import { NO_CLEANING } from "../../../../src/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 
 const RETAIN_ALL: RetentionPolicy = { bytes: null, ageMs: null };
@@ -35,11 +36,16 @@ function logOf(closedBytes: readonly number[], activeBytes: number, firstEntry =
     })),
     recordBytes: closedBytes.reduce((sum, bytes) => sum + bytes, activeBytes),
     firstReadableIndex: firstEntry,
+    get firstRetainedIndex(): number {
+      return this.firstReadableIndex;
+    },
     commitIndex: 0,
     state: {
       leases: { active: [] },
       summary: {
+        lastClientIndex: 32,
         trim: { index: 0, firstEntry },
+        cleaning: NO_CLEANING,
         retention: { index: 0, policy: RETAIN_ALL },
         stateMachines: NO_STATE_MACHINES,
       },
@@ -148,7 +154,10 @@ function createLeader(log = logOf([4, 4, 4], 2)) {
   const clusterClock = { agreedTimeMs: () => time.agreed, steadyTimeMs: () => time.steady };
   const append = (kind: number, payload: Uint8Array): number =>
     32 + appended.push({ kind, payload });
-  const trimmer = new LogTrimmer(stub<LogTrimmerDependencies>({ core, log, clusterClock, append }));
+  const diskQuorum = { availableBytes: () => Infinity };
+  const trimmer = new LogTrimmer(
+    stub<LogTrimmerDependencies>({ core, log, clusterClock, diskQuorum, append }),
+  );
   return { core, log, appended, trimmer, time };
 }
 
@@ -172,7 +181,7 @@ describe("LogTrimmer", () => {
     expect(trimmer.handleRequest(request)).toEqual(pending);
     expect(appended).toEqual([
       { kind: RECORD_KIND.retention, payload: encodeRetention(policy) },
-      { kind: RECORD_KIND.trim, payload: encodeTrim(11) },
+      { kind: RECORD_KIND.trim, payload: encodeTrim(11, 10) },
     ]);
     log.state.summary.retention = { index: 40, policy: RETAIN_ALL };
     expect(trimmer.handleRequest(request).response).toMatchObject({ code: "outdated" });
@@ -186,7 +195,7 @@ describe("LogTrimmer", () => {
     expect(appended).toEqual([]);
     log.state.summary.retention = { index: 32, policy };
     trimmer.applyRetentionPolicy(0);
-    expect(appended).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11) }]);
+    expect(appended).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11, 10) }]);
     log.state.summary.trim = { index: 33, firstEntry: 11 };
     trimmer.applyRetentionPolicy(1_000);
     expect(appended).toHaveLength(1);

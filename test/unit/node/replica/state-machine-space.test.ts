@@ -1,18 +1,19 @@
 /** Tests the headroom for snapshots, and what the leader does about a state machine's large log. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { RetentionPolicy } from "../../../../src/base/types.ts";
+import { LogCleaner } from "../../../../src/node/replica/log-cleaner.ts";
 import {
   LogTrimmer,
   type LogTrimmerDependencies,
 } from "../../../../src/node/replica/log-trimmer.ts";
 import {
-  findRetentionUnset,
+  isWorthCleaning,
   snapshotGraceMs,
   snapshotHeadroomBytes,
 } from "../../../../src/node/replica/state-machine-space.ts";
-import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import type { StateMachineRow } from "../../../../src/protocol/state-machines.ts";
+import { NO_CLEANING } from "../../../../src/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 
 const SEGMENT_BYTES = 10e6;
@@ -35,16 +36,20 @@ function createLeader(segments: number, rows: readonly StateMachineRow[], limitB
   const summary = {
     lastClientIndex: 0,
     trim: { index: 0, firstEntry: 1 },
+    cleaning: NO_CLEANING,
     retention: { index: limitBytes === undefined ? 0 : 1, policy },
     stateMachines: { rows, lastDeleteIndex: 0 },
   };
   const log = {
     closedSegments: Array.from({ length: segments }, (_, i) => {
       const indexes = { firstIndex: i * 10 + 1, lastIndex: i * 10 + 10, lastClientIndex: 0 };
-      return { ...indexes, recordBytes: SEGMENT_BYTES, newestTimeMs: 0 };
+      return { ...indexes, recordBytes: SEGMENT_BYTES, clientBytes: 0, newestTimeMs: 0 };
     }),
     recordBytes: segments * SEGMENT_BYTES,
     firstReadableIndex: 1,
+    get firstRetainedIndex(): number {
+      return this.firstReadableIndex;
+    },
     state: { leases: { active: [] }, summary },
   };
   const core = { commitIndex: segments * 10 + 1, term: 3, termAt: () => 3 };
@@ -75,47 +80,46 @@ describe("snapshotHeadroomBytes", () => {
   });
 });
 
-describe("LogTrimmer without a policy", () => {
-  it("trims a log of commands to 256 MB, also after its last state machine was deleted", () => {
-    const { trimmer, summary, appended } = createLeader(30, [rowOf(1, 290)]);
+describe("LogTrimmer without a size limit", () => {
+  /** Returns the end and the size of the copies of each cleaning that one check starts. */
+  function plannedCleanings({ trimmer }: ReturnType<typeof createLeader>): unknown[] {
+    const start = vi.spyOn(LogCleaner.prototype, "maybeStart").mockImplementation(() => {});
     trimmer.applyRetentionPolicy(0);
-    summary.stateMachines = { rows: [], lastDeleteIndex: 295 };
-    trimmer.applyRetentionPolicy(1_000);
-    expect(appended).toEqual([encodeTrim(41), encodeTrim(41)]);
-    expect(trimmer.diagnostics).toEqual([]);
+    const { calls } = start.mock;
+    start.mockRestore();
+    return calls;
+  }
+
+  it("cleans a log of commands down to 256 MB, also after its last state machine was deleted", () => {
+    const leader = createLeader(30, [rowOf(1, 290)]);
+    expect(plannedCleanings(leader)).toEqual([[41, 0]]);
+    leader.summary.stateMachines = { rows: [], lastDeleteIndex: 295 };
+    expect(plannedCleanings(leader)).toEqual([[41, 0]]);
+    expect([leader.appended, leader.trimmer.diagnostics]).toEqual([[], []]);
+  });
+
+  it("stops at the last segment that no state machine needs", () => {
+    expect(plannedCleanings(createLeader(30, [rowOf(1, 25)]))).toEqual([[21, 0]]);
   });
 
   it.each([
-    ["nothing if the oldest entry is a user entry", 5, []],
-    ["nothing after a user entry that is not committed yet", 302, []],
-    ["again once all user entries have been trimmed", 4, [encodeTrim(41)]],
-  ])("trims %s", (_, lastClientIndex, expected) => {
-    const { trimmer, log, summary, appended } = createLeader(30, [rowOf(1, 240)]);
-    log.firstReadableIndex = 5;
-    summary.lastClientIndex = lastClientIndex;
-    trimmer.applyRetentionPolicy(0);
-    expect(appended).toEqual(expected);
+    ["cleans a log with some user entries", 4e6, [[41, 16e6]], 1],
+    ["leaves a log alone that is mostly user entries, and asks for no snapshot", 6e6, [], null],
+  ])("%s", (_, clientBytes, expected, snapshotNeededId) => {
+    const leader = createLeader(30, [rowOf(1, 290)]);
+    for (const segment of leader.log.closedSegments)
+      Object.assign(segment, { clientBytes, lastClientIndex: segment.lastIndex });
+    expect(plannedCleanings(leader)).toEqual(expected);
+    leader.summary.stateMachines = { rows: [rowOf(1, 2)], lastDeleteIndex: 0 };
+    expect(plannedCleanings(leader)).toEqual([]);
+    expect(leader.trimmer.snapshotNeededId).toBe(snapshotNeededId);
   });
 });
 
-describe("findRetentionUnset", () => {
-  const find = (segments: number, lastClientIndex: number, availableBytes = Infinity) => {
-    const { deps, summary } = createLeader(segments, [rowOf(1, 9)]);
-    summary.lastClientIndex = lastClientIndex;
-    return findRetentionUnset(deps.log, availableBytes);
-  };
-
-  it("warns from 64 MB on, if the log has a user entry", () => {
-    expect([find(6, 2), find(7, 0)]).toEqual([undefined, undefined]);
-    expect(find(7, 2)).toMatchObject({ logBytes: 70e6, suggestedLimitBytes: 256e6 });
-  });
-
-  it("warns earlier on a small disk, and suggests a limit that fits it", () => {
-    expect(find(1, 2, 140e6)).toMatchObject({ suggestedLimitBytes: 37e6 });
-  });
-
-  it("suggests no trim that a state machine would block", () => {
-    expect([find(7, 9)!.trimBefore, find(7, 10)!.trimBefore]).toEqual([10, null]);
+describe("isWorthCleaning", () => {
+  it("accepts a smaller gain while the copies still fit on a disk that is filling up", () => {
+    expect([isWorthCleaning(15, 10, 100), isWorthCleaning(15, 10, 19)]).toEqual([false, true]);
+    expect(isWorthCleaning(12, 10, 19)).toBe(false);
   });
 });
 

@@ -163,7 +163,7 @@ describe("log recovery", () => {
     log.close();
     disk.crash();
     // Corrupt an early entry, so that the next start begins a new segment with a sync marker.
-    disk.flipBit(first, 350 * 8);
+    disk.flipBit(first, 414 * 8);
     disk.faults.push({ operation: "sync", path: "0000000003", code: "EIO", after: 0 });
     disk.faults.push({ operation: "sync", path: "0000000002", code: "EIO", after: 0 });
     expect(() => openTestStore(disk)).toThrow(/EIO/);
