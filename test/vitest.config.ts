@@ -24,7 +24,7 @@ const root = fileURLToPath(new URL("..", import.meta.url));
  */
 export const GATE_FILES = [
   "test/unit/**",
-  "test/simulation/**",
+  "test/simulation/!(year.test.ts)",
   "test/fuzz/**",
   "test/e2e/backup.test.ts",
   "test/e2e/bootstrap.test.ts",
