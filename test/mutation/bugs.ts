@@ -4,6 +4,7 @@
  */
 
 import type { Bug } from "./bug.ts";
+import { CLEANING_BUGS } from "./cleaning-bugs.ts";
 import { STORE_BUGS } from "./store-bugs.ts";
 
 const RANDOM_RAFT_TEST = "test/simulation/raft-random.test.ts";
@@ -366,6 +367,7 @@ export const BUGS: readonly Bug[] = [
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   ...STORE_BUGS,
+  ...CLEANING_BUGS,
   {
     name: "command-outlives-lost-lock",
     description: "A command is not stopped when the cluster reports that its lock is lost.",
@@ -441,16 +443,16 @@ export const BUGS: readonly Bug[] = [
   {
     name: "backup-not-synced",
     description: "A backup file gets its final name before its content is durable.",
-    file: "src/storage/offline/backup.ts",
-    find: "    file.fsyncSync();\n",
+    file: "src/storage/offline/pending-segment.ts",
+    find: "    this.#file.fsyncSync();\n",
     replace: "",
     detectedBy: ["test/unit/storage/offline/backup.test.ts"],
   },
   {
     name: "backup-name-not-synced",
     description: "A backup is reported as complete although a power cut can undo its last rename.",
-    file: "src/storage/offline/backup.ts",
-    find: "    this.#disk.syncDirectory();\n",
+    file: "src/storage/offline/pending-segment.ts",
+    find: "    disk.syncDirectory();\n",
     replace: "",
     detectedBy: ["test/unit/storage/offline/backup.test.ts"],
   },
@@ -458,7 +460,7 @@ export const BUGS: readonly Bug[] = [
     name: "restore-accepts-corrupt-log",
     description: "A restore silently omits the entries that its source has lost to corruption.",
     file: "src/storage/offline/restore.ts",
-    find: "  if (source.corruption !== null) throw source.corruption;\n",
+    find: "  if (log.corruption !== null) throw log.corruption;\n",
     replace: "",
     detectedBy: ["test/unit/storage/offline/restore.test.ts"],
   },

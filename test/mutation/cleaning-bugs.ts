@@ -1,0 +1,58 @@
+/** Lists the bugs that mutation testing inserts into the cleaning of logs and backups. */
+
+import type { Bug } from "./bug.ts";
+
+const LOG_TEST = "test/simulation/scenarios-cleaning.test.ts";
+const BACKUP_TEST = "test/simulation/scenarios-backup-cleaning.test.ts";
+
+/** The part of `BUGS` that concerns cleanings. */
+export const CLEANING_BUGS: readonly Bug[] = [
+  {
+    name: "cleaning-skips-user-entries",
+    description: "The leader takes a segment with user entries for one without them.",
+    file: "src/node/replica/log-cleaner.ts",
+    find: "segment.lastClientIndex < cleaner.nextIndex",
+    replace: "segment.lastClientIndex < segment.lastIndex",
+    detectedBy: ["simulator"],
+  },
+  {
+    name: "cleaning-forgets-earlier-copies",
+    description: "A cleaning does not copy the entries that the previous one has copied.",
+    file: "src/node/replica/log-cleaner.ts",
+    find: "const firstEntry = log.firstRetainedIndex;",
+    replace: "const firstEntry = log.firstReadableIndex;",
+    detectedBy: ["simulator", LOG_TEST],
+  },
+  {
+    name: "cleaning-before-commit",
+    description: "A node deletes the old part of its log before the cleaning is committed.",
+    file: "src/storage/log/store.ts",
+    find: "    if (cleaning.index <= settledIndex && cleaning.index > this.predecessorIndex)\n      this.writer.trim(cleaning.before);",
+    replace: "    void cleaning;\n    this.writer.trim(this.state.summary.cleaning.before);",
+    detectedBy: ["test/simulation/storage-crash-points.test.ts"],
+  },
+  {
+    name: "cleaning-passes-snapshot",
+    description: "A cleaning deletes commands that no snapshot includes.",
+    file: "src/node/replica/log-trimmer.ts",
+    find: "this.#stopAtStateMachines(firstByDefault)",
+    replace: "firstByDefault",
+    detectedBy: ["simulator with replicas"],
+  },
+  {
+    name: "backup-drops-previous-state",
+    description: "A backup cleans its history as soon as it has a new complete state.",
+    file: "src/recovery/backup.ts",
+    find: "await limitHistory(writer, firstNeeded, options)",
+    replace: "await limitHistory(writer, firstNeeded && firstIndexOfLastState(disk), options)",
+    detectedBy: [BACKUP_TEST],
+  },
+  {
+    name: "backup-skips-trimmed-user-entries",
+    description: "A backup continues although the cluster has trimmed user entries that it lacks.",
+    file: "src/recovery/backup.ts",
+    find: "report.lastTrimmedClientIndex <= writer.lastIndex",
+    replace: "report.lastTrimmedClientIndex <= report.lastIndex",
+    detectedBy: [BACKUP_TEST],
+  },
+];
