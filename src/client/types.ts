@@ -66,7 +66,7 @@ export interface LogEntry {
    */
   readonly change?: LeaseChange;
   /**
-   * The oldest release of raft that can read the log after this entry, such as 20304 for version
+   * The oldest release of raft that can read the log after this entry, such as 2003004 for version
    * 2.3.4. Set only if `kind` is "format".
    */
   readonly format?: number;

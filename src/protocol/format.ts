@@ -2,15 +2,15 @@
  * Format versions, which prevent an old executable from misreading data from a newer release.
  *
  * The format version of a log is the number of the release that introduced the newest kind of
- * record or segment header in it. For example, 20304 stands for release 2.3.4. The README of
+ * record or segment header in it. For example, 2003004 stands for release 2.3.4. The README of
  * `storage` explains how to add a version.
  */
 
 /** The format version of the first release. Every new log starts with this version. */
-export const FIRST_FORMAT = 20_000;
+export const FIRST_FORMAT = 2_000_000;
 
 /** The newest format version that this executable can read and write. */
-export const CURRENT_FORMAT = 20_000;
+export const CURRENT_FORMAT = 2_000_000;
 
 /** Reports whether this executable can read data of the given format version. */
 export function isSupportedFormat(format: number): boolean {
@@ -18,11 +18,11 @@ export function isSupportedFormat(format: number): boolean {
 }
 
 /**
- * Converts a release such as "2.3.4" to a format version such as 20304, or to 0 if it is invalid.
+ * Converts a release such as "2.3.4" to a format version such as 2003004, or to 0 if it is invalid.
  */
 export function versionToFormat(version: string): number {
-  const [, major, minor, patch] = /^(\d+)\.(\d\d?)\.(\d\d?)/.exec(version) ?? [];
-  return patch === undefined ? 0 : Number(major) * 10_000 + Number(minor) * 100 + Number(patch);
+  const [, major, minor, patch] = /^(\d+)\.(\d{1,3})\.(\d{1,3})/.exec(version) ?? [];
+  return patch === undefined ? 0 : Number(major) * 1e6 + Number(minor) * 1e3 + Number(patch);
 }
 
 /** Reports whether a release such as "2.3.4" can read data of the given format version. */
@@ -30,9 +30,9 @@ export function supportsFormat(version: string, format: number): boolean {
   return format <= FIRST_FORMAT || versionToFormat(version) >= format;
 }
 
-/** Converts a format version such as 20304 to a release such as "2.3.4". */
+/** Converts a format version such as 2003004 to a release such as "2.3.4". */
 export function formatToVersion(format: number): string {
-  return [Math.floor(format / 10_000), Math.floor(format / 100) % 100, format % 100].join(".");
+  return [Math.floor(format / 1e6), Math.floor(format / 1e3) % 1e3, format % 1e3].join(".");
 }
 
 /** Returns the reason why this executable cannot read data of an unsupported format version. */

@@ -16,7 +16,7 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 import { buildWithPatches } from "../support/e2e/patched-build.ts";
 
-const NEXT_FORMAT = CURRENT_FORMAT + 100;
+const NEXT_FORMAT = CURRENT_FORMAT + 1_000;
 
 /**
  * Builds an executable with a higher format version. Returns a fixture that runs this executable on

@@ -11,9 +11,9 @@ import {
 describe("data format numbers", () => {
   it("are derived from release versions and never exceed the package's version", () => {
     expect(["2.3.4", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
-      20_304, 912, 0, 0,
+      2_003_004, 9_012, 0, 0,
     ]);
-    expect(unsupportedFormatReason(20_304)).toBe("the data requires raft 2.3.4 or later");
+    expect(unsupportedFormatReason(2_003_004)).toBe("the data requires raft 2.3.4 or later");
     expect(unsupportedFormatReason(1)).toBe(
       "the data has the format of an earlier version of raft",
     );

@@ -150,7 +150,7 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
     { retention: { bytes: 30e9, ageMs: null } },
   ],
   ...changes.map((change) => [change.type, [encode(leaseChange, change)], { change }] as const),
-  ["format", [encodeFormat(20_304)], { format: 20_304 }],
+  ["format", [encodeFormat(2_003_004)], { format: 2_003_004 }],
   ["backup", [encodeBackup(index)], { backedUpTo: index }],
 ];
 

@@ -21,7 +21,7 @@ vi.mock("../../../../src/protocol/format.ts", async (load) => {
   const actual = await load<typeof Format>();
   return {
     ...actual,
-    CURRENT_FORMAT: actual.FIRST_FORMAT + 100,
+    CURRENT_FORMAT: actual.FIRST_FORMAT + 1_000,
     isSupportedFormat: (format: number) => format <= release.newestFormat,
   };
 });

@@ -24,7 +24,7 @@ import {
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
-const NEWER_FORMAT = CURRENT_FORMAT + 100;
+const NEWER_FORMAT = CURRENT_FORMAT + 1_000;
 const LARGE_ENTRY = "x".repeat(6_000);
 
 /** The newest format that the simulated release supports. Tests change it to switch releases. */
