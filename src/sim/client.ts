@@ -6,7 +6,7 @@ import { createEnvironment } from "../client/network.ts";
 import type { ClientOptions } from "../client/options.ts";
 import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../protocol/snapshots.ts";
 import type { SimNetwork } from "./network.ts";
-import { SimProcess } from "./process.ts";
+import { SimProcess, START_WALL_MS } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -35,7 +35,12 @@ export class SimClient {
   constructor(options: SimClientOptions) {
     this.#options = options;
     this.host = options.host;
-    this.process = new SimProcess(options.scheduler, 1, 0, options.requestMicrotaskFlush);
+    this.process = new SimProcess(
+      options.scheduler,
+      1,
+      START_WALL_MS,
+      options.requestMicrotaskFlush,
+    );
   }
 
   /** Creates a `RaftClient` inside this simulated process. */

@@ -13,7 +13,7 @@ import type { Disk, DiskSpace } from "../os/disk.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { SimDisk } from "./disk.ts";
 import type { SimNetwork } from "./network.ts";
-import { SimProcess } from "./process.ts";
+import { SimProcess, START_WALL_MS } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -69,7 +69,7 @@ export class SimMachine {
    */
   clockRate = 1;
   /** The wall-clock time at simulated time 0, for the next process that starts. */
-  wallClockOffsetMs = 1_700_000_000_000;
+  wallClockOffsetMs = START_WALL_MS;
   /** The source of the election timeouts of the next process, or undefined for random timeouts. */
   electionRandom: Random | undefined;
   /** The options in which the next process differs from the cluster's other nodes. */

@@ -7,6 +7,9 @@ import type { CallbackRunner, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
+/** The time that a correct wall clock shows at simulated time 0. */
+export const START_WALL_MS: WallMs = 1_700_000_000_000;
+
 /**
  * The simulated duration of one event loop iteration. Datagrams that arrive within this time are
  * handled together in the next iteration.
