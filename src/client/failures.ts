@@ -364,6 +364,10 @@ export function timeoutError(
     const advice = "Nothing was changed. Retry later, or read from another node.";
     return new RaftError("CORRUPT_LOG", rejectionReason(rejection), { advice });
   }
+  if (typeof target === "number" && rejection?.code === "not member") {
+    const advice = "Nothing was changed. Use another node, or make this node a member.";
+    return new RaftError("NOT_A_MEMBER", rejectionReason(rejection), { advice });
+  }
   if (typeof target === "number" && rejection === null) {
     const explanation = formatUnresponsiveNode(target, context);
     return memberIdsIfNonMember(target, context) === null
@@ -579,7 +583,15 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
   const reachable = `${formatNodes(responsive)} ${responsive.length === 1 ? "is" : "are"} reachable`;
   const withReachable = (reason: string): string => `${reason} (${reachable})`;
   const waited = formatLatency(context.waitedMs);
-  const members = status.reports.filter(({ state }) => state === "member");
+  const exclusions = status.reports.flatMap(({ exclusion }) => exclusion ?? []);
+  if (exclusions.length === responsive.length && exclusions.length > 0) {
+    const summary = `no member of the cluster is reachable from this machine\n${exclusions.map(asParagraph).join(" ")}`;
+    return new RaftError("NO_LEADER", summary, { details: { status: null } });
+  }
+  // A removed node knows no leader, even if the cluster has one.
+  const members = status.reports.filter(
+    ({ state, exclusion }) => state === "member" && exclusion === undefined,
+  );
   const isLeaderDenied = members.some(({ leader }) => leader === null);
   const leader = members[0]?.leader ?? tracker.leader?.id ?? null;
   if (rejection?.code === "out of order" && !isLeaderDenied)

@@ -185,7 +185,12 @@ function diagnoseNode(
   }
   if (lost.includes(id)) return [];
   if (member === "none")
-    return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, rows)];
+    return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, status)];
+  // If no member responds, the rows come from the outdated configuration of a removed node.
+  const exclusion = reports.every((report) => report.exclusion !== undefined)
+    ? reports.find((report) => report.id === id)?.exclusion
+    : undefined;
+  if (exclusion !== undefined) return [{ type: "node warning", id, text: exclusion }];
   if (votingDisabledReason !== null) {
     const remedy = voteRemedy(row, status);
     return [{ type: "voting disabled", peer, reason: votingDisabledReason, lostData, ...remedy }];
@@ -247,14 +252,17 @@ function isForeign(
   return leaderClusterId !== null && nodeClusterId !== null && leaderClusterId !== nodeClusterId;
 }
 
-function diagnoseNonMember(row: NodeStatus, rows: readonly NodeStatus[]): Diagnostic {
+function diagnoseNonMember(row: NodeStatus, { nodes: rows, reports }: ClusterStatus): Diagnostic {
   const { id } = row;
   const members = rows.filter((other) => other.member !== "none");
   const own = members.find((other) => other.id === id);
   if (own?.reachable === true) return { type: "duplicate id", peer: peerNameOfRow(row) };
   if (own !== undefined) return { type: "data mismatch", id, createdAtMs: null };
   const ids = members.map((other) => other.id);
-  return { type: "non-member", id, members: ids };
+  const wasRemoved = reports.some(
+    (report) => report.id === id && report.state === "member" && report.exclusion !== undefined,
+  );
+  return { type: "non-member", id, members: ids, ...(wasRemoved && { wasRemoved }) };
 }
 
 /**

@@ -11,8 +11,17 @@ groups:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
           description: The node is stopped, frozen or unreachable. Run 'raft status'.
 
+      - alert: RaftNodeNotMember
+        expr: raft_is_non_member == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is running, but is not a member of its cluster."
+          description: Stop the node, or make it a member. Run 'raft status' for the commands.
+
       - alert: RaftNoLeader
-        expr: raft_has_leader == 0
+        expr: raft_has_leader == 0 unless on (job, instance) raft_is_non_member == 1
         for: 1m
         labels:
           severity: critical

@@ -133,6 +133,11 @@ function addClusterMetrics(
     "1 if this node is the leader or follows one, otherwise 0.",
     Number(report.leader !== null),
   );
+  builder.gauge(
+    "is_non_member",
+    "1 if this node knows that it was removed or has yet to be added, otherwise 0.",
+    Number(report.exclusion !== undefined),
+  );
   builder.gauge("is_leader", "1 if this node is the leader, otherwise 0.", Number(isLeader));
   builder.gauge("term", "The current Raft term of this node.", report.term);
   if (report.electionTimeout !== undefined) {

@@ -6,6 +6,7 @@
  */
 
 import { isRaftError } from "../client/errors.ts";
+import { asParagraph } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
@@ -41,7 +42,11 @@ export function addMonitoringRoutes(
     // Read past the end of the log. The read returns no entries, but it succeeds only if a quorum
     // confirms that the node is up to date.
     const options = { from: MAX_INDEX, node: node?.id, timeoutMs: READINESS_TIMEOUT_MS };
-    for await (const _ of client.pages(options)) break;
+    try {
+      for await (const _ of client.pages(options)) break;
+    } catch (error) {
+      throw isRaftError(error, "NOT_A_MEMBER") ? nonMemberProblem(error.summary) : error;
+    }
   });
   const getMetrics = coalesce(clock, async () => {
     const state = node && (await requestSnapshot(node, "metrics", clock));
@@ -58,8 +63,12 @@ export function addMonitoringRoutes(
       return { failures: [], warnings: ["No node has reported its services in time."] };
     }
   });
+  const checkMembership = async (): Promise<void> => {
+    const exclusion = (await getSnapshot())?.report.exclusion;
+    if (exclusion !== undefined) throw nonMemberProblem(exclusion);
+  };
   const handleReadiness = async ({ req }: RouteContext): Promise<Response> => {
-    await checkReady();
+    await Promise.all([checkReady(), checkMembership()]);
     if (req.query("exclude") === "services") return jsonResponse({ ready: true });
     const { failures, warnings } = await checkServices();
     const fields = warnings.length === 0 ? {} : { warnings };
@@ -85,6 +94,10 @@ export function addMonitoringRoutes(
   });
   app.on(methods, "/readyz", handleReadiness);
   app.on(methods, "/metrics", async () => bytesResponse(await getMetrics(), METRICS_CONTENT_TYPE));
+}
+
+function nonMemberProblem(reason: string): Problem {
+  return new Problem(503, `${asParagraph(reason)} For the remedy, run 'raft status'.`);
 }
 
 /**

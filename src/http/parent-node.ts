@@ -43,6 +43,11 @@ const STATE_BY_ROLE = {
   "pre-candidate": "Candidate",
 } as const;
 
+function formatState({ state, role, exclusion }: NodeReport): string {
+  if (exclusion !== undefined) return "NonMember";
+  return state === "member" ? STATE_BY_ROLE[role] : "Follower";
+}
+
 /**
  * Returns the body of `GET /status`. The keys `id`, `state`, `term` and `voted_for` have the same
  * names as in the older, HTTP-based version of this program.
@@ -50,7 +55,7 @@ const STATE_BY_ROLE = {
 export function nodeStatusJson({ report, measures }: ParentStatus): Record<string, unknown> {
   return {
     id: report.id,
-    state: report.state === "member" ? STATE_BY_ROLE[report.role] : "Follower",
+    state: formatState(report),
     term: report.term,
     voted_for: report.votedFor,
     leader: report.leader,

@@ -133,6 +133,14 @@ export class StoreService implements Service {
         // Make clients reconnect, because their watches and revisions belong to the old replica.
         this.#port?.closeConnections();
         break;
+      case "exclusion": {
+        const { reason } = event;
+        const text = `raft: ${reason}; use another endpoint`;
+        this.#gate.exclude(reason === null ? null : new EtcdError(GRPC_STATUS.unavailable, text));
+        // Make clients move their watches to another server.
+        if (reason !== null) this.#port?.closeConnections();
+        break;
+      }
       case "deleted":
       case "blocked": {
         // Clients get the first line of a problem that lasts until an operator acts.

@@ -68,6 +68,8 @@ export type RunnerEvent =
   | { readonly type: "deleted"; readonly problem: string }
   /** The store cannot be served until an operator acts. Reported once, although attempts go on. */
   | { readonly type: "blocked"; readonly problem: string }
+  /** The node is not a member, so the store gets no changes. A null `reason` ends that. */
+  | { readonly type: "exclusion"; readonly reason: string | null }
   | { readonly type: "snapshot failed"; readonly error: ReplicaError }
   /** A query has failed because of a bug. */
   | { readonly type: "internal error"; readonly error: unknown };
@@ -171,6 +173,8 @@ export class StoreRunner {
       }
       case "response":
         return this.#link.handleResponse(message);
+      case "exclusion":
+        return this.#options.onEvent(message);
     }
   }
 

@@ -171,6 +171,7 @@ function createHandlers(
     bootstrapState,
     diagnostics,
     pauses,
+    exclusion: (): string | null => bootstrapper.exclusion,
     replica,
   });
   const shutdown = new Shutdown({
@@ -243,6 +244,7 @@ function createDrivers(
     outgoing,
     router,
     bootstrapper,
+    storeLink,
     diagnostics,
     diagnose,
     core,

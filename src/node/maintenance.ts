@@ -13,6 +13,7 @@ import type { Emit } from "./events.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
 import type { RequestRouter } from "./request-router.ts";
+import type { StoreLink } from "./store/link.ts";
 
 /**
  * The interval at which a node checks its peers and its data directory while the cluster is
@@ -31,7 +32,11 @@ export interface MaintenanceDependencies {
   readonly directory: Pick<DataDirectory, "tick">;
   readonly outgoing: Pick<OutgoingRequests, "hasPending" | "tick">;
   readonly router: Pick<RequestRouter, "tick">;
-  readonly bootstrapper: Pick<Bootstrapper, "advance" | "isBootstrapping" | "broadcastMembership">;
+  readonly bootstrapper: Pick<
+    Bootstrapper,
+    "advance" | "isBootstrapping" | "broadcastMembership" | "exclusion"
+  >;
+  readonly storeLink: Pick<StoreLink, "reportExclusion">;
   readonly diagnostics: Pick<DiagnosticTracker, "update">;
   /** Returns every problem that the node has at this moment. */
   readonly diagnose: (nowMs: MonotonicMs) => readonly Diagnostic[];
@@ -114,6 +119,7 @@ export class Maintenance {
       bootstrapper.broadcastMembership();
     }
     this.#deps.startReplica(bootstrapper.advance());
+    this.#deps.storeLink.reportExclusion(bootstrapper.exclusion);
     const problems = this.#deps.diagnose(nowMs);
     for (const event of diagnostics.update(problems, nowMs)) emit(event);
     this.#wasSteady = problems.length === 0 && (this.#deps.core()?.leader ?? null) !== null;

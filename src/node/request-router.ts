@@ -65,7 +65,7 @@ export interface RequestRouterDependencies {
   readonly outgoing: Pick<OutgoingRequests, "send">;
   readonly directory: Pick<DataDirectory, "identity">;
   readonly bootstrapState: Pick<BootstrapState, "phase">;
-  readonly bootstrapper: Pick<Bootstrapper, "resume">;
+  readonly bootstrapper: Pick<Bootstrapper, "resume" | "exclusion">;
   readonly description: Pick<SelfDescription, "report">;
   readonly shutdown: Pick<Shutdown, "isShuttingDown" | "handleStopRequest">;
   readonly storeRelay: StoreRelay;
@@ -186,6 +186,8 @@ export class RequestRouter {
   /** Returns a rejection if a request needs the log, and this node cannot serve it now. */
   #checkAvailability(replica: Replica | null, { type }: Request): Response | null {
     if ((NODE_REQUESTS as readonly string[]).includes(type)) return null;
+    const { exclusion } = this.#deps.bootstrapper;
+    if (exclusion !== null) return rejection("not member", exclusion);
     if (replica === null) {
       const isNonMember = this.#deps.bootstrapState.phase === "non-member";
       return rejection(isNonMember ? "not member" : "not bootstrapped");

@@ -67,6 +67,8 @@ export interface SelfDescriptionDependencies {
   readonly bootstrapState: BootstrapState;
   readonly diagnostics: Pick<DiagnosticTracker, "reported">;
   readonly pauses: Pick<PauseMonitor, "longestMs">;
+  /** Returns the reason why this node is not a member, or null. See `Bootstrapper.exclusion`. */
+  readonly exclusion: () => string | null;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
   readonly replica: () => Replica | null;
 }
@@ -176,6 +178,7 @@ export class SelfDescription {
       dataPath: options.dataDir,
       isInLocalCluster: options.isInLocalCluster || undefined,
       awaitedSuccessor: awaitedSuccessorOf(directory.identity.successors)?.clusterId,
+      exclusion: this.#deps.exclusion() ?? undefined,
       warnings: this.#warnings(),
       // A node that is not a member yet has no term, log or configuration, so these fields use
       // defaults.

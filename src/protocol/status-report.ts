@@ -332,6 +332,8 @@ export const nodeReport = struct({
   isInLocalCluster: optional(bool),
   /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
   awaitedSuccessor: optional(id16),
+  /** One line that says why the node serves no client, if it knows that it is not a member. */
+  exclusion: optional(messageText),
   /** Messages for the user about problems that only this node can detect. */
   warnings: list(multilineText, MAX_WARNINGS),
   peers: list(peerReport, MAX_PEERS),

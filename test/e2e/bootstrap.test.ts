@@ -134,9 +134,9 @@ describe("raft members add and remove", () => {
     const removal = normalizeOutput(await fixture.mustRun(["members", "remove", "17"]), fixture);
     expect(removal).toMatch(/Node 17 was removed .* still running\.\s+To stop it:\s+\S+ stop 17/);
     expect(removal).not.toContain("members add");
-    await newNode.waitForLine(/node 17 is not a member of cluster/, 20_000, before);
+    await newNode.waitForLine(/node 17 was removed from cluster/, 20_000, before);
     expect(normalizeOutput(await fixture.mustRun(["status"]), fixture)).toMatch(
-      /17 +non-member [^]*Node 17 is not a member [^]*\.\/raft stop 17/,
+      /17 +non-member [^]*Node 17 was removed [^]*\.\/raft stop 17/,
     );
   });
 });

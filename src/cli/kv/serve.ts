@@ -128,6 +128,7 @@ class EventReporter {
       case "deleted":
         return this.#handleDeletion();
       case "stopped":
+      case "exclusion":
         return;
       case "blocked": {
         const message = `the store service cannot serve the store, and keeps trying: ${event.problem}`;

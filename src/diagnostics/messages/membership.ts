@@ -87,10 +87,7 @@ export interface NonMemberDiagnostic {
   readonly id: NodeId;
   /** The IDs of the cluster's current members. */
   readonly members: readonly NodeId[];
-  /**
-   * True if the user has just removed the node, in which case the message does not suggest adding
-   * it.
-   */
+  /** True if the node has been a member, in which case the message does not suggest adding it. */
   readonly wasRemoved?: boolean;
 }
 

@@ -137,6 +137,14 @@ export interface EtcdApi {
   health(options: { readonly serializable: boolean }): Promise<string | null>;
 }
 
+/** The handler of a stream that the server has rejected. */
+export const IGNORING_HANDLER: StreamHandler<unknown> = {
+  handleRequest: () => {},
+  handleRequestsEnd: () => {},
+  handleDrain: () => {},
+  handleClose: () => {},
+};
+
 /** The state of one server, as far as its replica has applied the log. */
 export interface ServerMetrics extends Pick<
   StoreUsage,

@@ -4,7 +4,13 @@
  */
 
 import type { Clock } from "../../os/clock.ts";
-import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "./api.ts";
+import {
+  type EtcdApi,
+  type EtcdCall,
+  IGNORING_HANDLER,
+  type ResponseStream,
+  type StreamHandler,
+} from "./api.ts";
 import { type EtcdError, etcdError } from "../../protocol/kv/errors.ts";
 
 /** The longest time for which a call waits for a server. */
@@ -27,6 +33,8 @@ export class ApiGate {
   #server: EtcdApi | null = null;
   /** The reason why no server can start before an operator acts, or null if there is none. */
   #lastingRefusal: EtcdError | null = null;
+  /** The error of all calls while the node is not a member, or null while it is one. */
+  #exclusion: EtcdError | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -65,7 +73,10 @@ export class ApiGate {
         },
       },
       metrics: () => this.#server?.metrics() ?? Promise.resolve(null),
-      health: (options) => this.#server?.health(options) ?? Promise.resolve(this.#refusal.message),
+      health: (options) =>
+        this.#exclusion === null && this.#server !== null
+          ? this.#server.health(options)
+          : Promise.resolve(this.#refusal.message),
     };
   }
 
@@ -85,11 +96,20 @@ export class ApiGate {
     this.#lastingRefusal = lastingRefusal;
   }
 
+  /**
+   * Makes all later calls fail immediately with `error`, even if a server runs, because the data of
+   * a non-member would stay out of date forever. Null ends that.
+   */
+  exclude(error: EtcdError | null): void {
+    this.#exclusion = error;
+  }
+
   get #refusal(): EtcdError {
-    return this.#lastingRefusal ?? etcdError("noLeader");
+    return this.#exclusion ?? this.#lastingRefusal ?? etcdError("noLeader");
   }
 
   #forward<T>(call: EtcdCall, invoke: (server: EtcdApi) => Promise<T>): Promise<T> {
+    if (this.#exclusion !== null) return Promise.reject(this.#exclusion);
     if (this.#server !== null) return invoke(this.#server);
     return new Promise((resolve, reject) => {
       // Fail before the client gives up, so that it learns the reason and that nothing was changed.
@@ -103,6 +123,10 @@ export class ApiGate {
     call: EtcdCall,
     invoke: (server: EtcdApi) => StreamHandler<Request>,
   ): StreamHandler<Request> {
+    if (this.#exclusion !== null) {
+      stream.end(this.#exclusion);
+      return IGNORING_HANDLER;
+    }
     if (this.#server !== null) return invoke(this.#server);
     let handler: StreamHandler<Request> | null = null;
     const held: ((to: StreamHandler<Request>) => void)[] = [];

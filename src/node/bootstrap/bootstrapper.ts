@@ -209,7 +209,25 @@ export class Bootstrapper {
     const ids = members.map((member) => member.id);
     return ids.includes(id)
       ? { type: "data mismatch", id, createdAtMs }
-      : { type: "non-member", id, members: ids };
+      : { type: "non-member", id, members: ids, wasRemoved: true };
+  }
+
+  /**
+   * The reason why this node can serve no client until an operator makes it a member, as one line.
+   * Null unless a member has sent it a configuration without this node.
+   */
+  get exclusion(): string | null {
+    const { self, options } = this.#deps;
+    const { clusterId, members } = this.#latestNotice;
+    if (clusterId === null) return null;
+    const hasLog = this.#deps.core() !== undefined;
+    const member = members.find(({ id }) => id === self.id);
+    if (hasLog ? this.#removalDiagnostic === null : member?.incarnation === self.incarnation)
+      return null;
+    const cluster = `cluster "${options.key.cluster}"`;
+    if (member !== undefined)
+      return `node ${self.id} is not a member of ${cluster}, which has another data directory on record for that ID`;
+    return `node ${self.id} ${hasLog ? "was removed from" : "has not been added to"} ${cluster}`;
   }
 
   /**

@@ -87,6 +87,8 @@ interface Service {
   state: NodeMessage<"state"> | null;
   configuration: Configuration | null;
   nextStateMs: MonotonicMs;
+  /** The reason in the last `exclusion` that the service was sent. */
+  exclusion: string | null;
   /** The time of the oldest state to which the service has not replied, or Infinity. */
   silentSinceMs: MonotonicMs;
 }
@@ -144,6 +146,7 @@ export class StoreLink {
       state: null,
       configuration: null,
       nextStateMs: 0,
+      exclusion: null,
       silentSinceMs: Infinity,
     };
     this.#service = service;
@@ -179,6 +182,14 @@ export class StoreLink {
     // The state goes first, so that the service knows the term in which it gets the next queries.
     this.#maybeSendState(service, replica, nowMs);
     service.feed.tick(replica, row, nowMs);
+  }
+
+  /** Tells the service why this node is not a member, or that it is one. Call periodically. */
+  reportExclusion(reason: string | null): void {
+    const service = this.#service;
+    if (service === null || service.exclusion === reason) return;
+    service.exclusion = reason;
+    service.send({ type: "exclusion", reason });
   }
 
   /** See {@link StoreFeed.afterCommitted}. */

@@ -23,6 +23,7 @@ import { MAX_FRAME_BYTES } from "../frames.ts";
 import { entryCount, MAX_STORE_BODY_BYTES, requests } from "../requests.ts";
 import { responses } from "../responses.ts";
 import { stateMachineRow } from "../state-machines.ts";
+import { messageText } from "../status-report.ts";
 
 /** The size of the records that a node may have sent to its service without an acknowledgment. */
 export const FEED_WINDOW_BYTES = 1 << 20;
@@ -95,6 +96,8 @@ export const nodeMessages = variants({
   results: [5, { id: uint, index: uint, count: entryCount }],
   /** The response to a `request`. A forwarded request gets none if a datagram is lost. */
   response: [6, { id: uint, response: responses }],
+  /** Says why the node is not a member of its cluster, or with null, that it has become one. */
+  exclusion: [7, { reason: nullable(messageText) }],
 });
 /** A message of the given type from a node to its store service. */
 export type NodeMessage<Type = string> = Extract<ValueOf<typeof nodeMessages>, { type: Type }>;

@@ -441,6 +441,7 @@ export const REPORT: NodeReport = {
   dataDir: "/home/ana/.local/state/raft/test/1",
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: undefined,
+  exclusion: undefined,
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,

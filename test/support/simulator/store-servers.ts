@@ -215,7 +215,7 @@ export class StoreServers {
         } else if (event.type === "stopped") this.#servers.delete(service);
         else if (event.type === "reloading") count("server overtaken by a trim");
         else if (event.type === "internal error") throw event.error;
-        else if (event.type !== "snapshot failed") throw new Error(event.problem);
+        else if ("problem" in event) throw new Error(event.problem);
       },
     });
     const { process } = service.program;

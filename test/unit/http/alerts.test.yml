@@ -8,6 +8,9 @@ tests:
       - { series: 'up{job="raft",instance="a"}', values: 1x9 0x60 }
       - { series: 'up{job="other",instance="b"}', values: 0x70 }
       - { series: 'raft_has_leader{instance="a"}', values: 1x9 0x60 }
+      # A removed node.
+      - { series: 'raft_has_leader{instance="c"}', values: 1x9 0x60 }
+      - { series: 'raft_is_non_member{instance="c"}', values: 0x9 1x60 }
       # An election that happens to coincide with a scrape.
       - { series: 'raft_has_leader{instance="b"}', values: 1x8 0 1x19 0 1x40 }
       - { series: 'raft_voters{instance="a"}', values: 3x70 }
@@ -55,6 +58,7 @@ tests:
         eval_time: 30m
         exp_samples:
           - { labels: '{alertname="RaftNodeDown",instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftNodeNotMember",instance="c"}', value: 1 }
           - { labels: '{alertname="RaftNoLeader",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftVoterUnreachable",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftFrequentLeaderChanges",instance="a"}', value: 1 }

@@ -55,6 +55,7 @@ function responseTo(request: Request, options: RouterOptions): Response | string
     },
     replica: () => ({ core: { role: "leader" }, ...options.replica }),
     shutdown: { isShuttingDown: false },
+    bootstrapper: { exclusion: null },
     emit: () => {},
     clock: { monotonicMs: () => 0 },
     outgoing: options.outgoing ?? {},

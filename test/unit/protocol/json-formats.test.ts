@@ -145,6 +145,7 @@ const REPORT: NodeReport = {
   dataDir: "data/1",
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: id("d"),
+  exclusion: undefined,
   warnings: ["the disk is slow"],
   peers: [
     {

@@ -6,6 +6,7 @@ import {
   ETCD_VERSION,
   type EtcdApi,
   type EtcdCall,
+  IGNORING_HANDLER,
   type ResponseStream,
   type ServerMetrics,
   type StreamHandler,
@@ -89,14 +90,6 @@ const MAX_PENDING_BYTES = 60_000_000;
 const HEALTH_TIMEOUT_MS = 2_000;
 /** The value of `AlarmRequest.action` that raises an alarm. */
 const RAISE_ALARM = 1;
-
-/** The handler of a stream that the server has rejected. */
-const IGNORING_HANDLER: StreamHandler<unknown> = {
-  handleRequest: () => {},
-  handleRequestsEnd: () => {},
-  handleDrain: () => {},
-  handleClose: () => {},
-};
 
 /** The dependencies of `EtcdServer`. */
 export interface EtcdServerDependencies {

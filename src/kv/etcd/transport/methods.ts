@@ -50,7 +50,7 @@ export interface StreamingMethod<Request = unknown, Response = object> extends M
 /** A method that the server supports. */
 export type Method = UnaryMethod | StreamingMethod;
 
-const { SERVING, SERVICE_UNKNOWN } = HealthResponse_Status;
+const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = HealthResponse_Status;
 
 /** The supported methods. */
 export const METHODS = {
@@ -138,11 +138,11 @@ export const METHODS = {
     authRevision: 1,
   })),
   // As in etcd, the health service has only the empty name, and does not depend on a quorum.
-  healthCheck: unary(Health.method.check, [], (_api, { service }) =>
-    service === ""
-      ? Promise.resolve({ status: SERVING })
-      : Promise.reject(new EtcdError(GRPC_STATUS.notFound, "unknown service")),
-  ),
+  healthCheck: unary(Health.method.check, [], async (api, { service }) => {
+    if (service !== "") throw new EtcdError(GRPC_STATUS.notFound, "unknown service");
+    const problem = await api.health({ serializable: true });
+    return { status: problem === null ? SERVING : NOT_SERVING };
+  }),
   healthWatch: serverStreaming(
     Health.method.watch,
     [],
