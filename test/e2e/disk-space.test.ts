@@ -283,3 +283,19 @@ describe.skipIf(!canMount)("a state machine on a small disk", () => {
     await client.send("there is space again");
   });
 });
+
+describe.skipIf(!canMount)("the etcd port of a node with a full disk", () => {
+  it("has the alarm NOSPACE until there is space again", async () => {
+    const { fixture, disk, dataDirFlag } = createSmallDisk(64);
+    const etcd = (await startEtcdCluster(fixture, 1, ...dataDirFlag)).server(1);
+    const health = async (query = "") => (await fetch(`${etcd.url}/health${query}`)).text();
+    const poll = { timeout: 60_000, interval: 200 };
+    expect(await health()).toContain('"true"');
+    fillDisk(disk);
+    await expect.poll(() => health(), poll).toContain("ALARM NOSPACE");
+    await expect.poll(() => health("?exclude=NOSPACE"), poll).toContain('"true"');
+    expect((await fixture.run(["status", "--check"])).code).toBe(6);
+    rmSync(join(disk, "filling"));
+    await expect.poll(() => health(), poll).toContain('"true"');
+  });
+});

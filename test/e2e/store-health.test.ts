@@ -87,6 +87,37 @@ describe("the health of a node with a store", () => {
   });
 });
 
+describe("etcd's own signals", () => {
+  it("show a full store until keys are deleted", async () => {
+    const fixture = createFixture();
+    const etcd = (await startEtcdCluster(fixture, 1)).server(1);
+    const get = async (path: string): Promise<string> => {
+      const response = await fetch(etcd.url + path);
+      return `${response.status} ${await response.text()}`;
+    };
+    const { kv } = await fixture.client(TIMEOUT);
+    await kv.setQuota(8e6);
+    for (let i = 0; i < 8; i++) await kv.put(`large/${i}`, LARGE);
+    for (const path of ["/health", "/health?serializable=true"])
+      expect(await get(path)).toBe('503 {"health":"false","reason":"ALARM NOSPACE"}');
+    for (const path of ["/health?exclude=NOSPACE", "/readyz", "/livez"])
+      await expect.poll(() => get(path), POLL).toMatch(/^200/);
+    const alarms = [{ memberID: expect.stringMatching(/^\d+$/), alarm: "NOSPACE" }];
+    expect(await etcd.post("maintenance/alarm", {})).toMatchObject({ alarms });
+    expect(await etcd.post("maintenance/alarm", { alarm: "CORRUPT" })).not.toHaveProperty("alarms");
+    expect(await etcd.post("maintenance/status", {})).toMatchObject({
+      errors: [expect.stringMatching(/^memberID:\d+ alarm:NOSPACE $/)],
+    });
+    const disarm = () => etcd.post("maintenance/alarm", { action: "DEACTIVATE", alarm: "NOSPACE" });
+    await expect(disarm()).rejects.toThrow("ends by itself");
+    await kv.delete("large/0");
+    await kv.delete("large/1");
+    await expect.poll(() => get("/health"), POLL).toMatch(/^200/);
+    expect(await etcd.post("maintenance/alarm", {})).not.toHaveProperty("alarms");
+    await disarm();
+  });
+});
+
 describe("the metrics of the store", () => {
   it("count the requests, watches and leases of etcd's clients and of native ones", async () => {
     const { fixture, httpFlags, scrape, expectGet } = await createMonitors();

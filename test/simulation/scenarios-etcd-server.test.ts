@@ -109,9 +109,9 @@ describe("the error of a call", () => {
   });
 
   it("names the alternative if a client raises an alarm", async () => {
-    const request = { action: 1 };
+    const request = { action: 1, alarm: 1 };
     const outcome = await etcd.outcome(server.api.alarm(request, DEFAULT_CALL));
-    expect(outcome).toMatch(/^12 .*does not support alarms.*'raft status'/);
+    expect(outcome).toMatch(/^12 .*does not support raising alarms.*'raft status'/);
   });
 
   it("is a timeout if a write has taken effect but its response is lost", async () => {

@@ -6,6 +6,7 @@
 import type { Steps } from "../../base/steps.ts";
 import type {
   AlarmRequest,
+  AlarmResponse,
   CampaignRequest,
   CampaignResponse,
   CompactionRequest,
@@ -126,13 +127,15 @@ export interface EtcdApi {
   memberList(request: object, call: EtcdCall): Promise<MemberListResponse>;
   status(request: object, call: EtcdCall): Promise<StatusResponse>;
   hashKv(request: HashKvRequest, call: EtcdCall): Promise<HashKvResponse>;
-  alarm(request: AlarmRequest, call: EtcdCall): Promise<EmptyResponse>;
+  alarm(request: AlarmRequest, call: EtcdCall): Promise<AlarmResponse>;
   /** Writes a snapshot, which lets the cluster trim its log. */
   defragment(request: object, call: EtcdCall): Promise<EmptyResponse>;
   /** Resolves with the values for `/metrics`, or with null while the store is not loaded. */
   metrics(): Promise<ServerMetrics | null>;
   /** Returns the parts of a snapshot file that etcd can restore. */
   snapshot(request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>>;
+  /** Reports whether the alarm NOSPACE is active, because the store or the disks are full. */
+  isOutOfSpace(): boolean;
   /** Resolves with null if the server can serve a read, and otherwise with the reason. */
   health(options: { readonly serializable: boolean }): Promise<string | null>;
 }

@@ -578,6 +578,11 @@ export class Replica {
     return this.#trimmer;
   }
 
+  /** Whether this member, or too many of the voters, have no disk space for more commands. */
+  get isDiskFull(): boolean {
+    return this.#deps.directory.availableBytes === 0 || this.#diskQuorum.isFull();
+  }
+
   /** The corruption that this member has found and repaired since it started. */
   get corruption(): NodeMetrics["corruption"] {
     return this.#corruptionTracker.metrics;

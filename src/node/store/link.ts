@@ -305,6 +305,7 @@ export class StoreLink {
       isSnapshotNeeded: isLeader && replica.retention.snapshotNeededId === this.#row?.id,
       isBehind: service.feed.lagMs(nowMs) >= MAX_SERVICE_PAUSE_MS,
       isTableFull: replica.log.state.summary.stateMachines.rows.length >= MAX_STATE_MACHINES,
+      isDiskFull: replica.isDiskFull,
     };
     service.configuration = configuration;
     service.nextStateMs = nowMs + STATE_INTERVAL_MS;

@@ -123,6 +123,9 @@ export type StatusResponse = Plain<etcd.StatusResponse>;
 /** Lists (0), raises (1) or clears (2) alarms. */
 export type AlarmRequest = Plain<etcd.AlarmRequest>;
 
+/** The response to an {@link AlarmRequest}. */
+export type AlarmResponse = Plain<etcd.AlarmResponse>;
+
 /** Asks for the checksum of the history up to a revision. */
 export type HashKvRequest = Plain<etcd.HashKvRequest>;
 

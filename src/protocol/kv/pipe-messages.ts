@@ -54,6 +54,8 @@ export const nodeMessages = variants({
       isBehind: bool,
       /** True if the table of state machines has no room for another one. */
       isTableFull: bool,
+      /** True if this node, or too many of the voters, have no disk space for more commands. */
+      isDiskFull: bool,
     },
   ],
   /**

@@ -6,11 +6,20 @@
 import type { Message } from "@bufbuild/protobuf";
 
 /** The 64-bit fields that stay bigints, because IDs use all of their bits. */
-export const ID_FIELDS = ["ID", "clusterId", "memberId", "leader", "lease", "watchId"] as const;
+export const ID_FIELDS = [
+  "ID",
+  "clusterId",
+  "memberId",
+  "memberID",
+  "leader",
+  "lease",
+  "watchId",
+] as const;
 
 /** The property names of the fields whose names in etcd are not in camel case. */
 export const RENAMED_FIELDS = {
   ID: "id",
+  memberID: "memberId",
   TTL: "ttl",
   grantedTTL: "grantedTtl",
   peerURLs: "peerUrls",

@@ -93,6 +93,10 @@ export class FakeEtcdApi implements EtcdApi {
     return Promise.resolve(null);
   }
 
+  isOutOfSpace(): boolean {
+    return false;
+  }
+
   health({ serializable }: { serializable: boolean }): Promise<string | null> {
     return Promise.resolve(serializable ? null : this.healthProblem);
   }

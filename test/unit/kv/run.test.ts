@@ -24,6 +24,7 @@ const STATE: NodeMessage<"state"> = {
   type: "state",
   ...{ clusterId: CLUSTER_ID, successorRevision: null, term: 1, leaderId: 2, isLeader: false },
   ...{ members: [], isSnapshotNeeded: false, isBehind: false, isTableFull: false },
+  isDiskFull: false,
 };
 const setClusterId = (clusterId: string): Uint8Array =>
   encodeStorePayload(ROW.id, encodeCommand({ type: "setClusterId", clusterId, revision: 0 }));

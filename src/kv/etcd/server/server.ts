@@ -20,6 +20,7 @@ import {
 } from "../../../protocol/kv/errors.ts";
 import type {
   AlarmRequest,
+  AlarmResponse,
   CompactionRequest,
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -88,8 +89,11 @@ export const MAX_PENDING_CALLS = 10_000;
 const MAX_PENDING_BYTES = 60_000_000;
 /** The time within which a healthy server completes a linearizable read. */
 const HEALTH_TIMEOUT_MS = 2_000;
-/** The value of `AlarmRequest.action` that raises an alarm. */
-const RAISE_ALARM = 1;
+/** The values of `AlarmRequest.action` and of `AlarmRequest.alarm`. */
+const ALARM_ACTION = { list: 0, raise: 1, clear: 2 } as const;
+const ALARM_TYPE = { any: 0, noSpace: 1 } as const;
+const ALARM_NOT_CLEARED =
+  "raft: the alarm NOSPACE cannot be disarmed, and ends by itself once there is space. Run 'raft status' to see whether the store or a disk is full, and what to do.";
 
 /** The dependencies of `EtcdServer`. */
 export interface EtcdServerDependencies {
@@ -322,7 +326,11 @@ export class EtcdServer implements EtcdApi {
         raftIndex: appliedIndex,
         raftAppliedIndex: appliedIndex,
         raftTerm: appliedTerm,
-        errors: leader === 0n ? [etcdError("noLeader").message] : [],
+        errors: [
+          ...(leader === 0n ? [etcdError("noLeader").message] : []),
+          // etcd's text ends with a space.
+          ...(this.isOutOfSpace() ? [`memberID:${this.#membership.id} alarm:NOSPACE `] : []),
+        ],
         isLearner: false,
       };
     };
@@ -337,10 +345,19 @@ export class EtcdServer implements EtcdApi {
     return this.#respond(await (call.runLarge?.(bytes, steps) ?? runToCompletion(steps)));
   }
 
-  async alarm({ action }: AlarmRequest, call: EtcdCall): Promise<EmptyResponse> {
-    if (action === RAISE_ALARM)
-      throw unsupportedError("alarms", "To check the cluster, use 'raft status'.");
-    return this.#read(() => ({ header: this.#header() }), call, true);
+  async alarm({ action, alarm }: AlarmRequest, call: EtcdCall): Promise<AlarmResponse> {
+    if (action === ALARM_ACTION.raise)
+      throw unsupportedError("raising alarms", "To check the cluster, use 'raft status'.");
+    const isActive =
+      (alarm === ALARM_TYPE.any || alarm === ALARM_TYPE.noSpace) && this.isOutOfSpace();
+    if (isActive && action === ALARM_ACTION.clear)
+      throw new EtcdError(GRPC_STATUS.failedPrecondition, ALARM_NOT_CLEARED);
+    const alarms = isActive ? [{ memberId: this.#membership.id, alarm: ALARM_TYPE.noSpace }] : [];
+    return this.#read(() => ({ header: this.#header(), alarms }), call, true);
+  }
+
+  isOutOfSpace(): boolean {
+    return this.#replica.node.isDiskFull || this.#server.usage().isRefusingWrites;
   }
 
   async defragment(_request: object, call: EtcdCall): Promise<EmptyResponse> {

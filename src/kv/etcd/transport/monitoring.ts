@@ -20,7 +20,7 @@ const linearizableRead: Check = (api) => api.health({ serializable: false });
 const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   livez: { serializable_read: serializableRead },
   readyz: {
-    // In etcd this check reports an alarm, and this server has no alarms.
+    // In etcd this check reports the alarm CORRUPT, which this server never raises.
     data_corruption: () => Promise.resolve(null),
     serializable_read: serializableRead,
     linearizable_read: linearizableRead,
@@ -71,7 +71,10 @@ async function createReply(
     return { status: 200, body: await formatEtcdMetrics(await api.metrics(), meter.stats()) };
   }
   if (group === "health") {
-    const reason = await api.health({ serializable: query.get("serializable") === "true" });
+    // As in etcd, only this path reports the alarm, so that clients can still come to delete keys.
+    const hasAlarm = !query.getAll("exclude").includes("NOSPACE") && api.isOutOfSpace();
+    const serializable = query.get("serializable") === "true";
+    const reason = hasAlarm ? "ALARM NOSPACE" : await api.health({ serializable });
     const body = { health: String(reason === null), reason: reason ?? "" };
     return { status: reason === null ? 200 : 503, body };
   }
