@@ -3,6 +3,7 @@
 import type { NodeId } from "../base/types.ts";
 import type { ServiceDiagnostic } from "../diagnostics/messages/services.ts";
 import {
+  diagnoseMissingPorts,
   diagnoseServices,
   diagnoseServiceWarnings,
   diagnoseStoreMemory,
@@ -23,11 +24,13 @@ export function diagnoseClusterServices(
     ...member,
     services: member.services?.filter(({ stoppedAt }) => stoppedAt === null),
   }));
+  const portRecords = members.flatMap(({ ports }) => ports?.records ?? []);
   return [
     ...diagnoseUnavailableStore(members),
     ...diagnoseStoppedStore(members),
     ...otherServices.flatMap(diagnoseServices),
     ...diagnoseStoreSize(clusterStoreUsage(reports)),
+    ...members.flatMap((member) => diagnoseMissingPorts(member, portRecords)),
     ...diagnoseStoreMemory(members, clusterStoreUsage(reports)),
     ...members.flatMap(diagnoseServiceWarnings),
   ];
@@ -35,10 +38,12 @@ export function diagnoseClusterServices(
 
 /** Returns the most serious problem that makes requests fail, or undefined if there is none. */
 export function findServiceFailure(reports: readonly NodeReport[]): ServiceDiagnostic | undefined {
-  return diagnoseClusterServices(reports).find(
-    ({ type }) =>
-      type !== "store filling" && type !== "store memory low" && type !== "service warning",
-  );
+  return diagnoseClusterServices(reports).find((diagnostic) => {
+    const { type } = diagnostic;
+    // An operator who deletes an option of a node usually means to close the port.
+    if (type === "port missing") return diagnostic.isReplacement;
+    return type !== "store filling" && type !== "store memory low" && type !== "service warning";
+  });
 }
 
 /** Returns the size of the store according to the most up-to-date member, or null if unknown. */

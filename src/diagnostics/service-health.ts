@@ -4,6 +4,7 @@
  */
 
 import { MIN_QUOTA_BYTES } from "../protocol/kv/limits.ts";
+import { findUnservedPort, PORT_OPTIONS, type PortRecord } from "../protocol/ports.ts";
 import type { NodeReport, StoreUsage } from "../protocol/status-report.ts";
 import type { PeerName } from "./format.ts";
 import type { ServiceDiagnostic, StoreMemoryDiagnostic } from "./messages/services.ts";
@@ -50,6 +51,30 @@ export function diagnoseServiceWarnings(
   return services.flatMap(({ kind, warnings }) =>
     warnings.map((text) => ({ type: "service warning", peer, kind, text }) as const),
   );
+}
+
+/**
+ * Returns a diagnostic for each TCP port that a node or its predecessor had, unless the node has it
+ * now or the operator has turned it off.
+ *
+ * @param otherRecords - The records of the other members, which a new node may not have yet.
+ */
+export function diagnoseMissingPorts(
+  node: PeerName & Pick<NodeReport, "incarnation" | "ports">,
+  otherRecords: readonly PortRecord[],
+): readonly ServiceDiagnostic[] {
+  const { id, incarnation, userHost, dataDir, ports } = node;
+  if (ports === undefined) return [];
+  const peer = { id, userHost, dataDir, address: node.address };
+  return PORT_OPTIONS.flatMap((option): ServiceDiagnostic | [] => {
+    const inherited = findUnservedPort([...ports.records, ...otherRecords], node, option);
+    const isOpen = ports.open.includes(option);
+    const own = ports.records.find((it) => it.incarnation === incarnation && it.option === option);
+    const { address = null, related = [] } = inherited ?? (isOpen ? undefined : own) ?? {};
+    if (address === null) return [];
+    const isReplacement = inherited !== undefined;
+    return { type: "port missing", peer, option, address, related, isReplacement, isOpen };
+  });
 }
 
 /** Returns the size of the store according to the first node that has loaded it, or null. */

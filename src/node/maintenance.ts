@@ -12,6 +12,7 @@ import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
+import type { PortWatch } from "./port-watch.ts";
 import type { RequestRouter } from "./request-router.ts";
 import type { StoreLink } from "./store/link.ts";
 
@@ -36,6 +37,7 @@ export interface MaintenanceDependencies {
     Bootstrapper,
     "advance" | "isBootstrapping" | "broadcastMembership" | "exclusion"
   >;
+  readonly portWatch: Pick<PortWatch, "tick">;
   readonly storeLink: Pick<StoreLink, "reportExclusion">;
   readonly diagnostics: Pick<DiagnosticTracker, "update">;
   /** Returns every problem that the node has at this moment. */
@@ -120,6 +122,7 @@ export class Maintenance {
     }
     this.#deps.startReplica(bootstrapper.advance());
     this.#deps.storeLink.reportExclusion(bootstrapper.exclusion);
+    this.#deps.portWatch.tick(nowMs);
     const problems = this.#deps.diagnose(nowMs);
     for (const event of diagnostics.update(problems, nowMs)) emit(event);
     this.#wasSteady = problems.length === 0 && (this.#deps.core()?.leader ?? null) !== null;

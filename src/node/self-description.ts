@@ -13,6 +13,7 @@ import {
 import { formatHost } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import {
+  diagnoseMissingPorts,
   diagnoseServices,
   diagnoseServiceWarnings,
   diagnoseStoreMemory,
@@ -205,6 +206,7 @@ export class SelfDescription {
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
       clock: replica?.clusterClock.report(),
       lastBackup: replica?.lastBackup,
+      ports: this.#ports(),
       services: options.services?.reports(),
     };
   }
@@ -222,9 +224,16 @@ export class SelfDescription {
       ...diagnoseClockSetback([
         { id: self.id, clock: this.#deps.replica()?.clusterClock.report() },
       ]),
+      ...diagnoseMissingPorts({ ...peer, incarnation: self.incarnation, ports: this.#ports() }, []),
       ...diagnoseStoreSize(storeUsageOf([{ services }])),
       ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
     ];
+  }
+
+  #ports(): NodeReport["ports"] {
+    const { options, directory } = this.#deps;
+    const open = options.ports?.flatMap(({ option, address }) => (address === null ? [] : option));
+    return open && { open, records: directory.identity.clientPorts };
   }
 
   /** Returns the time for which this node has known the current leader, or null if it has none. */

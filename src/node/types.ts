@@ -5,6 +5,7 @@ import type { Address } from "../base/hosts.ts";
 import type { NodeId, LogIndex } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
+import type { PortSetting } from "../protocol/ports.ts";
 import type { NodeReport, ServiceReport } from "../protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -71,6 +72,13 @@ export interface NodeOptions {
   readonly beforeStop?: () => Promise<void>;
   /** The services that run beside this node. By default there are none. */
   readonly services?: NodeServices;
+  /**
+   * The TCP ports that the node's services open, or that the operator has turned off. If it is
+   * undefined, the node is never reported to lack a port.
+   *
+   * @internal
+   */
+  readonly ports?: readonly PortSetting[] | undefined;
 }
 
 /** A node's access to its services, which are separate processes. */

@@ -27,7 +27,8 @@ import {
   readTail,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
-import { variableOf } from "../args/options.ts";
+import { PORT_OPTIONS } from "../../protocol/ports.ts";
+import { OFF, variableOf } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   formatSudoAdvice,
@@ -61,6 +62,7 @@ import { protectOutput } from "../ui/secret-output.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withManagerDefaults, withVariables } from "../up/option-variables.ts";
+import { describePorts } from "../up/port-options.ts";
 import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
@@ -120,7 +122,10 @@ export const upCommand: RaftCommand = {
       checkDataFormat(dataDir, `use the data directory ${dataDir}`, context.executable);
     if (args.isEnabled("print-systemd-unit")) {
       if (notice !== null) context.terminal.printMessage(`The unit is ${notice}`);
-      return printUnit(args, settings, context);
+      // The unit keeps "off" for a port, because that tells the cluster that none is missing.
+      const closed = PORT_OPTIONS.filter((name) => resolved.turnedOff.includes(name));
+      const unitArgs = closed.reduce((all, name) => all.with(name, OFF, `--${name}`), args);
+      return printUnit(unitArgs, settings, context);
     }
     const { nodes, isParent } = settings;
     const [{ id, key }] = nodes;
@@ -293,7 +298,12 @@ async function runNode(
     void starting.then(() => logEvent(event, clock.wallMs()));
   };
   const beforeStop = (): Promise<void> => services.stop();
-  const node = await startNodeOrThrow({ ...options, onEvent, beforeStop, services }, context);
+  // The ports of `--local` belong to the whole cluster.
+  const ports = isChild ? undefined : describePorts(resolved.args, resolved.turnedOff);
+  const node = await startNodeOrThrow(
+    { ...options, onEvent, beforeStop, services, ports },
+    context,
+  );
   saveOptions(resolved, log, context);
   if (options.dataDirArgument !== null && service === null)
     recordCustomDirectory(context.machine, options.dataDir);

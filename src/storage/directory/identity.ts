@@ -121,6 +121,7 @@ export function freshIdentity(options: IdentityOptions): Identity {
     member: false,
     successors: [],
     successorMembers: [],
+    clientPorts: [],
     addresses: {},
     port: null,
     requiresKey: false,

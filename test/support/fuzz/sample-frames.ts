@@ -442,6 +442,7 @@ export const REPORT: NodeReport = {
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: undefined,
   exclusion: undefined,
+  ports: undefined,
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,

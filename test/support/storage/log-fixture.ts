@@ -55,6 +55,7 @@ export const FRESH_IDENTITY = {
   member: false,
   successors: [],
   successorMembers: [],
+  clientPorts: [],
   addresses: {},
   port: null,
   requiresKey: false,

@@ -119,6 +119,15 @@ const EXAMPLES: readonly Diagnostic[] = [
     type: "retention blocked",
     stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8, isIncomplete: true },
   },
+  ...[null, "/var/lib/raft/raft/3"].map((dataDir): Diagnostic => ({
+    type: "port missing",
+    peer: { id: 3, userHost: "ana@lab-09", address: { host: "10.0.0.3", port: 7403 }, dataDir },
+    option: dataDir === null ? "etcd" : "http",
+    address: { host: "10.0.0.2", port: 2379 },
+    related: dataDir === null ? ["etcd-advertise", "etcd-insecure"] : [],
+    isReplacement: dataDir === null,
+    isOpen: dataDir === null,
+  })),
   {
     type: "retention blocked",
     stateMachine: { name: "kv", firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
