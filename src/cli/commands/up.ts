@@ -409,7 +409,7 @@ async function detach(
 ): Promise<ExitCode> {
   const { terminal, machine } = context;
   const { dirname, join } = platformPath(machine);
-  const { nodes, suggestions, isParent } = settings;
+  const { nodes, isParent } = settings;
   const [{ id, key, dataDir: directory }] = nodes;
   const logFile = join(dirname(directory), isParent ? "local.log" : `${id}.log`);
   // If the node is already running, report that before opening its log file, so that the failed

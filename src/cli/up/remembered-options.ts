@@ -101,7 +101,6 @@ function addRememberedOptions(
   logging: LogSettings,
   context: CommandContext,
 ): ResolvedOptions {
-  const { machine } = context;
   const turnedOff = REMEMBERED_FLAGS.filter(
     (name) => name !== "cluster" && given.text(name) === OFF,
   );
@@ -138,7 +137,7 @@ function addRememberedOptions(
 
 /**
  * Returns the options that name an existing node's data, if the user has omitted them and they are
- * not the defaults. They apply even with `--no-remember`, because an empty node would start instead.
+ * not the defaults. They apply even with `--no-remember`, or else an empty node would start.
  */
 function locationOf(
   { cluster, id, directory }: KnownNode,
