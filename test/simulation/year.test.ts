@@ -140,6 +140,8 @@ class Year {
       defects: [],
       store: { keys: KEYS, revision: this.revision },
     });
+    // A deleted file would keep its space while it is open.
+    log.close();
   }
 }
 
@@ -168,9 +170,8 @@ it("runs for a year without chores", { timeout: 1_800_000 }, async () => {
     const userBytes = 160 * year.entries.length;
     for (const { disk } of year.machines)
       expect(disk.usedBytes(), `a disk on day ${day}`).toBeLessThan(1_100_000 + 3 * userBytes);
-    // At this scale, each run writes one file, and the last two states can need three of them.
     expect(year.backup.usedBytes(), `the backup on day ${day}`).toBeLessThan(
-      2_400_000 + 3 * userBytes,
+      1_600_000 + 3 * userBytes,
     );
     if (day % 91 === 0) await year.check();
   }
