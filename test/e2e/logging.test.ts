@@ -167,7 +167,9 @@ describe("JSON logs", () => {
     ] as const) {
       const { code, stderr } = await fixture.run(args);
       expect(code).toBe(exitCode);
-      expect(parseEvents(stderr.trimEnd().split("\n"))).toMatchObject([
+      // A node of --local that starts by its ID first logs that it stays on loopback.
+      const events = parseEvents(stderr.trimEnd().split("\n"));
+      expect(events.filter(({ event }) => event !== "node.options_remembered")).toMatchObject([
         { event: "process.failed", exitCode },
       ]);
     }
