@@ -386,7 +386,7 @@ function listLeases(
       // follower is reachable.
       const reports =
         kind === "consumer" && predecessor !== null ? (await client.status()).reports : [];
-      const countFrom = Math.max(1, ...reports.map(({ firstIndex }) => firstIndex));
+      const countFrom = Math.max(1, ...reports.map(({ firstRetainedIndex }) => firstRetainedIndex));
       const common = { nowMs: clock.wallMs(), countFrom, lastEntry, predecessor };
       const table = formatLeaseTable(kind, leases, common);
       await terminal.writeOutput(`${table}\n`);
