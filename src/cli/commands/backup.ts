@@ -51,7 +51,7 @@ export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
     "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds the new entries, also if the cluster has deleted old commands in between. An interrupted backup continues at the next run.",
-    "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store. Copy DIR between two runs.",
+    "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store if that is more. Copy DIR only while no backup is running.",
     "The command exits with code 7 if the backup lacks a part of the key-value store or of a state machine. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
     "To drop old user entries, delete the oldest files in DIR. The store and each state machine need the files from their latest snapshot on, so move old files elsewhere and run `raft verify DIR` first.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",

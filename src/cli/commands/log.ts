@@ -25,8 +25,8 @@ export const logCommand: RaftCommand = {
   name: "log",
   notes: [
     "Each line shows the index of an entry and its text, with control characters escaped. Indexes can skip numbers, because internal entries appear only with --all.",
-    "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut.",
-    "If your program needs every entry, pass --from 1. The command then exits with code 8 if any have been trimmed. It also does so if --follow falls behind a trim, or if the cluster is restored or recovered.",
+    "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut. Old internal entries are missing once the leader has cleaned the log; see `raft retention --help`.",
+    "If your program needs every user entry, pass --from 1. The command then exits with code 8 if any have been trimmed. It also does so if --follow falls behind a trim, or if the cluster is restored or recovered.",
     "With --offline, a stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read on, pass a later index to --from.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -43,10 +43,11 @@ export const logCommand: RaftCommand = {
       ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
       [
         "kind",
-        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, copy, cleaning, checkpoint, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
       ],
       ["members", "For the kind configuration: the members of the cluster"],
       ["firstEntry", "For the kind trim: the first index that is kept"],
+      ["cleanedBefore", "For the kind cleaning: the index before which only user entries remain"],
       ["retention", "For the kind retention: the new retention policy"],
       ["format", "For the kind format: the new version of the log format"],
       ["backedUpTo", "For the kind backup: the last index in that backup"],

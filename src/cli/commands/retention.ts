@@ -33,7 +33,7 @@ export const retentionCommand: RaftCommand = {
   name: "retention",
   notes: [
     "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store or a state machine needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
-    "Without a policy, user entries are never deleted. Unless the policy has a SIZE, the leader deletes the internal entries around them, such as old commands of the key-value store, once the log exceeds 256 MB, or a quarter of the disk space if that is less. To keep more of that history, set a SIZE.",
+    "Without a policy, user entries are never deleted. Unless the policy has a SIZE, the leader cleans the log: it deletes the internal entries around them, such as old commands of the key-value store, once the log exceeds 256 MB, or a quarter of the disk space if that is less. To keep more of that history, set a SIZE.",
     "A policy applies to all members, and replaces both earlier limits. If it would delete entries immediately, the command asks for confirmation.",
     "After its process starts or its clock jumps, the leader waits up to an hour before it trims by age, in case the clock is wrong. To trim immediately, set the same policy again.",
     TRIMMED_ENTRIES_NOTE,
