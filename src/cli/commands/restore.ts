@@ -517,25 +517,16 @@ async function copyLog(
   node: { readonly cluster: string; readonly id: NodeId },
   context: CommandContext,
 ): Promise<Identity> {
-  const { clock, terminal, signal } = context;
   const creation = {
     incarnation: randomId(systemEntropy),
-    nowMs: clock.wallMs(),
+    nowMs: context.clock.wallMs(),
     requiresKey: requiresKey(openOfflineDisk(source.directory)),
   };
   const steps = restore(source.log, disk, { ...node, ...creation }, lastIndex);
   try {
-    for (;;) {
-      const step = withCorruptionReport(source.directory, () => steps.next());
-      if (step.done === true) return step.value;
-      terminal.showProgress(`Restoring: index ${step.value} of ${lastIndex}`);
-      await new Promise<void>((resolve) => clock.defer(resolve));
-      signal.throwIfAborted();
-    }
+    return await runLogSteps(steps, "Restoring", source, context, lastIndex);
   } catch (error) {
     wipeDisk(disk);
     throw error;
-  } finally {
-    terminal.showProgress("");
   }
 }

@@ -112,6 +112,7 @@ export async function runWithProgress<Progress, Result>(
  * Works like {@link runWithProgress} for steps that yield indexes of the source's log.
  *
  * @param activity - The start of the progress line, such as "Loading the store".
+ * @param lastIndex - The index at which the steps end.
  * @throws {CommandError} With exit code 7 if the log is corrupt.
  */
 export async function runLogSteps<Result>(
@@ -119,8 +120,9 @@ export async function runLogSteps<Result>(
   activity: string,
   { log, directory }: OfflineSource,
   context: CommandContext,
+  lastIndex = log.lastIndex,
 ): Promise<Result> {
-  const formatProgress = (index: LogIndex) => `${activity}: index ${index} of ${log.lastIndex}`;
+  const formatProgress = (index: LogIndex) => `${activity}: index ${index} of ${lastIndex}`;
   try {
     return await runWithProgress(steps, formatProgress, context);
   } catch (error) {
