@@ -36,7 +36,7 @@ import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-
 import { isRestorable } from "../../storage/offline/inspect.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
-import { type FileReport, verifyDirectory } from "../../storage/offline/verify.ts";
+import { type FileReport, verifyDisk } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
@@ -456,7 +456,7 @@ function formatCorruptBackupAdvice(
   { terminal, executable }: CommandContext,
 ): string {
   terminal.showProgress("Checking which files of the backup are intact...");
-  const { files, ok } = verifyDirectory(directory);
+  const { files, ok } = verifyDisk(openOfflineDisk(directory));
   terminal.showProgress("");
   const lines = ["If you have an intact copy of that file, put it in the backup and try again."];
   if (ok) return lines.join("\n");

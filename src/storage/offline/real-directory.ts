@@ -37,7 +37,7 @@ export function unsupportedReasonOf(directory: string): string | null {
 
 /**
  * Returns the state machines in a data directory or backup. Returns null if the log is empty or its
- * end cannot be read, which `verifyDirectory` explains.
+ * end cannot be read, which `verifyDisk` explains.
  */
 export function inspectStateMachines(directory: string): StoredStateMachines | null {
   return orNull(() => inspectDiskStateMachines(openOfflineDisk(directory)));

@@ -2,7 +2,6 @@
 
 import { runToCompletion } from "../../base/steps.ts";
 import { type Disk, CorruptionError, toDiskError } from "../../os/disk.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
 import {
   HARD_STATE_FILE,
@@ -78,12 +77,6 @@ export interface DirectoryReport {
  *   the segments that the node no longer writes to are verified.
  * @throws {DiskFailure} If the directory cannot be read.
  */
-export function verifyDirectory(directory: string, isRunning = false): DirectoryReport {
-  const disk = openOfflineDisk(directory);
-  return verifyDisk(disk, LOG_LIMITS, isRunning);
-}
-
-/** Verifies all files of an open directory. See {@link verifyDirectory}. */
 export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
   return runToCompletion(verifyInSteps(disk, limits, isRunning));
 }
