@@ -36,8 +36,8 @@ export interface DiskUsage {
     | {
         /** The free space that only snapshots may use. */
         readonly headroomBytes: number;
-        /** The size limit in effect, which may be the default one. Null if there is none. */
-        readonly limitBytes: number | null;
+        /** The size that the log can reach before the leader trims or cleans it. */
+        readonly limitBytes: number;
         /** The state machine that needs the oldest entries. */
         readonly oldest: RetainingStateMachine;
       }
@@ -82,7 +82,7 @@ function chooseRemedies(
   if (stateMachines === undefined) return { suggestedLimitBytes: fittingBytes };
   const { headroomBytes, limitBytes, oldest } = stateMachines;
   if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
-  const targetBytes = Math.min(fittingBytes, limitBytes ?? Infinity);
+  const targetBytes = Math.min(fittingBytes, limitBytes);
   return {
     suggestedLimitBytes: targetBytes === limitBytes ? null : fittingBytes,
     headroomBytes,

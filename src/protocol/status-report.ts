@@ -88,8 +88,8 @@ export type PeerReport = ValueOf<typeof peerReport>;
 const stateMachineSpace = struct({
   /** The free space that only snapshots may use. */
   headroomBytes: uint,
-  /** The size limit in effect, which may be the default one. Null if there is none. */
-  limitBytes: nullable(uint),
+  /** The size that the log can reach before the leader trims or cleans it. */
+  limitBytes: uint,
   /** The state machine that needs the oldest entries. */
   oldest: struct({
     name: stateMachineName,

@@ -13,8 +13,8 @@ const RETAIN_ALL = { bytes: null, ageMs: null };
 
 describe("diagnoseFullDisks", () => {
   it.each([
-    ["suggests a limit that leaves room for snapshots", null, 5e6, 20e6, false],
-    ["also names a state machine that would keep the log above that limit", null, 45e6, 20e6, true],
+    ["suggests a limit that leaves room for snapshots", 90e6, 5e6, 20e6, false],
+    ["also names a state machine that would keep the log above that limit", 90e6, 45e6, 20e6, true],
     ["names only the state machine if the current limit is low enough", 10e6, 45e6, null, true],
   ])("%s", (_, limitBytes, retainedBytes, suggestedLimitBytes, isNamed) => {
     const oldest = { name: "bank", firstIndex: 7, retainedBytes, isIncomplete: false };
