@@ -62,7 +62,7 @@ export function isLoopback(host: string): boolean {
   return host.startsWith("127.");
 }
 
-/** Reports whether a host name, an IPv4 address or an IPv6 address always means the own machine. */
+/** Reports whether a host name, an IPv4 address or an IPv6 address is a loopback one. */
 export function isLoopbackHost(host: string): boolean {
   return /^(127(\.\d+){3}|::1|(.*\.)?localhost(\.localdomain)?)$/i.test(host);
 }

@@ -188,7 +188,7 @@ function storeJson({ reports }: ClusterStatus): object | null {
 /**
  * Returns the JSON form of a state machine.
  *
- * @param firstIndex - The index of the oldest entry in the log.
+ * @param firstIndex - The index from which the log has entries of all kinds.
  */
 export function stateMachineJson(
   row: StateMachineStatus,

@@ -187,7 +187,7 @@ export interface NodeStatus {
   readonly host: string | null;
   readonly uptimeMs: number | null;
   readonly version: string | null;
-  /** The index of the oldest entry that the node stores. */
+  /** The index from which the node's log is complete. Before it, only user entries may remain. */
   readonly firstIndex: LogIndex | null;
   /** The reason why the node must not vote at present. Null if the node may vote. */
   readonly votingDisabledReason: string | null;
@@ -240,7 +240,8 @@ export interface ClusterStatus {
   /** True if there is a leader, no member is still joining, and every voter is connected to the
    *  others, may vote, makes progress, and has an intact log and free disk space. No service of a
    *  member may be down, and the key-value store, if there is one, must accept reads and writes.
-   *  No TLS port may reject its clients because of a wrong clock or an expired certificate. */
+   *  No TLS port may reject its clients because of a wrong clock or an expired certificate, and no
+   *  replaced node may lack a port of its predecessor. */
   readonly healthy: boolean;
   /** The number of voters in the configuration. */
   readonly voters: number;

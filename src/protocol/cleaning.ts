@@ -1,6 +1,6 @@
 /**
  * Defines log cleaning (thesis §5.3), which deletes the old part of a log except for its user
- * entries. The leader copies those entries to the end of the log, and then the old part goes:
+ * entries. The leader copies those entries to the end of the log, and deletes the old part:
  *
  *     before   a  put  put  b  put | put  c  put
  *     after                        | put  c  put  copy  cleaning

@@ -140,7 +140,7 @@ export function encodeTrim(firstEntry: LogIndex, lastClientIndex = firstEntry - 
   return encode(trimPayload, { firstEntry, lastClientIndex });
 }
 
-/** Encodes the command that makes the copies of a cleaning count. It takes effect on commit. */
+/** Encodes the command to replace the old part of the log by its copies, once it is committed. */
 export function encodeCleaning(cleaning: Cleaning): Uint8Array {
   return encode(cleaningPayload, cleaning);
 }

@@ -109,6 +109,7 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.backup]: "backup",
   [RECORD_KIND.copy]: "copy",
   [RECORD_KIND.cleaning]: "cleaning",
+  // Readers skip placeholders, so no entry ever gets this name from one.
   [RECORD_KIND.placeholder]: "noop",
 } as const satisfies Record<RecordKind, string>;
 

@@ -1,6 +1,6 @@
 /**
  * `raft backup` copies the cluster's log to a directory. Each run adds files with the new entries
- * and never changes an existing log file.
+ * and then deletes the oldest internal entries if they exceed a limit.
  */
 
 import { isRaftError, RaftError } from "../../client/errors.ts";

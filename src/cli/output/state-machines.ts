@@ -15,7 +15,7 @@ import { type Column, formatTable, left, right } from "./table.ts";
 /**
  * Formats a table of the state machines, followed by a warning for each incomplete one.
  *
- * @param firstIndex - The index of the oldest entry in the log.
+ * @param firstIndex - The index from which the log has entries of all kinds.
  */
 export function formatStateMachineTable(
   rows: readonly StateMachineStatus[],

@@ -138,8 +138,8 @@ export class LogCleaner {
   }
 
   /**
-   * Passes the next records to `cleaner`. Skips a segment without user entries unread, so that
-   * cleaning a log of commands costs next to nothing. Returns false if the records are unreadable.
+   * Passes the next records to `cleaner`. Does not read a segment that has no user entries, so that
+   * cleaning a log of commands is cheap. Returns false if the records are unreadable.
    */
   *#advance(cleaner: RangeCleaner, firstEntry: LogIndex, before: LogIndex): Steps<boolean> {
     const { core, log } = this.#deps;

@@ -5,8 +5,7 @@
  *        arrived. A follower asks the leader to do so. A stale read uses the local commit index.
  *     2. Wait until the local commit index reaches the read index.
  *     3. Respond with committed records. If there are none yet, a long poll first waits for a
- *     commit
- *        or for its timeout.
+ *        commit or for its timeout.
  *
  * A response never contains an entry that this node does not know to be committed.
  *

@@ -63,7 +63,8 @@ export function oldestStateMachine({ rows }: StateMachineTable): StateMachineRow
 }
 
 /**
- * Returns the disk space that only snapshots may use, in bytes. It is 0 without a state machine.
+ * Returns the disk space that only snapshots and the copies of a cleaning may use, in bytes. It is
+ * 0 without a state machine.
  *
  * The headroom is enough for a new snapshot of every state machine. It never exceeds the size of
  * the log, because the log contains every state, and so it takes at most half of a small disk.

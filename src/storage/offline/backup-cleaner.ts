@@ -18,7 +18,7 @@ import { isRestorable } from "./inspect.ts";
 import { isCleanedSegment, OfflineLog, READ_CHUNK_BYTES } from "./offline-log.ts";
 import { PendingSegment, type WritingRun } from "./pending-segment.ts";
 
-/** The size of the internal entries that a backup retains at least: two of a node's logs. */
+/** The lowest limit on the internal entries of a backup. It is twice the default size limit. */
 const MIN_HISTORY_BYTES = 512e6;
 /** The same for a large store, as a multiple of the size of the snapshots. */
 const HISTORY_FACTOR = 4;
