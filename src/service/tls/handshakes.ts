@@ -3,12 +3,14 @@
  * it limits the number of handshakes, their duration and their share of the event loop.
  */
 
+import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
 import { connectionBudget } from "../descriptors.ts";
 import type { Credentials } from "./credentials.ts";
+import { parseCertificates } from "./files.ts";
 import { reasonOf, type RejectionLog, type RejectionReason } from "./rejections.ts";
 
 /** The maximum number of connections that have not completed their handshake. */
@@ -22,6 +24,9 @@ const HANDSHAKE_RECORD = 22;
 
 const PLAINTEXT_RESPONSE =
   "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port requires TLS. Use an https:// URL and a client certificate.\n";
+
+/** The number of a rejected client's certificates that are searched for a trusted issuer. */
+const MAX_CHAIN_LENGTH = 8;
 
 /** Returns the limit on a port's handshakes, which leaves most descriptors to the clients. */
 export function maxHandshakes(): number {
@@ -40,6 +45,7 @@ export class Handshakes {
   readonly #server: Server;
   readonly #clock: Clock;
   readonly #rejections: RejectionLog;
+  readonly #authorities: readonly X509Certificate[];
   /** The handshakes in progress by `connectionId`, oldest first. */
   readonly #pending = new Map<string, Handshake>();
   readonly #counts = new ConnectionCounts();
@@ -51,6 +57,7 @@ export class Handshakes {
   constructor(credentials: Credentials, clock: Clock, rejections: RejectionLog) {
     this.#clock = clock;
     this.#rejections = rejections;
+    this.#authorities = parseCertificates(credentials.ca);
     this.#server = createServer({
       ...credentials,
       requestCert: true,
@@ -128,8 +135,30 @@ export class Handshakes {
   }
 
   #handleFailure(socket: TLSSocket, code: string): void {
-    this.#reject(connectionId(socket), reasonOf(code), code);
+    // The runtime reports the dates even of a certificate that an attacker has made. The status
+    // treats such a rejection as evidence that real clients fail, so it must not be forgeable.
+    const reason = reasonOf(code);
+    const isForeign = (reason === "expired" || reason === "premature") && !this.#isTrusted(socket);
+    this.#reject(connectionId(socket), isForeign ? "foreign" : reason, code);
     socket.destroy();
+  }
+
+  /** Reports whether a trusted CA has signed the client's chain, whatever the dates in it are. */
+  #isTrusted(socket: TLSSocket): boolean {
+    try {
+      let link = socket.getPeerCertificate(true);
+      for (let length = 0; length < MAX_CHAIN_LENGTH; length++) {
+        const certificate = new X509Certificate(link.raw);
+        const isIssuer = (other: X509Certificate): boolean =>
+          other.subject === certificate.issuer && certificate.verify(other.publicKey);
+        if (this.#authorities.some(isIssuer)) return true;
+        link = link.issuerCertificate;
+        if (!isIssuer(new X509Certificate(link.raw))) break;
+      }
+    } catch {
+      // The chain has ended, or has a certificate or a key that the runtime cannot parse.
+    }
+    return false;
   }
 
   /**

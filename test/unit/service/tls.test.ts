@@ -347,6 +347,41 @@ describe("TlsTerminator", () => {
     expect([port.tls.report()?.dateRejection, port.tls.findings()]).toEqual([null, []]);
   });
 
+  it.each([
+    ["the trusted CA", "root", "expired"],
+    ["an intermediate CA that the client sends", "intermediate", "expired"],
+    ["an attacker's CA of the same name", "attacker", null],
+    ["no CA", "none", null],
+  ] as const)(
+    "knows whether an expired certificate from %s is trusted",
+    async (_, signer, dateRejection) => {
+      const root = await certify("root");
+      const intermediate = await certify("intermediate", { issuer: root });
+      const issuer = { root, intermediate, attacker: await certify("root"), none: undefined }[
+        signer
+      ];
+      const server = await certify("server", { issuer: root, hosts: ["127.0.0.1"] });
+      const port = await new Port().start(() => server);
+      const app = await certify("app", { ...(issuer && { issuer }), days: [-9, -1], hosts: [] });
+      const cert = `${app.cert}\n${issuer?.cert ?? ""}`;
+      expect(await port.serves({ cert, key: app.key, ca: server.ca })).toBe(false);
+      expect(port.rejections).toMatchObject([{ reason: dateRejection ?? "foreign" }]);
+      expect(port.tls.report()?.dateRejection).toBe(dateRejection);
+    },
+  );
+
+  it("rejects an expired certificate whose CAs have signed each other", async () => {
+    const first = await certify("first");
+    const second = await certify("second", { issuer: first });
+    const crossed = await certify("first", { issuer: second, keys: first.keys });
+    const app = await certify("app", { issuer: first, days: [-9, -1], hosts: [] });
+    const port = await new Port().start();
+    const cert = [app.cert, crossed.cert, second.cert].join("\n");
+    const { ca } = await clientOf(KEY_A);
+    expect(await port.serves({ cert, key: app.key, ca })).toBe(false);
+    expect(port.rejections).toMatchObject([{ reason: "foreign" }]);
+  });
+
   it("uses a renewed CA whose expired version is still in the file", async () => {
     const old = await certify("root", { days: [-9, -1] });
     const issuer = await certify("root", { keys: old.keys });
