@@ -78,6 +78,18 @@ describe("the member list", () => {
     expect(await listOf(first)).toEqual(["n1 http://n1", "n2 http://moved"]);
   });
 
+  it("never leaves a connected client without a URL, as when all certificates expire", async () => {
+    const [firstUrls, secondUrls] = [["http://n1"], ["http://n2"]];
+    const first = await startOnNode(1, firstUrls);
+    await startOnNode(2, secondUrls);
+    firstUrls.pop();
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(await listOf(first)).toEqual(["n1", "n2 http://n2"]);
+    secondUrls.pop();
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(await listOf(first)).toEqual(["n1 http://n1"]);
+  });
+
   it("drops a node that restarts without the port", async () => {
     const [first, second] = [await startOnNode(1), await startOnNode(2)];
     second.service.kill();

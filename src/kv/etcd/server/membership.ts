@@ -45,6 +45,8 @@ export class Membership {
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #closed = new AbortController();
+  /** The URLs that this server had when it last had any. */
+  #lastUrls: readonly string[] = [];
 
   /** Registers the server in the background. */
   constructor(identity: ServerIdentity, replica: StoreReplica, clock: Clock) {
@@ -63,14 +65,20 @@ export class Membership {
    * @param serverHost - The address of this server to which the client has connected, if known.
    */
   list(serverHost: string | undefined): EtcdMember[] {
-    const server = this.#describeSelf();
+    const own = this.#describeSelf();
     const { hasAdvertisedUrls = false } = this.#identity;
-    const members = [server, ...this.#others]
+    const server = { ...own, clientUrls: this.#lastUrls };
+    const route = { server, serverHost, hasAdvertisedUrls };
+    // A connection outlasts the certificate or the address with which it was made. Its client would
+    // adopt an empty list, and would then have no server to ask again after the repair.
+    const others = this.#others.filter((member) => !this.#isRemoved(member));
+    const hasOtherUrls = others.some((member) => urlsForClient(member, others, route).length > 0);
+    const members = [hasOtherUrls ? own : server, ...others]
       .filter((member) => !this.#isRemoved(member))
       .sort((a, b) => (a.id < b.id ? -1 : 1));
     return members.map((member) => {
       const { id, name } = member;
-      const urls = urlsForClient(member, members, { server, serverHost, hasAdvertisedUrls });
+      const urls = urlsForClient(member, members, route);
       // A server has no address for peers, but clients expect every member to list one.
       return { id, name, clientUrls: urls, peerUrls: urls, isLearner: false };
     });
@@ -104,7 +112,9 @@ export class Membership {
 
   #describeSelf(): MemberRegistration {
     const { hasAdvertisedUrls: _, clientUrls, ...fields } = this.#identity;
-    return { ...fields, id: this.id, clientUrls: [...clientUrls()] };
+    const urls = [...clientUrls()];
+    if (urls.length > 0) this.#lastUrls = urls;
+    return { ...fields, id: this.id, clientUrls: urls };
   }
 
   async #run(clock: Clock): Promise<void> {
