@@ -1,7 +1,7 @@
 /** Lists etcd's methods with their gRPC paths and JSON paths, including the rejected methods. */
 
 import type { DescMessage, DescMethod } from "@bufbuild/protobuf";
-import { once } from "node:events";
+import { sleep, systemClock } from "../../../os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
 import {
   EtcdError,
@@ -51,6 +51,8 @@ export interface StreamingMethod<Request = unknown, Response = object> extends M
 export type Method = UnaryMethod | StreamingMethod;
 
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = HealthResponse_Status;
+/** The interval at which a watch of the health service checks for a change. */
+const HEALTH_WATCH_INTERVAL_MS = 1_000;
 
 /** The supported methods. */
 export const METHODS = {
@@ -140,15 +142,20 @@ export const METHODS = {
   // As in etcd, the health service has only the empty name, and does not depend on a quorum.
   healthCheck: unary(Health.method.check, [], async (api, { service }) => {
     if (service !== "") throw new EtcdError(GRPC_STATUS.notFound, "unknown service");
-    const problem = await api.health({ serializable: true });
-    return { status: problem === null ? SERVING : NOT_SERVING };
+    return { status: await servingStatus(api) };
   }),
   healthWatch: serverStreaming(
     Health.method.watch,
     [],
-    async function* (_api, { service }, { signal }) {
-      yield { status: service === "" ? SERVING : SERVICE_UNKNOWN };
-      if (signal?.aborted === false) await once(signal, "abort");
+    async function* (api, { service }, { signal }) {
+      let sent: number | null = null;
+      for (;;) {
+        const status = service === "" ? await servingStatus(api) : SERVICE_UNKNOWN;
+        if (status !== sent) yield { status };
+        sent = status;
+        await sleep(systemClock, HEALTH_WATCH_INTERVAL_MS, signal);
+        if (signal?.aborted !== false) return;
+      }
     },
   ),
 };
@@ -228,6 +235,10 @@ function serverStreaming<Rpc extends DescMethod>(
     jsonPaths,
     (api, stream, call) => new ServerStream(stream, (request) => respond(api, request, call)),
   );
+}
+
+async function servingStatus(api: EtcdApi): Promise<HealthResponse_Status> {
+  return (await api.health({ serializable: true })) === null ? SERVING : NOT_SERVING;
 }
 
 function describeMethod(rpc: DescMethod, jsonPaths: readonly string[]): MethodBase {

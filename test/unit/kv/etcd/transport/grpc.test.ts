@@ -1,5 +1,6 @@
 /** Tests the gRPC transport over real connections, with a fake API. */
 
+import { once } from "node:events";
 import { execFile } from "node:child_process";
 import { constants } from "node:http2";
 import { promisify } from "node:util";
@@ -147,6 +148,16 @@ describe("a unary gRPC call", () => {
       fixture.callGrpc("/grpc.health.v1.Health/Check", grpcMessage(hex));
     expect(await check("")).toMatchObject({ status: 0, body: grpcMessage("0801") });
     expect((await check("0a0161")).status).toBe(GRPC_STATUS.notFound);
+  });
+
+  it("tells a watcher of the health service when the server starts to serve", async () => {
+    const fixture = await TransportFixture.start();
+    let problem: string | null = "node 3 was removed";
+    fixture.api.health = () => Promise.resolve(problem);
+    const stream = fixture.openGrpc("/grpc.health.v1.Health/Watch").end(grpcMessage());
+    expect(await once(stream, "data")).toEqual([grpcMessage("0802")]);
+    problem = null;
+    expect(await once(stream, "data")).toEqual([grpcMessage("0801")]);
   });
 
   it("rejects a call that a proxy forwards for another machine", async () => {
