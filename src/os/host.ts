@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
-import { type Address, isLoopback } from "../base/hosts.ts";
+import { type Address, ipv4Number, isLoopback } from "../base/hosts.ts";
 import { printable } from "../base/text.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "./clock.ts";
@@ -81,6 +81,25 @@ export function localHosts(
     cachedHosts = { hosts, untilMs: nowMs + LOCAL_HOSTS_CACHE_MS };
   }
   return cachedHosts.hosts;
+}
+
+/**
+ * Reports whether an address is in the network of a bridge to local containers. While no container
+ * runs, such a bridge has no link. {@link localHosts} then omits its address, although it works.
+ *
+ * @param routes - Linux's routing table, whose addresses are little-endian hex numbers.
+ */
+export function isOnHostOnlyBridge(
+  host: string,
+  routes = orNull(() => readFileSync("/proc/net/route", "utf8")) ?? "",
+  isBridge = isHostOnlyBridge,
+): boolean {
+  const direct = routes.matchAll(/^(\S+)\t([0-9A-F]{8})\t0{8}(?:\t\w+){4}\t([0-9A-F]{8})/gm);
+  const toNumber = (hex: string): number => Buffer.from(hex, "hex").readInt32LE();
+  return direct.some(
+    ([, name, network, mask]) =>
+      (ipv4Number(host) & toNumber(mask!)) === toNumber(network!) && isBridge(name!),
+  );
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Determines the URLs and host names by which clients reach a service. */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
+import { isOnHostOnlyBridge } from "../os/host.ts";
 import type { Finding } from "./service.ts";
 
 /** The address with which a port listens on all addresses of its machine. */
@@ -56,6 +57,7 @@ export function hostOfUrl(url: string): string {
 /** Returns a failure if a port listens on one address, which this machine no longer has. */
 export function findLostAddress(host: string, machineHosts: readonly string[]): readonly Finding[] {
   if (host === ALL_ADDRESSES || isLoopback(host) || machineHosts.includes(host)) return [];
+  if (isOnHostOnlyBridge(host)) return [];
   const text = `its port accepts no connections, because its machine no longer has the address ${host}\nRestore the address or its network link, or restart the node with the address 0.0.0.0 for this port.`;
   return [{ isFailure: true, text }];
 }

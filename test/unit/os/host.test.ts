@@ -9,6 +9,7 @@ import {
   datagramSizeLimits,
   homeDirectoryOf,
   ipv4Interfaces,
+  isOnHostOnlyBridge,
   localHosts,
 } from "../../../src/os/host.ts";
 
@@ -32,6 +33,21 @@ describe("ipv4Interfaces", () => {
     };
     expect(ipv4Interfaces(failingLookup)).toEqual(before);
     expect(connectedInterfaces(failingLookup)).toEqual(connectedInterfaces());
+  });
+});
+
+describe("isOnHostOnlyBridge", () => {
+  it("finds the network of a bridge that has no containers, and no other network", () => {
+    const routes = [
+      "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT",
+      "docker0\t00000000\t020011AC\t0003\t0\t0\t0\t00000000\t0\t0\t0",
+      "docker0\t000011AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0",
+      "eth1\t0000000A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0",
+    ].join("\n");
+    const found = ["172.17.0.1", "172.18.0.1", "10.0.0.1"].filter((host) =>
+      isOnHostOnlyBridge(host, routes, (name) => name === "docker0"),
+    );
+    expect(found).toEqual(["172.17.0.1"]);
   });
 });
 
