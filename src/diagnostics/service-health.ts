@@ -4,7 +4,12 @@
  */
 
 import { MIN_QUOTA_BYTES } from "../protocol/kv/limits.ts";
-import { findUnservedPort, PORT_OPTIONS, type PortRecord } from "../protocol/ports.ts";
+import {
+  findLackedOption,
+  findUnservedPort,
+  PORT_OPTIONS,
+  type PortRecord,
+} from "../protocol/ports.ts";
 import type { NodeReport, StoreUsage } from "../protocol/status-report.ts";
 import type { PeerName } from "./format.ts";
 import type { ServiceDiagnostic, StoreMemoryDiagnostic } from "./messages/services.ts";
@@ -73,7 +78,9 @@ export function diagnoseMissingPorts(
     const { address = null, related = [] } = inherited ?? (isOpen ? undefined : own) ?? {};
     if (address === null) return [];
     const isReplacement = inherited !== undefined;
-    return { type: "port missing", peer, option, address, related, isReplacement, isOpen };
+    const lackedOption = isOpen && inherited && own ? findLackedOption(inherited, own) : undefined;
+    const details = { isReplacement, isOpen, ...(lackedOption && { lackedOption }) };
+    return { type: "port missing", peer, option, address, related, ...details };
   });
 }
 

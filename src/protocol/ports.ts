@@ -30,6 +30,9 @@ export const RELATED_OPTIONS = {
   http: ["http-token-file", "http-tls", "tls-cert", "tls-key", "tls-ca"],
 } as const;
 
+/** The related options without which a port rejects the clients that were set up for them. */
+const ACCESS_OPTIONS = ["tls-cert", "etcd-insecure", "http-tls", "http-token-file"] as const;
+
 const portRecord = struct({
   id: nodeId,
   incarnation: id16,
@@ -51,8 +54,8 @@ export const portRecords = list(portRecord, MAX_PORT_RECORDS);
 
 /**
  * Returns the record of a predecessor of `node` whose clients `node` does not serve, because it has
- * no such port or has it only on loopback. Returns undefined if there is none, or if the operator
- * has turned the port off.
+ * no such port, has it only on loopback, or lacks an option that those clients need. Returns
+ * undefined if there is none, or if the operator has turned the port off.
  *
  * @param records - The records, of which the first one for a data directory counts.
  */
@@ -63,10 +66,28 @@ export function findUnservedPort(
 ): PortRecord | undefined {
   const matching = records.filter((record) => record.id === node.id && record.option === option);
   const own = matching.find(({ incarnation }) => incarnation === node.incarnation);
-  const ownAddress = own?.address;
-  if (ownAddress === null) return undefined;
-  return matching.find(({ incarnation, address }) => {
-    if (incarnation === node.incarnation || address === null) return false;
-    return ownAddress === undefined || (isLoopback(ownAddress.host) && !isLoopback(address.host));
+  if (own?.address === null) return undefined;
+  return matching.find((record) => {
+    if (record.incarnation === node.incarnation || record.address === null) return false;
+    if (own === undefined || (isOnLoopback(own) && !isOnLoopback(record))) return true;
+    return findLackedOption(record, own) !== undefined;
   });
+}
+
+/**
+ * Returns an option with which the clients of `earlier` were authenticated, and which `current`
+ * lacks. Returns undefined if there is none, or unless both ports are open to other machines.
+ */
+export function findLackedOption(
+  earlier: PortSetting,
+  current: PortSetting,
+): PortSetting["related"][number] | undefined {
+  if (isOnLoopback(earlier) || isOnLoopback(current)) return undefined;
+  return ACCESS_OPTIONS.find(
+    (name) => earlier.related.includes(name) && !current.related.includes(name),
+  );
+}
+
+function isOnLoopback({ address }: PortSetting): boolean {
+  return address !== null && isLoopback(address.host);
 }

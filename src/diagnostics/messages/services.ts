@@ -55,8 +55,10 @@ export interface PortMissingDiagnostic extends Pick<PortRecord, "option" | "rela
    * options, which may be intended.
    */
   readonly isReplacement: boolean;
-  /** True if the node has the port, but only on loopback. */
+  /** True if the node has the port, but only on loopback or without `lackedOption`. */
   readonly isOpen: boolean;
+  /** The option that the predecessor's clients need, if the port is open to them but lacks it. */
+  readonly lackedOption?: PortRecord["related"][number];
 }
 
 /** Reports a store service that does not serve requests yet. */
@@ -195,7 +197,7 @@ const VALUE_HINTS: Readonly<Partial<Record<PortRecord["related"][number], string
 };
 
 function formatPortMissing(
-  { peer, option, address, related, isReplacement, isOpen }: PortMissingDiagnostic,
+  { peer, option, address, related, isReplacement, isOpen, lackedOption }: PortMissingDiagnostic,
   { suggestions }: MessageContext,
 ): string {
   const name = option === "etcd" ? "etcd" : "HTTP";
@@ -205,7 +207,9 @@ function formatPortMissing(
     ` --${option} ${shellQuote(`${keepsHost ? address.host : "HOST"}:${address.port}`)}`,
     ...related.map((flag) => ` --${flag}${VALUE_HINTS[flag] ?? ""}`),
   ].join("");
-  const state = isOpen ? `has its ${name} port only on loopback` : `has no ${name} port`;
+  const defect = lackedOption === undefined ? "only on loopback" : `without --${lackedOption}`;
+  const state = isOpen ? `has its ${name} port ${defect}` : `has no ${name} port`;
+  const place = lackedOption === undefined ? `one at ${formatAddress(address)}` : "that option";
   const past = isReplacement ? "the node that it replaced had" : "it had";
   const remedy =
     serviceNameOf(peer.dataDir ?? "") === null
@@ -218,10 +222,10 @@ function formatPortMissing(
           flags.trim(),
         );
   return lines(
-    `node ${peer.id} ${state}, although ${past} one at ${formatAddress(address)}`,
+    `node ${peer.id} ${state}, although ${past} ${place}`,
     "Clients that use that port cannot connect.",
     remedy,
-    `If this is intended, start the node once with --${option} off, or with RAFT_${option.toUpperCase()}=off.`,
+    `If this is intended, start the node once with --${option} off, or with RAFT_${option.toUpperCase()}=off${isOpen ? ", and then with its port again" : ""}.`,
   );
 }
 

@@ -129,6 +129,21 @@ const EXAMPLES: readonly Diagnostic[] = [
     isOpen: dataDir === null,
   })),
   {
+    type: "port missing",
+    peer: {
+      id: 3,
+      userHost: "ana@lab-09",
+      address: { host: "10.0.0.3", port: 7403 },
+      dataDir: null,
+    },
+    option: "etcd",
+    address: { host: "0.0.0.0", port: 2379 },
+    related: ["tls-cert", "tls-key", "tls-ca"],
+    isReplacement: true,
+    isOpen: true,
+    lackedOption: "tls-cert",
+  },
+  {
     type: "retention blocked",
     stateMachine: { name: "kv", firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
   },
