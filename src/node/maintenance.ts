@@ -35,7 +35,7 @@ export interface MaintenanceDependencies {
   readonly router: Pick<RequestRouter, "tick">;
   readonly bootstrapper: Pick<
     Bootstrapper,
-    "advance" | "isBootstrapping" | "broadcastMembership" | "exclusion"
+    "advance" | "isBootstrapping" | "broadcastMembership" | "storeExclusion"
   >;
   readonly portWatch: Pick<PortWatch, "tick">;
   readonly storeLink: Pick<StoreLink, "reportExclusion">;
@@ -121,7 +121,7 @@ export class Maintenance {
       bootstrapper.broadcastMembership();
     }
     this.#deps.startReplica(bootstrapper.advance());
-    this.#deps.storeLink.reportExclusion(bootstrapper.exclusion);
+    this.#deps.storeLink.reportExclusion(bootstrapper.storeExclusion);
     this.#deps.portWatch.tick(nowMs);
     const problems = this.#deps.diagnose(nowMs);
     for (const event of diagnostics.update(problems, nowMs)) emit(event);

@@ -116,6 +116,19 @@ describe("the member list", () => {
   });
 });
 
+describe("the server of a node whose cluster was replaced", () => {
+  it("learns the reason why it gets no more changes", async () => {
+    await etcd.recoverFrom(1);
+    const old = etcd.sim.scenario.machine(2);
+    old.start();
+    const { events } = await etcd.spawnService(old);
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(events.filter(({ type }) => type === "exclusion")).toEqual([
+      { type: "exclusion", reason: expect.stringMatching(/^node 2 .* restore or recovery/) },
+    ]);
+  });
+});
+
 describe("the leader that the servers name", () => {
   // A node without a service would hand its leadership on.
   beforeEach(async () => {

@@ -231,6 +231,16 @@ export class Bootstrapper {
   }
 
   /**
+   * The reason why this node's store gets no more changes, as one line, or null. Besides an
+   * `exclusion`, that is a successor cluster, once the old cluster has lost its leader.
+   */
+  get storeExclusion(): string | null {
+    const { self, core } = this.#deps;
+    if (this.#awaitedSuccessor === undefined || core()?.leader !== null) return this.exclusion;
+    return `node ${self.id} belongs to a cluster that a restore or recovery has replaced`;
+  }
+
+  /**
    * Whether this node has a log but is excluded from its cluster, because it was removed, its data
    * directory is a copy, or a successor cluster has replaced its cluster.
    */
