@@ -172,6 +172,16 @@ describe("a cleaning", () => {
     expect(await fixture.read()).toEqual(entries);
   });
 
+  it("gives up the newest commands too if user entries fill a quarter of the disk", async () => {
+    const fixture = await CleaningFixture.start();
+    const entries = await sendEntries(fixture, 8, DISK_BYTES / 32);
+    for (let round = 0; round < 20; round++) {
+      await fixture.write(5);
+      await fixture.runSeconds(1.2);
+    }
+    expect(await fixture.read()).toEqual(entries);
+  });
+
   it("does not repeat itself in an idle cluster", async () => {
     const fixture = await CleaningFixture.start();
     await sendEntries(fixture, 4, 30_000);

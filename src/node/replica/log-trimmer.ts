@@ -53,6 +53,7 @@ import { retainedBytesOf } from "./state-machine-manager.ts";
 import {
   defaultLimitBytes,
   hasHadStateMachine,
+  isCleaningUrgent,
   isSnapshotOverdue,
   isWorthCleaning,
   MIN_CLEANING_FACTOR,
@@ -170,12 +171,14 @@ export class LogTrimmer {
 
   /** The size that the log can reach before the leader trims or cleans it, in bytes. */
   get sizeLimitBytes(): number {
-    const { closedSegments, state } = this.#deps.log;
-    const { bytes } = state.summary.retention.policy;
-    if (bytes !== null) return bytes;
-    const clientBytes = closedSegments.reduce((sum, segment) => sum + segment.clientBytes, 0);
-    const userBytes = this.copiedBytes + clientBytes;
-    return Math.ceil(this.defaultLimitBytes! + MIN_CLEANING_FACTOR * userBytes);
+    const { bytes } = this.#deps.log.state.summary.retention.policy;
+    return bytes ?? Math.ceil(this.defaultLimitBytes! + MIN_CLEANING_FACTOR * this.#userBytes());
+  }
+
+  /** Returns the size of the user entries in the closed segments and in the copies. */
+  #userBytes(): number {
+    const { closedSegments } = this.#deps.log;
+    return closedSegments.reduce((sum, { clientBytes }) => sum + clientBytes, this.copiedBytes);
   }
 
   /**
@@ -191,8 +194,11 @@ export class LogTrimmer {
     isEarly: boolean,
   ): { readonly before: LogIndex; readonly copyBytes: number } | null {
     const { core, log, diskQuorum } = this.#deps;
-    const bytes = isEarly ? 0 : this.defaultLimitBytes;
-    if (bytes === null) return null;
+    const { defaultLimitBytes: limitBytes } = this;
+    if (limitBytes === null && !isEarly) return null;
+    const spareBytes = diskQuorum.availableBytes() - snapshotHeadroomBytes(log);
+    // On a disk that user entries are filling, the newest commands must make room too.
+    const bytes = isEarly || isCleaningUrgent(this.#userBytes(), spareBytes) ? 0 : limitBytes;
     const end = Math.min(firstRetainedBySegment({ bytes, ageMs: null }, log, core, null), limit);
     const old = log.closedSegments.filter(({ lastIndex }) => lastIndex < end);
     const before = (old.at(-1)?.lastIndex ?? 0) + 1;
@@ -202,7 +208,6 @@ export class LogTrimmer {
       freedBytes += recordBytes;
       if (lastClientIndex >= log.firstReadableIndex) copyBytes += clientBytes;
     }
-    const spareBytes = diskQuorum.availableBytes() - snapshotHeadroomBytes(log);
     return isEarly || isWorthCleaning(freedBytes, copyBytes, spareBytes)
       ? { before, copyBytes }
       : null;

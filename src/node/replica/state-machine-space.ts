@@ -88,9 +88,16 @@ export function isWorthCleaning(
   copyBytes: number,
   spareBytes: number,
 ): boolean {
-  // If the copies might soon no longer fit, a small gain is better than a full disk.
-  const factor = spareBytes < 2 * copyBytes ? MIN_URGENT_CLEANING_FACTOR : MIN_CLEANING_FACTOR;
+  // A small gain is better than a full disk.
+  const factor = isCleaningUrgent(copyBytes, spareBytes)
+    ? MIN_URGENT_CLEANING_FACTOR
+    : MIN_CLEANING_FACTOR;
   return freedBytes > factor * copyBytes;
+}
+
+/** Reports whether copies might soon no longer fit. See {@link isWorthCleaning} for the sizes. */
+export function isCleaningUrgent(copyBytes: number, spareBytes: number): boolean {
+  return Math.max(spareBytes, 0) < 2 * copyBytes;
 }
 
 /**
