@@ -255,10 +255,10 @@ export class SelfDescription {
     if (replica === null) return { ...directory.space, logBytes: 0, fullInMs: null };
     const { log } = replica;
     const { policy } = log.state.summary.retention;
-    const { sizeLimitBytes, copiedBytes } = replica.retention;
+    const { sizeLimitBytes } = replica.retention;
     const oldest = oldestStateMachine(log.state.summary.stateMachines);
     // No policy stops the growth of the log while a state machine writes no snapshots.
-    const isBlocked = oldest !== undefined && isSnapshotOverdue(oldest, log, copiedBytes);
+    const isBlocked = oldest !== undefined && isSnapshotOverdue(oldest, log);
     // In a log that is cleaned, only the user entries add up.
     const isCleaned = !isBlocked && policy.bytes === null;
     const segments = log.closedSegments.map((segment) =>

@@ -190,6 +190,10 @@ describe("a cleaning", () => {
     const { lastIndex } = fixture.log;
     await fixture.runSeconds(60);
     expect(fixture.log.lastIndex).toBe(lastIndex);
+    // An alert watches this size, and no snapshot would free the copies.
+    const [row] = await fixture.wait(fixture.client.stateMachines());
+    expect(row!.snapshot!.lastIncludedIndex).toBeLessThan(fixture.log.state.summary.cleaning.index);
+    expect(row!.retainedBytes).toBeLessThan(100_000);
   });
 });
 

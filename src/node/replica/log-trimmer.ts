@@ -17,7 +17,6 @@
  */
 
 import { buggify } from "../../base/buggify.ts";
-import { partitionPoint } from "../../base/lists.ts";
 import { encode } from "../../base/schema.ts";
 import type { RetentionPolicy, LogIndex, MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
@@ -177,8 +176,8 @@ export class LogTrimmer {
 
   /** Returns the size of the user entries in the closed segments and in the copies. */
   #userBytes(): number {
-    const { closedSegments } = this.#deps.log;
-    return closedSegments.reduce((sum, { clientBytes }) => sum + clientBytes, this.copiedBytes);
+    const { closedSegments, copiedBytes } = this.#deps.log;
+    return closedSegments.reduce((sum, { clientBytes }) => sum + clientBytes, copiedBytes);
   }
 
   /**
@@ -203,7 +202,7 @@ export class LogTrimmer {
     const old = log.closedSegments.filter(({ lastIndex }) => lastIndex < end);
     const before = (old.at(-1)?.lastIndex ?? 0) + 1;
     if (before <= log.firstReadableIndex) return null;
-    let [freedBytes, copyBytes] = [0, this.copiedBytes];
+    let [freedBytes, copyBytes] = [0, log.copiedBytes];
     for (const { recordBytes, clientBytes, lastClientIndex } of old) {
       freedBytes += recordBytes;
       if (lastClientIndex >= log.firstReadableIndex) copyBytes += clientBytes;
@@ -211,17 +210,6 @@ export class LogTrimmer {
     return isEarly || isWorthCleaning(freedBytes, copyBytes, spareBytes)
       ? { before, copyBytes }
       : null;
-  }
-
-  /** The size of the copies whose entries have not been trimmed since the last cleaning. */
-  get copiedBytes(): number {
-    const { log } = this.#deps;
-    const { firstRetainedIndex } = log;
-    if (firstRetainedIndex === log.firstReadableIndex) return 0;
-    // The copies have about the same size.
-    const list = log.copies.list ?? [];
-    const trimmed = partitionPoint(list, ({ firstIndex }) => firstIndex <= firstRetainedIndex) - 1;
-    return log.state.summary.cleaning.bytes * (trimmed > 0 ? 1 - trimmed / list.length : 1);
   }
 
   /** The ID of the state machine from whose replicas the leader needs a snapshot now, or null. */
@@ -257,11 +245,10 @@ export class LogTrimmer {
     const { ageMs } = log.state.summary.retention.policy;
     if (ageMs !== null && wallMs !== null && (row.snapshot?.timeMs ?? 0) + ageMs < wallMs)
       return true;
-    const copyBytes = this.copiedBytes;
-    if (isSnapshotOverdue(row, log, copyBytes) || describeRetainer(row, log).isIncomplete)
-      return true;
-    const isSpaceLow = diskQuorum.availableBytes() <= 2 * (snapshotHeadroomBytes(log) + copyBytes);
-    return isSpaceLow && wouldSnapshotsShrinkLog(row, log, copyBytes);
+    if (isSnapshotOverdue(row, log) || describeRetainer(row, log).isIncomplete) return true;
+    const isSpaceLow =
+      diskQuorum.availableBytes() <= 2 * (snapshotHeadroomBytes(log) + log.copiedBytes);
+    return isSpaceLow && wouldSnapshotsShrinkLog(row, log);
   }
 
   /** Returns the row of the state machine that has not yet satisfied this leader's request. */

@@ -571,10 +571,7 @@ export class Replica {
   }
 
   /** The size limits in effect, and the snapshot for which the leader waits. */
-  get retention(): Pick<
-    LogTrimmer,
-    "defaultLimitBytes" | "sizeLimitBytes" | "copiedBytes" | "snapshotNeededId"
-  > {
+  get retention(): Pick<LogTrimmer, "defaultLimitBytes" | "sizeLimitBytes" | "snapshotNeededId"> {
     return this.#trimmer;
   }
 

@@ -29,6 +29,7 @@ import {
   type PendingResponse,
 } from "./internal-entries.ts";
 import type { ReadQueue } from "./read-queue.ts";
+import { copiedBytesAfter } from "./state-machine-space.ts";
 
 const DONE: Response = { type: "done", text: "", configuration: null };
 
@@ -37,7 +38,7 @@ export interface StateMachineManagerDependencies {
   readonly core: Pick<Core, "commitIndex">;
   readonly log: Pick<
     LogStore,
-    "lastIndex" | "acceptsEntries" | "state" | "closedSegments" | "recordBytes"
+    "lastIndex" | "acceptsEntries" | "state" | "closedSegments" | "recordBytes" | "copiedBytes"
   >;
   readonly reads: Pick<ReadQueue, "handleRequest">;
   readonly trimmer: { readonly snapshotNeededId: LogIndex | null };
@@ -103,19 +104,23 @@ export class StateMachineManager {
 /** Returns the state machines as of `commitIndex`, with the size of the log that each retains. */
 export function stateMachinesAt(
   commitIndex: LogIndex,
-  log: Pick<LogStore, "state" | "closedSegments" | "recordBytes">,
+  log: Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">,
 ): StateMachineStatus[] {
   const { rows } = log.state.summaryAt(commitIndex).stateMachines;
   return rows.map((row) => ({ ...row, retainedBytes: retainedBytesOf(row, log) }));
 }
 
-/** Returns the size of the records in all segments that a state machine needs. */
+/** Returns the size of the records in all segments that a state machine needs, without copies. */
 export function retainedBytesOf(
   row: StateMachineRow,
-  log: Pick<LogStore, "closedSegments" | "recordBytes">,
+  log: Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">,
 ): number {
   const deletable = log.closedSegments.filter(
     ({ lastIndex }) => lastIndex <= lastIncludedIndexOf(row),
   );
-  return deletable.reduce((bytes, { recordBytes }) => bytes - recordBytes, log.recordBytes);
+  const neededBytes = deletable.reduce(
+    (bytes, { recordBytes }) => bytes - recordBytes,
+    log.recordBytes,
+  );
+  return Math.max(0, neededBytes - copiedBytesAfter(row, log));
 }

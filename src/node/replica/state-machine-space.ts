@@ -47,7 +47,7 @@ const MAX_GRACE_MS = 600_000;
 /** The speed at which a slow replica writes a snapshot, which is 5 MB/s. */
 const SLOW_BYTES_PER_MS = 5_000;
 
-type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes">;
+type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;
 
 /** Reports whether the log has ever had a state machine, so that it may contain commands. */
 export function hasHadStateMachine({ rows, lastDeleteIndex }: StateMachineTable): boolean {
@@ -118,27 +118,19 @@ export function snapshotGraceMs(logBytes: number): number {
   return Math.min(Math.max(logBytes / SLOW_BYTES_PER_MS, MIN_GRACE_MS), MAX_GRACE_MS);
 }
 
-/**
- * Reports whether a state machine retains so much log that a running replica would have acted.
- *
- * @param copyBytes - The size of the copies that are still needed. No snapshot frees them.
- */
-export function isSnapshotOverdue(row: StateMachineRow, log: Log, copyBytes = 0): boolean {
+/** Reports whether a state machine retains so much log that a running replica would have acted. */
+export function isSnapshotOverdue(row: StateMachineRow, log: Log): boolean {
   const snapshotBytes = snapshotBytesOf(log.state.summary.stateMachines);
-  return bytesAfter(row, log, copyBytes) > MAX_STATE_GROWTH * snapshotBytes + OVERDUE_MARGIN_BYTES;
+  return bytesAfter(row, log) > MAX_STATE_GROWTH * snapshotBytes + OVERDUE_MARGIN_BYTES;
 }
 
 /**
  * Reports whether the log would become smaller if every state machine wrote a new snapshot. This is
  * false directly after they have done so, which keeps replicas from writing snapshots in a loop.
- *
- * @param copyBytes - As for {@link isSnapshotOverdue}.
  */
-export function wouldSnapshotsShrinkLog(oldest: StateMachineRow, log: Log, copyBytes = 0): boolean {
+export function wouldSnapshotsShrinkLog(oldest: StateMachineRow, log: Log): boolean {
   const snapshotBytes = snapshotBytesOf(log.state.summary.stateMachines);
-  return (
-    bytesAfter(oldest, log, copyBytes) > CHUNK_OVERHEAD_FACTOR * snapshotBytes + MIN_GAIN_BYTES
-  );
+  return bytesAfter(oldest, log) > CHUNK_OVERHEAD_FACTOR * snapshotBytes + MIN_GAIN_BYTES;
 }
 
 function snapshotBytesOf({ rows }: StateMachineTable): number {
@@ -149,12 +141,17 @@ function snapshotBytesOf({ rows }: StateMachineTable): number {
  * Returns the size of the segments that begin after S, without the copies that are still needed. It
  * is a lower bound for the log that a new snapshot releases.
  */
-function bytesAfter(row: StateMachineRow, log: Log, copyBytes: number): number {
-  const { closedSegments, state } = log;
+function bytesAfter(row: StateMachineRow, log: Log): number {
+  const { closedSegments } = log;
   const index = lastIncludedIndexOf(row);
-  const recordBytes = log.recordBytes - (state.summary.cleaning.index > index ? copyBytes : 0);
+  const recordBytes = log.recordBytes - copiedBytesAfter(row, log);
   if (index > (closedSegments.at(-1)?.lastIndex ?? 0)) return 0;
   return closedSegments
     .filter(({ firstIndex }) => firstIndex <= index)
     .reduce((bytes, segment) => bytes - segment.recordBytes, recordBytes);
+}
+
+/** Returns the size of the copies after S that are still needed. No snapshot releases them. */
+export function copiedBytesAfter(row: StateMachineRow, log: Log): number {
+  return log.state.summary.cleaning.index > lastIncludedIndexOf(row) ? log.copiedBytes : 0;
 }

@@ -9,6 +9,7 @@
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
+import { partitionPoint } from "../../base/lists.ts";
 import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
 import {
@@ -361,6 +362,16 @@ export class LogStore {
   /** The first index from which clients can read all user entries. See `readRetained`. */
   get firstRetainedIndex(): LogIndex {
     return firstRetainedIndexOf(this.cleaning, this.firstReadableIndex);
+  }
+
+  /** The size of the copies whose entries have not been trimmed since the last cleaning. */
+  get copiedBytes(): number {
+    const { firstRetainedIndex } = this;
+    if (firstRetainedIndex === this.firstReadableIndex) return 0;
+    // The copies have about the same size.
+    const list = this.copies.list ?? [];
+    const trimmed = partitionPoint(list, ({ firstIndex }) => firstIndex <= firstRetainedIndex) - 1;
+    return Math.round(this.cleaning.bytes * (trimmed > 0 ? 1 - trimmed / list.length : 1));
   }
 
   /** The reader of the copies. Use it only if `firstRetainedIndex < firstReadableIndex`. */

@@ -36,6 +36,7 @@ function logOf(closedBytes: readonly number[], activeBytes: number, firstEntry =
     })),
     recordBytes: closedBytes.reduce((sum, bytes) => sum + bytes, activeBytes),
     firstReadableIndex: firstEntry,
+    copiedBytes: 0,
     get firstRetainedIndex(): number {
       return this.firstReadableIndex;
     },

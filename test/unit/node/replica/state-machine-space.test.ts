@@ -47,6 +47,7 @@ function createLeader(segments: number, rows: readonly StateMachineRow[], limitB
     }),
     recordBytes: segments * SEGMENT_BYTES,
     firstReadableIndex: 1,
+    copiedBytes: 0,
     get firstRetainedIndex(): number {
       return this.firstReadableIndex;
     },
