@@ -35,12 +35,14 @@ export function retainForConsumers(firstEntry: LogIndex, log: Log): LogIndex {
  * Returns a new offset for each consumer that certainly misses no user entry if the entries before
  * `firstEntry` are trimmed.
  *
- * The log knows the last user entry only as of the end of each segment. If `firstEntry` lies within
- * a segment, a consumer must therefore have processed all user entries of that segment.
+ * @param lastClientIndex - An upper bound for the last user entry that the trim deletes.
  */
-export function offsetsToAdvance(firstEntry: LogIndex, log: Log): readonly LeaseChange[] {
+export function offsetsToAdvance(
+  firstEntry: LogIndex,
+  lastClientIndex: LogIndex,
+  log: Log,
+): readonly LeaseChange[] {
   const lastTrimmed = firstEntry - 1;
-  const lastClientIndex = lastClientIndexNear(firstEntry, log);
   return consumersOf(log)
     .filter(({ offset }) => offset >= lastClientIndex && offset < lastTrimmed)
     .map(({ name, token }) => ({ type: "offset", name, token, offset: lastTrimmed }));
@@ -56,8 +58,8 @@ export function lastClientIndexNear(firstEntry: LogIndex, log: Log): LogIndex {
 }
 
 /**
- * Reports whether a consumer has yet to process a user entry. `offsetsToAdvance` is then exact only
- * for a trim that ends with a segment or with a user entry.
+ * Reports whether a consumer has yet to process a user entry. `lastClientIndexNear` is then exact
+ * only for a trim that ends with a segment or with a user entry.
  */
 export function hasConsumerBacklog(log: Log): boolean {
   return consumersOf(log).some(({ offset }) => offset < log.state.summary.lastClientIndex);

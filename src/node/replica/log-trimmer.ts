@@ -61,6 +61,7 @@ import {
   snapshotHeadroomBytes,
   wouldSnapshotsShrinkLog,
 } from "./state-machine-space.ts";
+import { UserEntrySearches } from "./user-entry-search.ts";
 
 /** The dependencies of `LogTrimmer`. */
 export interface LogTrimmerDependencies extends LogCleanerDependencies {
@@ -86,6 +87,7 @@ interface SnapshotDemand {
 export class LogTrimmer {
   readonly #deps: LogTrimmerDependencies;
   readonly #searches: AgeLimitSearches;
+  readonly #userEntrySearches: UserEntrySearches;
   readonly #cleaner: LogCleaner;
   #nextStepMs: MonotonicMs = 0;
   /** Whether the trimming of expired entries is delayed because the clock was set recently. */
@@ -95,6 +97,7 @@ export class LogTrimmer {
   constructor(deps: LogTrimmerDependencies) {
     this.#deps = deps;
     this.#searches = new AgeLimitSearches(deps.log);
+    this.#userEntrySearches = new UserEntrySearches(deps.log);
     this.#cleaner = new LogCleaner(deps);
   }
 
@@ -263,13 +266,15 @@ export class LogTrimmer {
 
   /** Returns the time at which `tick` is next due, or Infinity if no work is in progress. */
   nextDeadlineMs(): MonotonicMs {
-    return this.#searches.isBusy || this.#cleaner.isBusy ? this.#nextStepMs : Infinity;
+    const isBusy = this.#searches.isBusy || this.#userEntrySearches.isBusy || this.#cleaner.isBusy;
+    return isBusy ? this.#nextStepMs : Infinity;
   }
 
-  /** Continues the search for expired entries, and the cleaning. */
+  /** Continues the searches in the log, and the cleaning. */
   tick(nowMs: MonotonicMs): void {
     this.#nextStepMs = nowMs + STEP_INTERVAL_MS;
     this.#searches.step();
+    this.#userEntrySearches.step();
     this.#cleaner.step();
   }
 
@@ -383,14 +388,22 @@ export class LogTrimmer {
         "bad request",
         formatTrimBlocked(firstEntry, describeRetainer(row, log)).replaceAll("\n", ". "),
       );
-    return this.#trimBefore(firstEntry);
+    const lastClientIndex = this.#userEntrySearches.findLastBefore(firstEntry);
+    return lastClientIndex === null
+      ? immediateRejection("busy", "the leader is still reading the entries that the trim deletes")
+      : this.#trimBefore(firstEntry, lastClientIndex);
   }
 
   /**
    * Appends a trim entry that deletes the entries before `firstEntry`, unless they are already
    * trimmed.
+   *
+   * @param lastClientIndex - An upper bound for the last user entry that the trim deletes.
    */
-  #trimBefore(firstEntry: LogIndex): PendingResponse {
+  #trimBefore(
+    firstEntry: LogIndex,
+    lastClientIndex = Math.min(lastClientIndexNear(firstEntry, this.#deps.log), firstEntry - 1),
+  ): PendingResponse {
     const { log, append } = this.#deps;
     const { trim } = log.state.summary;
     // A log that was restored from a backup may start later than its last trim entry specifies.
@@ -398,10 +411,9 @@ export class LogTrimmer {
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
     if (hasHadStateMachine(log.state.summary.stateMachines))
-      for (const change of offsetsToAdvance(firstEntry, log))
+      for (const change of offsetsToAdvance(firstEntry, lastClientIndex, log))
         if (append(RECORD_KIND.offset, encode(leaseChange, change)) === null)
           return immediateRejection("busy");
-    const lastClientIndex = Math.min(lastClientIndexNear(firstEntry, log), firstEntry - 1);
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry, lastClientIndex), response);
   }
 

@@ -40,6 +40,9 @@ function logOf(closedBytes: readonly number[], activeBytes: number, firstEntry =
     get firstRetainedIndex(): number {
       return this.firstReadableIndex;
     },
+    // The records cannot be read, so a search for user entries returns an upper bound.
+    readRetained: () => null,
+    isRetainedReadPending: () => false,
     commitIndex: 0,
     state: {
       leases: { active: [] },

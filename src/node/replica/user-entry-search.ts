@@ -1,0 +1,93 @@
+/**
+ * Finds the last user entry that a requested trim deletes. A backup or a consumer that has this
+ * entry misses nothing, so it can continue after the trim.
+ *
+ * The segment headers give the answer only for the end of a segment, and an operator can trim
+ * anywhere. The search reads at most one segment and one copy, in small steps.
+ */
+
+import type { Steps } from "../../base/steps.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../protocol/record.ts";
+import { STEP_BYTES } from "../../storage/log/steps.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import { lastClientIndexNear } from "./idle-consumers.ts";
+
+/** The maximum number of searches in memory, which is that of concurrent trim requests. */
+const MAX_SEARCHES = 4;
+/** The number of reads, of `STEP_BYTES` each, in one step of a search. */
+const READS_PER_STEP = 4;
+
+interface Search {
+  readonly steps: Steps<LogIndex>;
+  /** The result, or null while the search is in progress. */
+  result: LogIndex | null;
+}
+
+/** Runs the searches, and keeps their results for the retries of the trim requests. */
+export class UserEntrySearches {
+  readonly #log: LogStore;
+  /** The searches by the index before which they search, the oldest one first. */
+  readonly #searches = new Map<LogIndex, Search>();
+
+  constructor(log: LogStore) {
+    this.#log = log;
+  }
+
+  /** Whether any search is in progress, so that `step` has work to do. */
+  get isBusy(): boolean {
+    for (const { result } of this.#searches.values()) if (result === null) return true;
+    return false;
+  }
+
+  /**
+   * Returns the index of the last user entry before a committed index, or an upper bound for it if
+   * a record is corrupt. Entries that have been trimmed need not count. Returns null while the
+   * search is in progress; call again later.
+   */
+  findLastBefore(before: LogIndex): LogIndex | null {
+    const search = this.#searches.get(before) ?? {
+      steps: findLastUserEntry(this.#log, before),
+      result: null,
+    };
+    this.#searches.set(before, search);
+    const [oldest] = this.#searches.keys();
+    if (this.#searches.size > MAX_SEARCHES) this.#searches.delete(oldest!);
+    advance(search);
+    return search.result;
+  }
+
+  /** Continues every search that is in progress. */
+  step(): void {
+    for (const search of this.#searches.values()) advance(search);
+  }
+}
+
+function advance(search: Search): void {
+  for (let reads = 0; reads < READS_PER_STEP && search.result === null; reads += 1) {
+    const step = search.steps.next();
+    if (step.done === true) search.result = step.value;
+  }
+}
+
+function* findLastUserEntry(log: LogStore, before: LogIndex): Steps<LogIndex> {
+  const bound = lastClientIndexNear(before, log);
+  if (bound < before) return bound;
+  const { firstReadableIndex, firstRetainedIndex } = log;
+  const previous = log.closedSegments.findLast(({ lastIndex }) => lastIndex < before);
+  // In a cleaned range, one record is enough, because a placeholder follows a user record.
+  const lastCleaned = Math.min(before, firstReadableIndex) - 1;
+  let next = Math.max((previous?.lastIndex ?? -1) + 1, lastCleaned, firstRetainedIndex);
+  let found = previous?.lastClientIndex ?? 0;
+  while (next < before) {
+    const page = log.readRetained(next, STEP_BYTES);
+    if (page === null && !log.isRetainedReadPending(next)) return before - 1;
+    for (const header of page === null ? [] : recordHeadersOf(page.bytes, before - 1)) {
+      if (header.kind === RECORD_KIND.client) found = Math.min(header.lastIndex, before - 1);
+      if (header.kind === RECORD_KIND.placeholder) found = header.firstIndex - 1;
+      next = header.lastIndex + 1;
+    }
+    yield;
+  }
+  return found;
+}
