@@ -43,9 +43,9 @@ export class NewestEntries {
   async refresh(reports: readonly NodeReport[]): Promise<number> {
     const [source] = reports.toSorted((a, b) => lastListedIndexOf(b) - lastListedIndexOf(a));
     if (source === undefined) return 0;
-    this.entries = this.entries.filter(({ index }) => index >= source.firstIndex);
+    this.entries = this.entries.filter(({ index }) => index >= source.firstRetainedIndex);
     const to = lastListedIndexOf(source);
-    const from = Math.max(source.firstIndex, this.#lastIndex + 1, to - this.#span + 1);
+    const from = Math.max(source.firstRetainedIndex, this.#lastIndex + 1, to - this.#span + 1);
     if (from > to) return 0;
     const selection = { from, to, node: source.id, stale: true, all: true };
     for await (const page of this.#client.pages(selection)) {

@@ -5,6 +5,7 @@ import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { parseAction } from "../../../src/ui/actions.ts";
 import type { LiveNode } from "../../../src/ui/portable/api.ts";
 import { findLeader } from "../../../src/ui/page/live/cluster.ts";
+import { CleaningFixture } from "../../support/simulator/cleaning-fixture.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { CollectorFixture } from "../../support/ui/collector-fixture.ts";
 
@@ -211,6 +212,15 @@ describe("Collector", () => {
     const { entries } = await page.runFor(10_000);
     expect(entries.map(({ text }) => text)).toEqual([`${large(11).slice(0, 200)}…`]);
     expect(pages.mock.calls.length).toBeLessThanOrEqual(3);
+  });
+
+  it("shows the newest entry even if a cleaning has copied it", async () => {
+    const fixture = await CleaningFixture.start();
+    await fixture.wait(fixture.client.send("old"));
+    await fixture.churn();
+    await fixture.wait(fixture.client.deleteStateMachine("counter"));
+    const page = await CollectorFixture.connect(fixture.scenario);
+    expect((await page.runFor(3_000)).entries).toMatchObject([{ text: "old" }]);
   });
 
   it("shows a command with the name of its state machine, in the list and in the logs", async () => {
