@@ -7,6 +7,7 @@ import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { CleaningFixture, COUNTER, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
 import { recoverOn } from "../support/simulator/recovery-commands.ts";
+import { contentsOf } from "../support/storage/log-fixture.ts";
 import { offlineEntries } from "../support/storage/offline-entries.ts";
 
 /** Sends `count` entries between commands, and returns all user entries as a reader sees them. */
@@ -127,6 +128,66 @@ describe("a cleaning", () => {
     scenario.replica(follower.id).reads.handleRequest(read, (it) => void responses.push(it), 0);
     expect(responses).toMatchObject([{ type: "rejected", code: "busy" }]);
     expect(await fixture.read({ node: follower.id })).toEqual(entries);
+  });
+
+  it("never sends a reader of the oldest entries past copies that a node does not have yet", async () => {
+    const fixture = await CleaningFixture.start();
+    const { scenario } = fixture;
+    const entries = await sendEntries(fixture, 3);
+    const firstIndex = await fixture.wait(fixture.client.trim(entries[2]!.index));
+    const follower = scenario.follower();
+    follower.kill();
+    await fixture.churn();
+    await fixture.churn();
+    follower.start();
+    await scenario.runUntil(
+      "the snapshot",
+      () => (follower.node?.replica?.log.firstReadableIndex ?? 0) > entries.at(-1)!.index,
+    );
+    const responses: unknown[] = [];
+    const read = { type: "read", from: 1, maxBytes: 0, consistency: "stale", waitMs: 0 } as const;
+    scenario.replica(follower.id).reads.handleRequest(read, (it) => void responses.push(it), 0);
+    expect(responses).toMatchObject([{ code: "trimmed", number: firstIndex }]);
+  });
+
+  it("leaves a lagging follower its user entries until it has their copies", async () => {
+    const fixture = await CleaningFixture.start();
+    const { scenario } = fixture;
+    await sendEntries(fixture, 3);
+    await fixture.write(10);
+    const follower = scenario.follower();
+    follower.kill();
+    const { lastIndex } = fixture.log;
+    for (let round = 0; round < 50 && fixture.log.baseIndex === 0; round++)
+      await fixture.write(2).then(() => fixture.runSeconds(1.2));
+    expect(fixture.log.baseIndex).toBeLessThan(lastIndex);
+    follower.start();
+    // The follower hears from the leader, but cannot store anything.
+    await scenario.runUntil("the replica", () => (follower.node?.replica ?? null) !== null);
+    const { log } = scenario.replica(follower.id);
+    log.flush = () => false;
+    await fixture.runSeconds(4);
+    expect([log.durableIndex <= lastIndex, log.firstRetainedIndex]).toEqual([true, 1]);
+  });
+
+  it("does not fill the disk with copies while a user entry is corrupt on every node", async () => {
+    const fixture = await CleaningFixture.start([]);
+    await sendEntries(fixture, 1, 70_000);
+    await fixture.wait(fixture.client.send("a second piece".padEnd(70_000)));
+    await fixture.wait(fixture.client.send("this entry rots"));
+    await fixture.write(10);
+    for (const { disk } of fixture.scenario.cluster.machines.values())
+      for (const name of disk.list()) {
+        const offset = contentsOf(disk, name).indexOf("this entry rots");
+        if (offset >= 0) disk.flipBit(name, offset * 8);
+      }
+    for (const { disk } of fixture.scenario.cluster.machines.values())
+      disk.capacityBytes = 2 * DISK_BYTES;
+    await fixture.write(110);
+    await fixture.runSeconds(3);
+    const { recordBytes, baseIndex } = fixture.log;
+    await fixture.runSeconds(10);
+    expect([baseIndex, fixture.log.recordBytes]).toEqual([0, recordBytes]);
   });
 
   it("leaves the entries readable after a restart without a quorum, and offline", async () => {

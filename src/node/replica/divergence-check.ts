@@ -73,9 +73,12 @@ export class DivergenceCheck {
 
   /**
    * Trims the entries that the leader has trimmed, as far as the two logs are known to be equal. A
-   * follower needs this notice if its disk is too full to store the trim entry itself.
+   * follower needs this notice if its disk is too full to store the trim entry itself. Any other
+   * follower waits for that entry, because a cleaning must first bring it the copies of the user
+   * entries.
    */
   handleTrimNotice(firstEntry: LogIndex): void {
+    if (this.#log.acceptsEntries) return;
     this.#log.trimBefore(Math.min(firstEntry, this.#verifiedIndex));
   }
 }

@@ -51,6 +51,8 @@ export class LogCleaner {
   readonly #deps: LogCleanerDependencies;
   /** The cleaning in progress, and a test of whether it is still possible and needed. */
   #running: { readonly steps: Steps<void>; readonly isCurrent: () => boolean } | null = null;
+  /** The index at which a cleaning last had to give up because of a corrupt record, or 0. */
+  #corruptIndex: LogIndex = 0;
 
   constructor(deps: LogCleanerDependencies) {
     this.#deps = deps;
@@ -69,7 +71,8 @@ export class LogCleaner {
   }
 
   /**
-   * Starts to clean the log before an index, unless a cleaning is in progress or uncommitted.
+   * Starts to clean the log before an index, unless a cleaning is in progress, or its
+   * record is not yet committed and durable. Until then, this node may not see the copies.
    *
    * @param before - The first index of a committed record. No state machine may need an earlier
    *   one.
@@ -79,8 +82,13 @@ export class LogCleaner {
     const { core, log } = this.#deps;
     const { term } = core;
     const { cleaning, trim } = log.state.summary;
-    if (this.isBusy || cleaning.index > core.commitIndex || !this.hasSpaceFor(copyBytes)) return;
+    const isSettled = cleaning.index <= Math.min(core.commitIndex, log.durableIndex);
+    if (this.isBusy || !isSettled || !this.hasSpaceFor(copyBytes)) return;
     if (before <= Math.max(cleaning.before, trim.firstEntry, log.firstReadableIndex)) return;
+    // Each attempt would append the copies before the corrupt record again, and fill the disk.
+    const corrupt = this.#corruptIndex;
+    if (corrupt >= log.firstRetainedIndex && log.readRetained(corrupt, 0) === null) return;
+    this.#corruptIndex = 0;
     // A trim within the old part does no harm, unless it overtakes the copying.
     const isCurrent = (): boolean =>
       core.role === "leader" && core.term === term && log.state.summary.trim.firstEntry < before;
@@ -156,7 +164,10 @@ export class LogCleaner {
       return true;
     }
     const read = log.readRetained(nextIndex, STEP_BYTES);
-    if (read === null && !log.isRetainedReadPending(nextIndex)) return false;
+    if (read === null && !log.isRetainedReadPending(nextIndex)) {
+      this.#corruptIndex = nextIndex;
+      return false;
+    }
     if (read !== null) cleaner.add(read.bytes, before);
     yield;
     return true;

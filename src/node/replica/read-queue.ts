@@ -427,9 +427,11 @@ export class ReadQueue {
     const { trim } = log.state.summaryAt(core.commitIndex);
     const settledIndex = Math.min(core.commitIndex, log.durableIndex);
     const isBehind = settledIndex < leaderCommitIndex() || !log.isStateKnown;
-    return isBehind && from >= trim.firstEntry
+    // A reader of the oldest entries continues at this index, so it must not be too high.
+    const firstIndex = Math.min(log.firstRetainedIndex, isBehind ? trim.firstEntry : Infinity);
+    return from >= firstIndex
       ? rejection("busy", `the node is catching up, and does not have entry ${from} yet`)
-      : rejection("trimmed", "", log.firstRetainedIndex);
+      : rejection("trimmed", "", firstIndex);
   }
 
   /**
