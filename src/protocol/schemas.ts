@@ -25,6 +25,9 @@ export const MAX_SUCCESSOR_CLUSTERS = 8;
  */
 export const MAX_EARLIER_GAPS = 28;
 
+/** The schema of `IndexGap`. */
+export const indexGap = struct({ from: uint, to: uint });
+
 /** An IPv4 address and a port. */
 export const address = struct({ host: ipv4, port: integer(1, 65_535) });
 
@@ -58,7 +61,7 @@ export const predecessor = struct({
   term: uint,
   checksum: u32,
   gapEnd: uint,
-  earlierGaps: list(struct({ from: uint, to: uint }), MAX_EARLIER_GAPS),
+  earlierGaps: list(indexGap, MAX_EARLIER_GAPS),
 });
 
 /** The schema of `BootstrapRecord`, which defines a new cluster and its initial members. */

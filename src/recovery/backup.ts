@@ -102,11 +102,8 @@ export async function backUp(
   if (typeof writer === "string") return { type: "unusable directory", reason: writer };
   // No checksum shows whose backup this is if the cluster has cleaned the entries after its end.
   const { lastIndex } = writer;
-  if (
-    indexGaps(bootstrapRecord.predecessor).some(
-      ({ from, to }) => from <= lastIndex && lastIndex < to,
-    )
-  )
+  const gaps = indexGaps(bootstrapRecord.predecessor);
+  if (gaps.some(({ from, to }) => from <= lastIndex && lastIndex < to))
     return { type: "last entry differs" };
   const firstNeeded = writer.isEmpty ? 0 : firstIndexOfLastState(disk);
   const previous = readManifest(disk);
@@ -115,7 +112,7 @@ export async function backUp(
   if (previous !== null) saveManifest(disk, { ...previous, requiresKey });
   const outcome = await copyLog(writer, client, sources, options);
   if (outcome.type === "copied")
-    saveManifest(disk, { cluster: options.cluster, requiresKey, lastIndex: outcome.last });
+    saveManifest(disk, { cluster: options.cluster, requiresKey, lastIndex: outcome.last, gaps });
   if (outcome.type === "copied" && isRestorable(writer))
     await limitHistory(writer, firstNeeded, options);
   return outcome;

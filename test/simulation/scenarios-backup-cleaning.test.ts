@@ -6,6 +6,7 @@ import { runToCompletion } from "../../src/base/steps.ts";
 import type { Disk } from "../../src/os/disk.ts";
 import { findUnfinishedRun } from "../../src/recovery/completeness.ts";
 import { isRestorable } from "../../src/storage/offline/inspect.ts";
+import { readIndexGaps } from "../../src/storage/offline/manifest.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { restore } from "../../src/storage/offline/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
@@ -38,7 +39,7 @@ async function restoreCluster({ scenario }: CleaningFixture, backup: Disk, lastI
   for (const client of scenario.cluster.clients) client.kill();
   const machine = scenario.machine(1);
   for (const name of machine.disk.list()) machine.disk.remove(name);
-  machine.disk.capacityBytes = Infinity;
+  machine.disk.capacityBytes = 1e9;
   const member = {
     cluster: scenario.cluster.key.cluster,
     id: 1,
@@ -46,9 +47,8 @@ async function restoreCluster({ scenario }: CleaningFixture, backup: Disk, lastI
     nowMs: Math.floor(machine.wallClockOffsetMs + scenario.cluster.nowMs),
     requiresKey: false,
   };
-  runToCompletion(
-    restore(OfflineLog.open(backup, undefined, SMALL_LOG_LIMITS)!, machine.disk, member, lastIndex),
-  );
+  const log = OfflineLog.open(backup, undefined, SMALL_LOG_LIMITS)!;
+  runToCompletion(restore(log, machine.disk, member, lastIndex, readIndexGaps(backup)));
   machine.start();
   const client = await scenario.connectClient();
   const replica = await scenario.waitFor("a replica", client.replicate("counter", COUNTER));
@@ -226,5 +226,28 @@ describe("a scheduled backup", () => {
     }
     expect(fixture.log.baseIndex).toBeGreaterThan(lastIndex + 10);
     expect((await backUp()).type).toBe("last entry differs");
+  });
+
+  it("restores a restored cluster, and knows the first jump although its record is gone", async () => {
+    const { fixture, disk, backUp, send } = await setUp();
+    await send("first cluster");
+    await fixture.churn();
+    await backUp();
+    const { client } = await restoreCluster(fixture, disk);
+    const { index } = await fixture.wait(client.send("second cluster"));
+    fixture.scenario.machine(1).disk.capacityBytes = 6_000_000;
+    const replica = await fixture.wait(client.replicate("counter", COUNTER));
+    for (let round = 0; round < 30 && fixture.log.baseIndex < index; round++) {
+      await fixture.wait(replica.propose(".".repeat(200_000)));
+      await fixture.wait(replica.snapshot());
+      await fixture.runSeconds(1);
+    }
+    expect(fixture.log.baseIndex).toBeGreaterThanOrEqual(index);
+    const entries = await fixture.wait(Array.fromAsync(client.log()));
+    const second = new FakeDisk();
+    await backUp(second);
+    const restored = await restoreCluster(fixture, second);
+    expect([restored.entries, entries.length]).toEqual([entries, 2]);
+    expect((await fixture.wait(restored.client.retention())).gaps.length).toBe(2);
   });
 });

@@ -31,7 +31,7 @@ import { checkCompleteness, findUnfinishedRun } from "../../recovery/completenes
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
-import { readManifest, requiresKey } from "../../storage/offline/manifest.ts";
+import { readIndexGaps, readManifest, requiresKey } from "../../storage/offline/manifest.ts";
 import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-directory.ts";
 import { isRestorable } from "../../storage/offline/inspect.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
@@ -517,12 +517,14 @@ async function copyLog(
   node: { readonly cluster: string; readonly id: NodeId },
   context: CommandContext,
 ): Promise<Identity> {
+  const sourceDisk = openOfflineDisk(source.directory);
   const creation = {
     incarnation: randomId(systemEntropy),
     nowMs: context.clock.wallMs(),
-    requiresKey: requiresKey(openOfflineDisk(source.directory)),
+    requiresKey: requiresKey(sourceDisk),
   };
-  const steps = restore(source.log, disk, { ...node, ...creation }, lastIndex);
+  const gaps = readIndexGaps(sourceDisk);
+  const steps = restore(source.log, disk, { ...node, ...creation }, lastIndex, gaps);
   try {
     return await runLogSteps(steps, "Restoring", source, context, lastIndex);
   } catch (error) {

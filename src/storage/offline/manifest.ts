@@ -7,12 +7,16 @@ import {
   bool,
   clusterName,
   fromJson,
+  list,
   struct,
   toJsonValue,
   uint,
   type ValueOf,
 } from "../../base/schema.ts";
+import type { IndexGap } from "../../base/types.ts";
 import type { Disk } from "../../os/disk.ts";
+import { indexGap, MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
+import { indexGaps } from "../../protocol/successor.ts";
 import { tryReadIdentity } from "../directory/identity.ts";
 import { replaceFile } from "../directory/replace-file.ts";
 
@@ -28,6 +32,8 @@ const manifestFields = struct({
   requiresKey: bool,
   /** The last index of the latest run that has finished. A log that ends earlier lacks files. */
   lastIndex: uint,
+  /** The indexes that restores and recoveries have skipped. A cleaning deletes their records. */
+  gaps: list(indexGap, MAX_EARLIER_GAPS + 1),
 });
 
 /** The content of a backup's manifest. */
@@ -69,6 +75,17 @@ export function writeManifest(disk: Disk, manifest: Manifest): void {
  */
 export function requiresKey(disk: Disk): boolean {
   return (tryReadIdentity(disk) ?? readManifest(disk))?.requiresKey ?? true;
+}
+
+/**
+ * Returns the ranges of indexes that the cluster of a backup or a data directory has skipped,
+ * oldest first. Returns none if the directory does not say.
+ *
+ * @throws {DiskFailure} If a file cannot be read.
+ */
+export function readIndexGaps(disk: Disk): readonly IndexGap[] {
+  const predecessor = tryReadIdentity(disk)?.bootstrapRecord?.predecessor ?? null;
+  return readManifest(disk)?.gaps ?? indexGaps(predecessor);
 }
 
 function formatManifest(manifest: Manifest): string {

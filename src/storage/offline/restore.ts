@@ -82,6 +82,8 @@ interface InitialMemberOptions {
  *
  * @param lastIndex - The last entry to copy. It must end a record, and should not be below
  *   {@link firstRestorableIndex}.
+ * @param knownGaps - The source's result of `readIndexGaps`, because its log may no longer have the
+ *   records of earlier restores.
  * @returns A generator that yields the last copied index after each step, and finally returns the
  *   new identity.
  * @throws {CorruptionError} If the source log is corrupt.
@@ -92,6 +94,7 @@ export function* restore(
   disk: Disk,
   member: InitialMemberOptions,
   lastIndex = log.lastIndex,
+  knownGaps: readonly IndexGap[] = [],
 ): Generator<LogIndex, Identity, void> {
   if (log.corruption !== null) throw log.corruption;
   const source = log.stretchAt(lastIndex);
@@ -102,7 +105,7 @@ export function* restore(
   const state = source.stateBeforeFirstEntry(lastIndex);
   const sessions = source.addEarlierSessions(state.sessions);
   const copy = BackupWriter.create(disk, owner, new ReplicatedState({ ...state, sessions }));
-  const gaps: IndexGap[] = [];
+  const gaps = knownGaps.filter(({ to }) => to < source.firstIndex);
   for (let next = source.firstIndex; next <= lastIndex; next = copy.lastIndex + 1) {
     const read = source.read(next, READ_CHUNK_BYTES);
     const headers = recordHeadersOf(read.bytes, lastIndex);

@@ -275,8 +275,14 @@ describe("the file lock.holder, which names the process that uses a data directo
 
 describe("the metadata of a backup", () => {
   it("is one line of JSON in a file called manifest.json", () => {
-    const manifest = { cluster: "test", requiresKey: true, lastIndex: 12 };
-    const text = '{"cluster":"test","requiresKey":true,"lastIndex":12}\n';
+    const manifest = {
+      cluster: "test",
+      requiresKey: true,
+      lastIndex: 12,
+      gaps: [{ from: 3, to: 9 }],
+    };
+    const text =
+      '{"cluster":"test","requiresKey":true,"lastIndex":12,"gaps":[{"from":3,"to":9}]}\n';
     const disk = new FakeDisk();
     writeManifest(disk, manifest);
     expect(readText(disk, "manifest.json")).toBe(text);
