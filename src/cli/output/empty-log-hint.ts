@@ -38,8 +38,11 @@ export async function* withEmptyLogHint(
       ),
     );
   };
-  if (args.isEnabled("follow")) clock.after(FOLLOW_DELAY_MS, () => void maybePrintHint());
+  let needsTimer = args.isEnabled("follow");
   for await (const page of pages) {
+    // Wait for the first page, because `--tail` may search a long log for its entries.
+    if (needsTimer) clock.after(FOLLOW_DELAY_MS, () => void maybePrintHint());
+    needsTimer = false;
     isDue &&= page.entries().length === 0;
     yield page;
   }

@@ -1,0 +1,35 @@
+/** Tests when `raft log --follow` says that there are no entries. */
+
+import { describe, expect, it } from "vitest";
+import type { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
+import type { CommandContext } from "../../../../src/cli/command.ts";
+import { withEmptyLogHint } from "../../../../src/cli/output/empty-log-hint.ts";
+import type { NameSource } from "../../../../src/client/state-machine/names.ts";
+import type { LogPage } from "../../../../src/client/types.ts";
+import { stub } from "../../../support/stub.ts";
+
+describe("withEmptyLogHint", () => {
+  it("starts its delay only at the first page, because the search of --tail can take long", async () => {
+    const timers: unknown[] = [];
+    const first = Promise.withResolvers<LogPage>();
+    const pages = (async function* () {
+      yield await first.promise;
+    })();
+    const args = stub<ArgumentReader>({
+      isEnabled: (name: string) => name === "follow",
+      isSpecified: () => false,
+      text: () => "2",
+    });
+    const after = () => {
+      timers.push("hint");
+      return () => {};
+    };
+    const context = stub<CommandContext>({ clock: { after } });
+    const shown = withEmptyLogHint(pages, stub<NameSource>({}), String, args, context);
+    const next = shown[Symbol.asyncIterator]().next();
+    expect(timers).toEqual([]);
+    first.resolve(stub<LogPage>({ entries: () => [] }));
+    await next;
+    expect(timers).toEqual(["hint"]);
+  });
+});
