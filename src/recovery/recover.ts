@@ -5,7 +5,7 @@ import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import { randomId } from "../os/entropy.ts";
-import { inspectDiskStateMachines } from "../storage/offline/inspect.ts";
+import { findMissingCopies, inspectDiskStateMachines } from "../storage/offline/inspect.ts";
 import { recover } from "../storage/offline/restore.ts";
 import {
   checkNetwork,
@@ -58,7 +58,9 @@ export async function runRecovery<Node>(
   const corruption = findCorruption(best, limits);
   if (corruption !== null && !(corruption.isRecoverable && discardsCorrupt))
     return { type: "corrupt", node, stored, corruption };
-  if (!(await host.confirm(node, { stored, corruption }))) return { type: "declined" };
+  const missingCopiesBefore = findMissingCopies(best.disk, limits);
+  if (!(await host.confirm(node, { stored, missingCopiesBefore, corruption })))
+    return { type: "declined" };
 
   // Repeat the checks, because the user may have taken minutes to confirm.
   const after = await observeCluster(client, cluster);

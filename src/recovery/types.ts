@@ -71,6 +71,8 @@ export interface RemainingNodes<Node = unknown> {
 /** The result of reading a survivor's entire log. */
 export interface LogCondition {
   readonly stored: StoredStateMachines | null;
+  /** The index before which the log may lack user entries that the cluster had, or null. */
+  readonly missingCopiesBefore: LogIndex | null;
   /** The corrupt parts, or null if the log is intact. */
   readonly corruption: LogCorruption | null;
 }

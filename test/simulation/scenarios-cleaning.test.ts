@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../src/client/types.ts";
 import { RECORD_KIND, recordKindAt } from "../../src/protocol/record.ts";
+import { findMissingCopies } from "../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { CleaningFixture, COUNTER, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
@@ -127,7 +128,12 @@ describe("a cleaning", () => {
     const read = { type: "read", from: 1, maxBytes: 0, consistency: "stale", waitMs: 0 } as const;
     scenario.replica(follower.id).reads.handleRequest(read, (it) => void responses.push(it), 0);
     expect(responses).toMatchObject([{ type: "rejected", code: "busy" }]);
+    const missingCopies = () => findMissingCopies(follower.disk.fork(), SMALL_LOG_LIMITS);
+    await scenario.runUntil("an entry after the snapshot", () => missingCopies() !== null);
+    expect(missingCopies()).toBeGreaterThan(entries.at(-1)!.index);
     expect(await fixture.read({ node: follower.id })).toEqual(entries);
+    await fixture.runSeconds(1);
+    expect(missingCopies()).toBeNull();
   });
 
   it("never sends a reader of the oldest entries past copies that a node does not have yet", async () => {

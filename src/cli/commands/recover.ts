@@ -60,6 +60,7 @@ import {
 import { withCorruptionReport } from "../host/offline-log.ts";
 import { formatOtherVoters } from "../host/other-voters.ts";
 import { wrongClockError } from "../host/successor-clock.ts";
+import { formatMissingCopies } from "../output/log-defects.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
@@ -171,7 +172,7 @@ function createHost(
         terminal.printMessage(line);
       terminal.showProgress(`Checking the log of node ${remaining.best.node.id} for corruption...`);
     },
-    async confirm(node, { stored, corruption }) {
+    async confirm(node, { stored, missingCopiesBefore, corruption }) {
       terminal.showProgress("");
       if (corruption !== null) {
         const consequences = formatDiscardAdvice(node, stored, corruption, suggestions);
@@ -184,6 +185,8 @@ function createHost(
         successorAdvice(rows, suggestions),
       ]);
       for (const warning of warnings) terminal.printMessage(warning);
+      if (missingCopiesBefore !== null)
+        terminal.printMessage(labeled("warning", formatMissingCopies(missingCopiesBefore)));
       const prompt = `To recover, type the cluster name (${cluster}): `;
       return isConfirmed || (await promptUser(prompt, context)) === cluster;
     },

@@ -33,7 +33,7 @@ import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
 import { readIndexGaps, readManifest, requiresKey } from "../../storage/offline/manifest.ts";
 import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-directory.ts";
-import { isRestorable } from "../../storage/offline/inspect.ts";
+import { findMissingCopies, isRestorable } from "../../storage/offline/inspect.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
 import { type FileReport, verifyDisk } from "../../storage/offline/verify.ts";
@@ -60,7 +60,11 @@ import { saveOldData } from "../host/old-data.ts";
 import { formatOtherVoters } from "../host/other-voters.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
-import { formatRestoreDefect, formatUnfinishedRun } from "../output/log-defects.ts";
+import {
+  formatMissingCopies,
+  formatRestoreDefect,
+  formatUnfinishedRun,
+} from "../output/log-defects.ts";
 import { formatComplete } from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft restore`. */
@@ -332,6 +336,9 @@ async function checkSource(
   context: CommandContext,
 ): Promise<void> {
   const { log, directory } = source;
+  const missingBefore = findMissingCopies(openOfflineDisk(directory));
+  if (missingBefore !== null)
+    context.terminal.printMessage(labeled("warning", formatMissingCopies(missingBefore)));
   const steps = checkCompleteness(
     to === null ? log : log.stretchAt(to),
     openOfflineDisk(directory),

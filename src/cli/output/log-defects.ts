@@ -1,5 +1,6 @@
 /** Explains why a backup or a node's log is incomplete, for `raft verify` and `raft restore`. */
 
+import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount, formatSize, lines } from "../../diagnostics/format.ts";
 import type { LogDefect, StoreSummary, UnfinishedRun } from "../../recovery/completeness.ts";
@@ -83,4 +84,9 @@ export function formatUnfinishedRun(run: UnfinishedRun): string {
   return run.type === "no manifest"
     ? `the backup may lack the newest entries: its first run has not finished, or its file ${MANIFEST_FILE} is missing or corrupt`
     : `the backup lacks its newest files: it ends at index ${run.lastIndex}, but its last run reached index ${run.expectedIndex}`;
+}
+
+/** Warns of a node that stopped before it had the copies of the user entries before `index`. */
+export function formatMissingCopies(index: LogIndex): string {
+  return `the node was catching up when it stopped, and lacks the user entries before index ${index}\nUnless those were trimmed, the new cluster loses them. To keep them, use a backup or another node's data instead.`;
 }

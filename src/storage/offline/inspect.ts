@@ -7,7 +7,7 @@ import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../os/disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
-import { readIdentity } from "../directory/identity.ts";
+import { readIdentity, tryReadIdentity } from "../directory/identity.ts";
 import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
@@ -97,6 +97,19 @@ export function inspectDiskStateMachines(
   const stateMachines = orNull(() => log.stateMachines());
   log.close();
   return stateMachines === null ? null : { stateMachines, firstIndex: log.firstIndex };
+}
+
+/**
+ * Returns the index before which a node's log may lack user entries that its cluster still had (see
+ * `OfflineLog.mayLackCopies`). Returns null if it lacks none, or is unreadable.
+ */
+export function findMissingCopies(disk: Disk, limits = LOG_LIMITS): LogIndex | null {
+  const log = orNull(() => OfflineLog.open(disk, undefined, limits));
+  if (log === null) return null;
+  const inheritedIndex = tryReadIdentity(disk)?.bootstrapRecord?.predecessor?.index ?? 0;
+  const mayLack = orNull(() => log.mayLackCopies(inheritedIndex));
+  log.close();
+  return mayLack === true ? log.firstIndex : null;
 }
 
 /** Returns the state machines of which no replica could start from the log. */

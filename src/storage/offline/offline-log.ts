@@ -173,6 +173,23 @@ export class OfflineLog {
     return firstRetainedIndexOf(this.#openCopies().cleaning, this.firstIndex);
   }
 
+  /**
+   * Reports whether a node's log lacks old user entries that none of its trim entries has deleted.
+   * The node was then catching up, and had yet to receive the copies of a cleaning, or a trim.
+   *
+   * @param inheritedIndex - The last index that the node's cluster has inherited, or 0. A successor
+   *   forgets the trims of its predecessor, so they prove nothing.
+   * @throws {CorruptionError} If a header or record that is needed is corrupt.
+   */
+  mayLackCopies(inheritedIndex: LogIndex): boolean {
+    const { firstIndex } = this;
+    if (this.#isBackup || firstIndex <= inheritedIndex + 1) return false;
+    const { trim, cleaning } = this.#replay().summary;
+    const lastClientIndex = this.#segments.first.header.snapshot?.summary.lastClientIndex ?? 0;
+    const isExplained = firstIndex <= Math.max(trim.firstEntry, cleaning.before);
+    return !isExplained && lastClientIndex > trim.lastClientIndex;
+  }
+
   #openCopies(): { readonly cleaning: CleaningState; readonly reader: CopyReader } {
     if (this.#copies !== null) return this.#copies;
     // If the last header is corrupt, an earlier one may still name a cleaning that is recent
