@@ -16,7 +16,7 @@ import type { Core } from "../raft/core.ts";
 import type { LogStore } from "../storage/log/store.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";
-import { resolveIdConflict } from "./bootstrap/id-conflict.ts";
+import { judgeReplacement, resolveIdConflict } from "./bootstrap/id-conflict.ts";
 import { formatDiskFailure, type DataDirectory } from "./data-directory.ts";
 import type { NodeEnd, Emit } from "./events.ts";
 import type { Peers } from "./peers.ts";
@@ -136,7 +136,7 @@ export class Shutdown {
 
   #resolveIdConflict(remote: NodeHello, address: Address, keepsId: boolean): void {
     if (this.isClosed) return;
-    const { clock, directory, peers, emit } = this.#deps;
+    const { clock, description, directory, peers, emit } = this.#deps;
     const { id, userHost, dataDir } = remote;
     const peer: PeerName = { id, userHost, address, dataDir };
     if (keepsId)
@@ -154,6 +154,7 @@ export class Shutdown {
       sinceMs,
       freeId,
       isBootstrapped: record !== null,
+      replacement: judgeReplacement(description.hello(), remote),
     } as const;
     emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
     this.isShuttingDown = true;

@@ -55,7 +55,7 @@ describe("a node with a copied data directory", () => {
     await replaceMember(fixture, id);
     expect(await readLogAt(fixture, id)).toBe("before\nmeanwhile\n");
     // The copy is now the member, so the node with the original directory cannot start.
-    await expectFailure(fixture, ["up", "--id", String(id)], 8, /is already running/);
+    await expectFailure(fixture, ["up", "--id", String(id)], 8, /was replaced, and now runs/);
     await fixture.waitUntilHealthy();
   });
 

@@ -4,15 +4,15 @@
  */
 
 import { MAX_MEMBERS } from "../../base/limits.ts";
-import { formatNodes } from "../../base/lists.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
 import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import { peerNameOfRow } from "../../client/status-rows.ts";
-import type { ClusterStatus } from "../../client/types.ts";
+import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import { advice, asParagraph, labeled } from "../../diagnostics/format.ts";
+import { advice, asParagraph, labeled, onHost } from "../../diagnostics/format.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -168,8 +168,11 @@ async function stopNodes(
     quorumLost,
   };
   if (!args.isEnabled("json")) {
+    const remote = (before?.nodes ?? []).filter(
+      ({ id }) => stopped.includes(id) && !runningNodes.some((node) => node.id === id),
+    );
     if (stopped.length > 0)
-      terminal.printMessage(formatStopped(stopped, target === "leader", kill));
+      terminal.printMessage(formatStopped(stopped, remote, target === "leader", kill));
     if (ids.length === 0)
       terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
     if (before !== null && quorumLost === true)
@@ -274,8 +277,20 @@ function selectLocalIds(
   );
 }
 
-function formatStopped(ids: readonly NodeId[], wasLeader: boolean, kill: boolean): string {
-  return `${kill ? "Killed" : "Stopped"} ${formatNodes(ids)}${wasLeader ? " (the leader)" : ""}.`;
+/** Formats the result. It names the machine of each node in `remote`, which is not a local node. */
+function formatStopped(
+  ids: readonly NodeId[],
+  remote: readonly NodeStatus[],
+  wasLeader: boolean,
+  kill: boolean,
+): string {
+  const role = wasLeader ? " (the leader)" : "";
+  const local = ids.filter((id) => !remote.some((row) => row.id === id));
+  const names = [
+    ...(local.length === 0 ? [] : [`${formatNodes(local)}${role}`]),
+    ...remote.map((row) => `node ${row.id}${role} ${onHost(peerNameOfRow(row))}`),
+  ];
+  return `${kill ? "Killed" : "Stopped"} ${formatList(names)}.`;
 }
 
 /**

@@ -7,7 +7,7 @@ import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
-import type { MessageTable } from "../message-context.ts";
+import type { MessageContext, MessageTable } from "../message-context.ts";
 import { CTRL_C, recoverAdvice } from "../remedies.ts";
 import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
 
@@ -79,6 +79,8 @@ export interface IdInUseDiagnostic {
    * True if the cluster has been bootstrapped, so that a node with `freeId` must be added to it.
    */
   readonly isBootstrapped: boolean;
+  /** The certainty that the other node has replaced this one, or null if it has not. */
+  readonly replacement: "certain" | "possible" | null;
 }
 
 /** Reports a running node that has not been added to the cluster, or that has been removed. */
@@ -155,18 +157,10 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       "Otherwise, stop the second node if it is still running, or start it with a different --id.",
     ),
 
-  "id in use": ({ peer, sinceMs, freeId, isBootstrapped }, { cluster, suggestions }) =>
-    lines(
-      `node ${peer.id} of cluster "${cluster}" is already running`,
-      `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
-      advice(
-        "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
-        suggestions.upInCluster(peer.id, "NAME"),
-      ),
-      advice("If that node is yours, start this node with an unused ID:", suggestions.up(freeId)),
-      isBootstrapped &&
-        advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
-    ),
+  "id in use": (diagnostic, context) =>
+    diagnostic.replacement === null
+      ? formatIdInUse(diagnostic, context)
+      : formatReplaced(diagnostic, context),
 
   "non-member": ({ id, members, wasRemoved }, { self, cluster, suggestions, stopMethod }) => {
     const stop = (id === self ? stopMethod : null) ?? suggestions.command(`stop ${id}`);
@@ -208,3 +202,38 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
           ),
     ),
 };
+
+function formatIdInUse(
+  { peer, sinceMs, freeId, isBootstrapped }: IdInUseDiagnostic,
+  { cluster, suggestions }: MessageContext,
+): string {
+  return lines(
+    `node ${peer.id} of cluster "${cluster}" is already running`,
+    `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
+    advice(
+      "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
+      suggestions.upInCluster(peer.id, "NAME"),
+    ),
+    advice("If that node is yours, start this node with an unused ID:", suggestions.up(freeId)),
+    isBootstrapped &&
+      advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
+  );
+}
+
+function formatReplaced(
+  { peer, replacement }: IdInUseDiagnostic,
+  { cluster, suggestions }: MessageContext,
+): string {
+  const { id } = peer;
+  const isCertain = replacement === "certain";
+  return lines(
+    `node ${id} of cluster "${cluster}" ${isCertain ? "was" : "may have been"} replaced, and now runs ${onHost(peer)}`,
+    isCertain
+      ? "Leave that node running. The data on this machine belongs to the old member."
+      : `Both nodes have been the member with ID ${id}. If this node is the newer one, stop the other one, and start this one again.`,
+    advice(
+      isCertain ? "To delete that data:" : "If this node is the older one, delete its data:",
+      suggestions.wipe(id),
+    ),
+  );
+}

@@ -68,13 +68,33 @@ function areInPredecessorAndSuccessor(local: Contender, remote: Contender): bool
 }
 
 /**
+ * Tells whether `remote` has replaced `local` in their cluster. Returns null if it has not. The
+ * result is "possible" if neither is the initial member, because a hello does not show which of two
+ * replacements came later.
+ */
+export function judgeReplacement(
+  local: Contender,
+  remote: Contender,
+): "certain" | "possible" | null {
+  if (isReplacement(remote, local)) return "certain";
+  const areRivals =
+    haveJoinedSameCluster(local, remote) && local.incarnation !== remote.incarnation;
+  return areRivals && !isReplacement(local, remote) ? "possible" : null;
+}
+
+function haveJoinedSameCluster(one: Contender, other: Contender): boolean {
+  if (one.bootstrapRecord === null || other.bootstrapRecord === null) return false;
+  return (
+    one.hasJoined && other.hasJoined && isSameRecord(one.bootstrapRecord, other.bootstrapRecord)
+  );
+}
+
+/**
  * Reports whether `contender` has replaced `other`, which is an initial member of the same cluster.
  */
 function isReplacement(contender: Contender, other: Contender): boolean {
   const { bootstrapRecord: record } = contender;
-  if (!contender.hasJoined || !other.hasJoined || record === null || other.bootstrapRecord === null)
-    return false;
-  if (!isSameRecord(record, other.bootstrapRecord)) return false;
+  if (record === null || !haveJoinedSameCluster(contender, other)) return false;
   const initialIncarnation = incarnationIn(record, contender.id);
   return initialIncarnation === other.incarnation && initialIncarnation !== contender.incarnation;
 }

@@ -260,13 +260,14 @@ const EXAMPLES: readonly Diagnostic[] = [
     text: "repaired 1 corrupt log file header\nThe disk of lab-08 may be failing.",
   },
   { type: "duplicate id", peer: LAB_NODES[2] },
-  {
+  ...([null, "certain", "possible"] as const).map((replacement): Diagnostic => ({
     type: "id in use",
     peer: LAB_NODES[1],
     sinceMs: localTime(14, 5),
     freeId: 4,
     isBootstrapped: true,
-  },
+    replacement,
+  })),
   // In each of these cases, the message must suggest an odd number of voters, and at least three.
   { type: "not initial member", id: 1, initialVoters: [2, 3, 4] },
   { type: "not initial member", id: 5, initialVoters: [1] },
