@@ -38,12 +38,10 @@ export function diagnoseClusterServices(
 
 /** Returns the most serious problem that makes requests fail, or undefined if there is none. */
 export function findServiceFailure(reports: readonly NodeReport[]): ServiceDiagnostic | undefined {
-  return diagnoseClusterServices(reports).find((diagnostic) => {
-    const { type } = diagnostic;
-    // An operator who deletes an option of a node usually means to close the port.
-    if (type === "port missing") return diagnostic.isReplacement;
-    return type !== "store filling" && type !== "store memory low" && type !== "service warning";
-  });
+  return diagnoseClusterServices(reports).find(
+    ({ type }) =>
+      type !== "store filling" && type !== "store memory low" && type !== "service warning",
+  );
 }
 
 /** Returns the size of the store according to the most up-to-date member, or null if unknown. */

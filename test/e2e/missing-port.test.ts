@@ -48,7 +48,7 @@ describe("a replaced node", () => {
 });
 
 describe("a node that restarts without its port", () => {
-  it("causes a warning until the port is turned off once", async () => {
+  it("degrades the cluster until the port is turned off once", async () => {
     const fixture = createFixture();
     const restart = async (env: Record<string, string>): Promise<void> => {
       if (fixture.ids.length > 0) await fixture.node(1).stop();
@@ -56,7 +56,10 @@ describe("a node that restarts without its port", () => {
     };
     await restart({ RAFT_ETCD: String(await freePort()) });
     await restart({});
-    await expectCheck(fixture, /^0 [^]*has no etcd port, although it had[^]*--etcd off/);
+    await expectCheck(
+      fixture,
+      /^6 [^]*but a node lacks a port[^]*no etcd port, although it had[^]*--etcd off/,
+    );
     await restart({ RAFT_ETCD: "off" });
     await restart({});
     await expectCheck(fixture, NO_WARNING);

@@ -373,7 +373,8 @@ function formatTolerance(status: ClusterStatus): string {
   const failure = findServiceFailure(status.reports);
   if (failure?.type === "service down" || failure?.type === "store stopped")
     return "but a service is down";
-  if (failure?.type === "port missing") return "but a replaced node lacks a port";
+  if (failure?.type === "port missing")
+    return `but a ${failure.isReplacement ? "replaced " : ""}node lacks a port`;
   if (failure?.type === "store loading") return "but a node is still loading the key-value store";
   if (failure?.type === "store unavailable") return "but its key-value store is unavailable";
   if (failure?.type === "store full") return "but its key-value store is full";
