@@ -148,6 +148,8 @@ describe("a unary gRPC call", () => {
       fixture.callGrpc("/grpc.health.v1.Health/Check", grpcMessage(hex));
     expect(await check("")).toMatchObject({ status: 0, body: grpcMessage("0801") });
     expect((await check("0a0161")).status).toBe(GRPC_STATUS.notFound);
+    fixture.api.health = () => Promise.resolve("node 3 was removed");
+    expect(await check("")).toMatchObject({ status: 0, body: grpcMessage("0802") });
   });
 
   it("tells a watcher of the health service when the server starts to serve", async () => {
