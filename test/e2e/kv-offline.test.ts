@@ -90,6 +90,29 @@ describe("raft kv --offline", () => {
     });
   });
 
+  it("leads to the last value of a key that was deleted between two stretches", async () => {
+    const { fixture, client, backup } = await start();
+    await client.kv.put("db/password", "secret");
+    await fixture.mustRun(["backup", backup]);
+    await client.kv.delete("db/password");
+    const { revision } = await client.kv.put("later", "x");
+    const proposer = await connectProposer(client);
+    await proposer.propose(encodeCommand({ type: "compact", revision }));
+    await proposer.close();
+    await client.kv.defragment();
+    const [{ snapshotIndex }] = JSON.parse(
+      await fixture.mustRun(["status", "--json"]),
+    ).stateMachines;
+    await fixture.mustRun(["trim", "--before", String(snapshotIndex), "--yes"]);
+    await fixture.mustRun(["backup", backup]);
+
+    const get = ["kv", "get", "db/password", "--offline", backup];
+    const notFound = await expectFailure(fixture, get, 9, "It still existed at revision 2,");
+    expect(await fixture.mustRun(suggestedArgs(notFound))).toBe("secret\n");
+    const list = await fixture.run(["kv", "list", "db/", "--offline", backup]);
+    expect(await fixture.mustRun(suggestedArgs(list.stderr))).toBe("db/password\tsecret\n");
+  });
+
   it("distinguishes a log without a store, with a deleted store and with an incomplete one", async () => {
     const { fixture, client, backup } = await start();
     const list = ["kv", "list", "--offline", backup];

@@ -105,8 +105,8 @@ export const kvCommand: RaftCommand = {
       ["code", "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv`"],
       ["current", "In the error of a failed condition: the key as get prints it, or null"],
       [
-        "deleted, heldRevisions",
-        "In errors of --offline: the {revision, timeMs} of the key's deletion, and the list of {from, to} that DIR holds",
+        "deleted, lastSeenRevision, heldRevisions",
+        "In errors of --offline: the {revision, timeMs} of the key's deletion; if DIR lacks the deletion, its last revision that has the key; and the list of {from, to} that DIR holds",
       ],
     ],
   },

@@ -30,6 +30,12 @@ import { formatUnfinishedRun } from "../output/log-defects.ts";
 import { keyNotFoundError, printKeys, printValue } from "./operations.ts";
 import { type KvRequest, selectorOf } from "./request.ts";
 
+/**
+ * The latest evidence of a key that no longer exists: its deletion, or the end of an earlier
+ * stretch of a backup, if the deletion lies between two stretches.
+ */
+type LastTrace = { readonly deleted: Deletion } | { readonly lastSeenRevision: Revision };
+
 /** Prints a key, or the keys with a prefix, from the backup or the stopped node in `path`. */
 export async function getKeysOffline(
   request: KvRequest,
@@ -53,11 +59,11 @@ export async function getKeysOffline(
   if (unfinished !== null && revision === null)
     context.terminal.printMessage(labeled("warning", formatUnfinishedRun(unfinished)));
   if (kvs.length === 0) {
-    const search = findLatestDeletion(source, range, revision ?? Infinity);
-    const deletion = await runLogSteps(search, "Searching for a deletion", source, context);
-    if (!request.isPrefix) throw deletedKeyError(request, deletion, command);
-    if (deletion !== null) {
-      const hint = formatDeletion("the last key with this prefix", deletion, command);
+    const search = findLastTrace(source, range, revision ?? Infinity);
+    const trace = await runLogSteps(search, "Searching for a deletion", source, context);
+    if (!request.isPrefix) throw deletedKeyError(request, trace, command);
+    if (trace !== null) {
+      const hint = formatTrace("the last key with this prefix", trace, command);
       context.terminal.printMessage(labeled("note", `no key was found\n${hint}`));
     }
   }
@@ -154,21 +160,31 @@ function* readHistory(
   return mergeIntervals(held);
 }
 
-function* findLatestDeletion(
+function* findLastTrace(
   source: OfflineSource,
   range: RangeRequest,
   maxRevision: Revision,
-): LogSteps<Deletion | null> {
+): LogSteps<LastTrace | null> {
   try {
     for (const log of historyOf(source)) {
-      const deletion = yield* findDeletion(log, range, maxRevision);
-      if (deletion !== null) return deletion;
+      const lastSeenRevision = log === source.log ? null : yield* findAtEnd(log, range);
+      if (lastSeenRevision !== null && lastSeenRevision < maxRevision) return { lastSeenRevision };
+      const deleted = yield* findDeletion(log, range, maxRevision);
+      if (deleted !== null) return { deleted };
     }
   } catch (error) {
     // The read itself has succeeded, so corruption in older files costs only the hint.
-    if (!(error instanceof CorruptionError)) throw error;
+    if (!(error instanceof CorruptionError || error instanceof UnusableEntryError)) throw error;
   }
   return null;
+}
+
+/** Returns the last revision of a log if the range has a key at that revision, or else null. */
+function* findAtEnd(log: OfflineLog, range: RangeRequest): LogSteps<Revision | null> {
+  const store = yield* loadStore(log);
+  if (store === null) return null;
+  const { kvs } = store.range({ ...range, keysOnly: true }) as RangeResponse;
+  return kvs.length === 0 ? null : store.revision;
 }
 
 /** Throws an error with exit code 7 if the log has a store, but lacks a part of it. */
@@ -196,20 +212,26 @@ function unusableError(
 
 function deletedKeyError(
   request: KvRequest,
-  deletion: Deletion | null,
+  trace: LastTrace | null,
   command: (revision: Revision) => string,
 ): CommandError {
   const error = keyNotFoundError(request);
-  if (deletion === null) return error;
-  const message = `${error.message}\n${formatDeletion("it", deletion, command)}`;
-  return new CommandError(message, error.exitCode, { ...error.details, deleted: deletion });
+  if (trace === null) return error;
+  const message = `${error.message}\n${formatTrace("it", trace, command)}`;
+  return new CommandError(message, error.exitCode, { ...error.details, ...trace });
 }
 
-function formatDeletion(
+function formatTrace(
   subject: string,
-  { revision, timeMs }: Deletion,
+  trace: LastTrace,
   command: (revision: Revision) => string,
 ): string {
+  if ("lastSeenRevision" in trace)
+    return advice(
+      `${capitalize(subject)} still existed at revision ${trace.lastSeenRevision}, and was deleted at a later revision that the backup does not hold. To read the last revision that has it:`,
+      command(trace.lastSeenRevision),
+    );
+  const { revision, timeMs } = trace.deleted;
   const time = timeMs === null ? "" : `, on ${formatDayAndTime(timeMs)}`;
   return advice(
     `${capitalize(subject)} was deleted at revision ${revision}${time}. To read the revision before that:`,
