@@ -41,6 +41,8 @@ export interface Completeness {
   readonly stored: StoredStateMachines;
   /** The store, or null if the log has none or it cannot be loaded. */
   readonly store: StoreSummary | null;
+  /** The URLs in the store's member list, at which the cluster has served etcd's API. */
+  readonly etcdUrls: readonly string[];
   /** The defects, or none if the log is complete. */
   readonly defects: readonly LogDefect[];
 }
@@ -63,18 +65,29 @@ export function* checkCompleteness(
   const stored = { stateMachines: log.stateMachines(), firstIndex: log.firstIndex };
   const unfinished = to === null ? findUnfinishedRun(log, disk) : null;
   const defects: LogDefect[] = unfinished === null ? [] : [unfinished];
-  if (unfinished?.type === "interrupted") return { stored, store: null, defects };
+  if (unfinished?.type === "interrupted") return { stored, store: null, etcdUrls: [], defects };
   if (incompleteRows(stored).length > 0) defects.push({ type: "incomplete", stored });
   try {
     const store = yield* loadStore(log, to ?? log.lastIndex);
-    if (store === null) return { stored, store, defects };
+    if (store === null) return { stored, store, etcdUrls: [], defects };
     // A node that stopped during an import has lost nothing, because it continues when it starts.
     if (store.isImporting && isBackupDirectory(disk)) defects.push({ type: "unfinished import" });
     const { keys, leases, dataBytes } = store.usage();
-    return { stored, store: { keys, leases, dataBytes, revision: store.revision }, defects };
+    const etcdUrls = [...new Set(store.members.flatMap(({ clientUrls }) => clientUrls))];
+    return {
+      stored,
+      store: { keys, leases, dataBytes, revision: store.revision },
+      etcdUrls,
+      defects,
+    };
   } catch (error) {
     if (!(error instanceof UnusableEntryError)) throw error;
-    return { stored, store: null, defects: [...defects, { type: "unusable store", error }] };
+    return {
+      stored,
+      store: null,
+      etcdUrls: [],
+      defects: [...defects, { type: "unusable store", error }],
+    };
   }
 }
 

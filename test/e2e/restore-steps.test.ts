@@ -1,10 +1,11 @@
 /** The commands that replace a running cluster with a restored one, and keep its old data. */
-import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { startCluster } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { freePort } from "../support/sockets.ts";
 
 /** Returns the arguments of the commands that a message suggests. */
 function suggestedCommands(text: string): string[][] {
@@ -45,7 +46,46 @@ describe.skipIf(noLanReason !== null)("a restore onto three machines with old da
   });
 });
 
+describe("a restore of a cluster that served etcd's API", () => {
+  it("reminds the operator of --etcd for every node", async () => {
+    const fixture = createFixture();
+    const port = await freePort();
+    const backup = join(fixture.directory, "backup");
+    fixture.up(1, "--etcd", String(port));
+    for (const id of [2, 3]) fixture.up(id);
+    await fixture.ready();
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    let attempt = 0;
+    // The server registers its URL in the background.
+    const restore = async (): Promise<string> => {
+      await fixture.mustRun(["backup", backup]);
+      return fixture.mustRun(["restore", backup, "--id", "1", "--cluster", `trial${++attempt}`]);
+    };
+    const reminders = new RegExp(`API at http://\\S+:${port}\\.([^]*including --etcd){3}`);
+    await expect.poll(restore, { timeout: 30_000 }).toMatch(reminders);
+  });
+});
+
 describe("--save-old", () => {
+  it("says where the old data is if the restore fails after the wipe", async () => {
+    const fixture = await startCluster(1);
+    const [backup, old] = [join(fixture.directory, "backup"), join(fixture.directory, "old")];
+    for (const entry of ["precious", "later"]) {
+      await fixture.mustRun(["send", entry]);
+      await fixture.mustRun(["backup", backup]);
+    }
+    await fixture.node(1).stop();
+    const file = join(backup, "0000000001.log");
+    const bytes = readFileSync(file);
+    writeFileSync(file, bytes.fill("x", bytes.indexOf("precious"), bytes.indexOf("precious") + 1));
+
+    const restore = ["restore", backup, "--id", "1", "--save-old", old];
+    const message = await expectFailure(fixture, restore, 7, `but only in ${old}.`);
+    await fixture.mustRun(suggestedCommands(message).at(-1)!);
+    await fixture.restart(1).ready();
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("precious\nlater\n");
+  });
+
   it("deletes nothing unless the data is saved and the source is usable", async () => {
     const fixture = await startCluster(1);
     const path = (name: string): string => join(fixture.directory, name);

@@ -58,7 +58,7 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
-import { formatOtherVoters } from "../host/other-voters.ts";
+import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { wrongClockError } from "../host/successor-clock.ts";
 import { formatMissingCopies } from "../output/log-defects.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
@@ -142,7 +142,10 @@ export async function recoverCluster(
   const lines = [
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
-    advice("To start the node:", suggestions.up(outcome.node)),
+    advice(
+      `To start the node, run this with ${formatUsualOptions(false)}:`,
+      suggestions.up(outcome.node),
+    ),
     ...formatOtherVoters(outcome.node.directory, outcome.node.id, suggestions),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);

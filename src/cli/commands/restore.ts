@@ -1,6 +1,7 @@
 /** `raft restore` creates a new one-node cluster from a backup or from a stopped node's log. */
 
 import { formatList } from "../../base/lists.ts";
+import { printable } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import {
@@ -57,7 +58,7 @@ import {
   withCorruptionReport,
 } from "../host/offline-log.ts";
 import { saveOldData } from "../host/old-data.ts";
-import { formatOtherVoters } from "../host/other-voters.ts";
+import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
 import {
@@ -168,6 +169,8 @@ async function restoreCluster(
   const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
   let sourceLastIndex: LogIndex;
+  let etcdUrls: readonly string[];
+  let savedPath: string | null = null;
   try {
     const disk = openRealDisk(directory, false);
     finishWipe(disk);
@@ -181,22 +184,16 @@ async function restoreCluster(
     const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
     sourceLastIndex = source.log.lastIndex;
     const isIgnored = args.isEnabled("ignore-incomplete");
-    await checkSource(source, to === null ? null : end, isIgnored, suggestions, context);
+    etcdUrls = await checkSource(source, to === null ? null : end, isIgnored, suggestions, context);
     if (saveOld !== null) {
-      saveOldData(directory, saveOld, context);
+      savedPath = saveOldData(directory, saveOld, context);
       wipeDisk(disk);
     }
     identity = await copyLog(source, end, disk, { cluster, id }, context);
   } catch (error) {
-    if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) throw error;
-    const isBackup = tryInspect(absolutePath(machine, from))?.isBackup === true;
-    const nextStep = isBackup
-      ? formatCorruptBackupAdvice(absolutePath(machine, from), context)
-      : advice(
-          "Restore from the data of another node, or check whether this data can be repaired:",
-          `${suggestions.executable} verify ${shellQuote(from)}`,
-        );
-    throw new CommandError(`${error.message}\nNothing was restored. ${nextStep}`, 7);
+    const oldData =
+      savedPath === null ? null : formatOldDataMoved(node.id, directory, savedPath, suggestions);
+    throw explainFailure(error, from, oldData, suggestions, context);
   } finally {
     lock.release(identity === null);
   }
@@ -208,13 +205,67 @@ async function restoreCluster(
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
     ...formatComplete(inspectStateMachines(directory)),
-    advice("To start the node:", suggestions.up(node)),
-    ...formatOtherVoters(absolutePath(machine, from), id, suggestions),
+    ...formatEtcdUrls(etcdUrls),
+    advice(
+      `To start the node, run this with ${formatUsualOptions(etcdUrls.length > 0)}:`,
+      suggestions.up(node),
+    ),
+    ...formatOtherVoters(absolutePath(machine, from), id, suggestions, etcdUrls.length > 0),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   if (keyPath === null && identity.requiresKey)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
+}
+
+/**
+ * Adds advice to the error of a failed restore.
+ *
+ * @param oldData - The message about data that `--save-old` has already moved, if any.
+ */
+function explainFailure(
+  error: unknown,
+  from: string,
+  oldData: string | null,
+  suggestions: CommandSuggestions,
+  context: CommandContext,
+): unknown {
+  if (!(error instanceof CommandError) || error.exitCode !== EXIT.corrupt) {
+    if (oldData !== null) context.terminal.printMessage(labeled("warning", oldData));
+    return error;
+  }
+  const source = absolutePath(context.machine, from);
+  const nextStep =
+    tryInspect(source)?.isBackup === true
+      ? formatCorruptBackupAdvice(source, context)
+      : advice(
+          "Restore from the data of another node, or check whether this data can be repaired:",
+          `${suggestions.executable} verify ${shellQuote(from)}`,
+        );
+  const moved = oldData === null ? "" : `\n${asParagraph(oldData)}`;
+  return new CommandError(`${error.message}\nNothing was restored. ${nextStep}${moved}`, 7);
+}
+
+function formatOldDataMoved(
+  id: NodeId,
+  directory: string,
+  savedPath: string,
+  suggestions: CommandSuggestions,
+): string {
+  return advice(
+    `the old data is no longer in ${directory}, but only in ${savedPath}\nKeep that copy. To create a new cluster from it:`,
+    suggestions.command(
+      `restore ${shellQuote(savedPath)} --id ${id} --data-dir ${shellQuote(directory)}`,
+    ),
+  );
+}
+
+/** Returns the line that says where the old cluster has served etcd's API, if it has. */
+function formatEtcdUrls(urls: readonly string[]): readonly string[] {
+  if (urls.length === 0) return [];
+  return [
+    `The old cluster served etcd's API at ${formatList(urls.map(printable))}. A backup holds no options, so etcd's clients cannot connect unless the nodes get --etcd again.`,
+  ];
 }
 
 /** Returns the sentence that says how the restored cluster authenticates. */
@@ -326,6 +377,7 @@ function formatRestorable(log: OfflineLog, directory: string): string {
  * Checks that the source is complete up to `to`, or to its end if that is null.
  *
  * @param isIgnored - True to warn of the defects instead of failing.
+ * @returns The URLs at which the old cluster has served etcd's API.
  * @throws {CommandError} With exit code 8 if it is incomplete, or 7 if it is corrupt.
  */
 async function checkSource(
@@ -334,7 +386,7 @@ async function checkSource(
   isIgnored: boolean,
   suggestions: CommandSuggestions,
   context: CommandContext,
-): Promise<void> {
+): Promise<readonly string[]> {
   const { log, directory } = source;
   const missingBefore = findMissingCopies(openOfflineDisk(directory));
   if (missingBefore !== null)
@@ -344,11 +396,11 @@ async function checkSource(
     openOfflineDisk(directory),
     to,
   );
-  const { defects } = await runLogSteps(steps, "Loading the store", source, context);
+  const { defects, etcdUrls } = await runLogSteps(steps, "Loading the store", source, context);
   const messages = defects.map((defect) => formatRestoreDefect(defect, directory, suggestions));
   if (isIgnored || messages.length === 0) {
     for (const message of messages) context.terminal.printMessage(labeled("warning", message));
-    return;
+    return etcdUrls;
   }
   const nextStep = advice(
     "Nothing was restored. If you have moved files out of the backup, put them back. Otherwise, use another backup or another node's data. To restore this log as it is:",

@@ -13,13 +13,14 @@ import { CommandError, EXIT } from "../exit-codes.ts";
  * Copies the node in `directory`, whose lock the caller holds, and syncs the copy.
  *
  * @param destination - The value of `--save-old`.
+ * @returns The absolute path of the copy.
  * @throws {CommandError} With exit code 8 for an unsuitable destination, or 4 if the copy fails.
  */
 export function saveOldData(
   directory: string,
   destination: string,
   { machine, terminal }: CommandContext,
-): void {
+): string {
   const path = absolutePath(machine, destination);
   const failure = (reason: string): string =>
     `cannot save the old data to ${path}: ${reason}\nNothing was deleted. Choose another directory with --save-old.`;
@@ -40,4 +41,5 @@ export function saveOldData(
     terminal.showProgress("");
   }
   terminal.printMessage(`Saved the old data to ${path}. Never start a node on this copy.`);
+  return path;
 }

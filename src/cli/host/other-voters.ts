@@ -13,11 +13,13 @@ import { OfflineLog } from "../../storage/offline/offline-log.ts";
  * Returns none if it had a single voter, or if its members cannot be read.
  *
  * @param id - The first member of the new cluster.
+ * @param hadEtcd - True if the old cluster is known to have served etcd's API.
  */
 export function formatOtherVoters(
   directory: string,
   id: NodeId,
   suggestions: CommandSuggestions,
+  hadEtcd = false,
 ): readonly string[] {
   const log = orNull(() => OfflineLog.open(openOfflineDisk(directory)));
   const voters = (log && orNull(() => votersOf(log.configuration()))) ?? [];
@@ -30,11 +32,16 @@ export function formatOtherVoters(
   return [
     ...ids.map((other) =>
       advice(
-        `Then run this on the machine for node ${other}, with that node's usual options. Skip the wipe if it has no old data:`,
+        `Then run this on the machine for node ${other}, with ${formatUsualOptions(hadEtcd)}. Skip the wipe if it has no old data:`,
         `${suggestions.wipe(other)} --save-old old-node-${other}`,
         suggestions.up(other),
       ),
     ),
     advice("Finally, run this here:", suggestions.command(`members add ${ids.join(" ")}`)),
   ];
+}
+
+/** Formats the reminder of the options that a suggested `raft up` command cannot know. */
+export function formatUsualOptions(hadEtcd: boolean): string {
+  return `that node's usual options${hadEtcd ? ", including --etcd" : ""}`;
 }
