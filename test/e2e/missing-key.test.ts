@@ -90,6 +90,8 @@ describe("raft restore on a machine without the cluster's key file", () => {
     expect(stdout).toMatch(/new cluster "prod" \(ID \w+\)\. The node needs a cluster key\./);
     expect(stderr).toMatch(/^warning: no cluster key was found/);
     await expectFailure(fresh, suggestedArgs("up", stdout), 8, KEY_MISSING);
+    const withEtcd = [...suggestedArgs("up", stdout), "--etcd", "0.0.0.0:2379"];
+    await expectFailure(fresh, withEtcd, 8, KEY_MISSING);
     await fresh.mustRun([...suggestedArgs("key", stderr), "--key-file", keyPath(fresh)]);
     await fresh.start(suggestedArgs("up", stdout)).ready();
     expect(await fresh.mustRun(["log", "--raw"])).toBe("precious\n");

@@ -7,7 +7,11 @@ import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import {
+  type CommandSuggestions,
+  formatKeyLocation,
+} from "../../diagnostics/command-suggestions.ts";
+import { advice } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import {
   absolutePath,
@@ -32,8 +36,9 @@ import {
   parseVoters,
 } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError } from "../exit-codes.ts";
+import { type CommandContext, formatCommandLine } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { readLocalIdentity } from "../host/local-nodes.ts";
 import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
@@ -136,6 +141,7 @@ export function isLocalChild({ environment }: HostEnvironment): boolean {
  * Reads and validates the options of `raft up`, and loads the cluster key.
  *
  * @param knownCluster - The cluster of an existing node, which replaces the default name.
+ * @param isKeyOff - True if `--key-file off` allows data that requires a key to start without one.
  * @throws {UsageError} If any options are invalid. The message lists all problems.
  * @throws {CommandError} If the key or the location of the data is unusable.
  */
@@ -144,6 +150,7 @@ export function readUpSettings(
   logging: LogSettings,
   context: CommandContext,
   knownCluster?: string,
+  isKeyOff = false,
 ): UpSettings {
   const { machine } = context;
   const isChild = isLocalChild(machine);
@@ -170,12 +177,7 @@ export function readUpSettings(
     context,
     defaultName === null ? [] : [defaultName],
   );
-  if (key.node === null) {
-    throw new CommandError(
-      `cannot start a node with ${suggestions.keyFile}, because it is a client key\nA node needs the cluster key. Copy raft.key from the machine of another node.`,
-      8,
-    );
-  }
+  checkIsNodeKey({ key, suggestions });
   const specifiedDirectory = reader.text("data-dir");
   const directoryId = isLocal ? null : id;
   const requestedDirectory =
@@ -205,8 +207,11 @@ export function readUpSettings(
   });
   const [first = id, ...others] = isParent ? initialVoters : [id];
   const wanted = { ...ports, page, isParent, localDirectory: isChild ? directory : null };
+  const nodes: UpSettings["nodes"] = [settingsOf(first), ...others.map(settingsOf)];
+  // Check this before the ports, whose advice for a missing key is to create a new one.
+  if (keyPath === null && !isKeyOff) checkNeedsNoKey(nodes, context);
   return {
-    nodes: [settingsOf(first), ...others.map(settingsOf)],
+    nodes,
     isParent,
     isChild,
     logLevel: logging.level,
@@ -221,6 +226,28 @@ export function readUpSettings(
     }),
     services: readServices(reader, machine, wanted, { cluster, key, keyPath, suggestions }),
   };
+}
+
+/** Refuses a client key, which cannot start a node. */
+function checkIsNodeKey({ key, suggestions }: Pick<ClusterTarget, "key" | "suggestions">): void {
+  if (key.node === null) {
+    throw new CommandError(
+      `cannot start a node with ${suggestions.keyFile}, because it is a client key\nA node needs the cluster key. Copy raft.key from the machine of another node.`,
+      8,
+    );
+  }
+}
+
+/** Refuses to expose the data of a node to the network only because its key file is missing. */
+function checkNeedsNoKey(nodes: UpSettings["nodes"], context: CommandContext): void {
+  if (!nodes.some(({ dataDir }) => readLocalIdentity(dataDir)?.requiresKey)) return;
+  const { cluster } = nodes[0].key;
+  const message = advice(
+    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
+      `Copy raft.key to this machine, or add --key-file FILE. ${formatKeyLocation(cluster)} To let anyone on the network read and write the data instead:`,
+    `${formatCommandLine(context)} --key-file ${OFF}`,
+  );
+  throw new CommandError(message, EXIT.rejected);
 }
 
 /** Adds a problem to `reader` if `--id` is missing, or if an option conflicts with `--local`. */

@@ -9,7 +9,6 @@
 
 import { join } from "node:path";
 import { messageOf, shellQuote } from "../../base/text.ts";
-import { formatKeyLocation } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { absolutePath, serviceDataDirectory } from "../../lookup/paths.ts";
@@ -119,9 +118,10 @@ function addRememberedOptions(
     }
   }
   const notice = used.length === 0 ? null : formatNotice(used);
-  const settings = withNotice(notice, () => readUpSettings(args, logging, context, node?.cluster));
-  if (settings.keyPath === null && !turnedOff.includes("key-file"))
-    checkNeedsNoKey(settings, context);
+  const isKeyOff = turnedOff.includes("key-file");
+  const settings = withNotice(notice, () =>
+    readUpSettings(args, logging, context, node?.cluster, isKeyOff),
+  );
   const typed = given.without(REMEMBERED_FLAGS.filter((name) => !given.isOnCommandLine(name)));
   const values = remembers
     ? {
@@ -273,18 +273,6 @@ function withNotice(notice: string | null, read: () => UpSettings): UpSettings {
     const { message, exitCode, details } = error;
     throw new CommandError(`${message}\nThis command is ${notice}`, exitCode, details);
   }
-}
-
-/** Refuses to expose the data of a node to the network only because its key file is missing. */
-function checkNeedsNoKey({ nodes }: UpSettings, context: CommandContext): void {
-  if (!nodes.some(({ dataDir }) => readLocalIdentity(dataDir)?.requiresKey)) return;
-  const { cluster } = nodes[0].key;
-  const message = advice(
-    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
-      `Copy raft.key to this machine, or add --key-file FILE. ${formatKeyLocation(cluster)} To let anyone on the network read and write the data instead:`,
-    `${formatCommandLine(context)} --key-file ${OFF}`,
-  );
-  throw new CommandError(message, EXIT.rejected);
 }
 
 function corruptFileError(node: ChosenNode, reason: string, context: CommandContext): CommandError {
