@@ -21,6 +21,7 @@ import {
   platformPath,
   serviceConfigDirectory,
 } from "./paths.ts";
+import { KEY_FILE_VARIABLE } from "./variables.ts";
 
 /** The file name under which a key is searched for in the default locations. */
 export const KEY_FILE_NAME = "raft.key";
@@ -45,12 +46,7 @@ export interface FoundKey {
  *   or if an untrusted user may have placed it there.
  */
 export function findKey(specifiedPath: string | null, machine: HostEnvironment): FoundKey | null {
-  if (specifiedPath !== null) {
-    const path = absolutePath(machine, specifiedPath);
-    const key = readKeyFile(path, machine);
-    if (key === null) throw new LookupError(`the key file ${path} does not exist`);
-    return { key, path };
-  }
+  if (specifiedPath !== null) return readSpecifiedKey(specifiedPath, machine);
   for (const path of defaultKeyPaths(machine)) {
     if (!isDirectory(dirname(path))) continue;
     const untrustedOwner = untrustedOwnerOf(path);
@@ -65,6 +61,21 @@ export function findKey(specifiedPath: string | null, machine: HostEnvironment):
     if (key !== null) return { key, path };
   }
   return null;
+}
+
+/** Reads a key file that the user has named. An error says if the path comes from a variable. */
+function readSpecifiedKey(specifiedPath: string, machine: HostEnvironment): FoundKey {
+  const path = absolutePath(machine, specifiedPath);
+  try {
+    const key = readKeyFile(path, machine);
+    if (key === null) throw new LookupError(`the key file ${path} does not exist`);
+    return { key, path };
+  } catch (error) {
+    const isFromVariable = machine.environment[KEY_FILE_VARIABLE] === specifiedPath;
+    if (!isFromVariable || !(error instanceof LookupError)) throw error;
+    const origin = `The environment variable ${KEY_FILE_VARIABLE} names this file.`;
+    throw new LookupError(`${error.message}\n${origin}`, error.problem);
+  }
 }
 
 /** Returns the paths that are searched for a key file if none is specified, in search order. */

@@ -2,6 +2,7 @@
 
 import { spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, type RunOptions, until } from "../support/e2e/cluster-fixture.ts";
 import { freePort } from "../support/sockets.ts";
 
@@ -81,5 +82,16 @@ describe("a remembered option", () => {
     await fixture.node(1).stop();
     const service = fixture.start(["up", "--id", "1"], { wrapper: SERVICE });
     await service.waitForLine(/WARN .* forgetting the options .*: --mtu 1000/);
+  });
+});
+
+describe("an error that a variable has caused", () => {
+  it.each([
+    ["RAFT_KEY_FILE", "/nope", 2],
+    ["RAFT_CLUSTER", "prod", 3],
+  ])("names %s", async (name, value, code) => {
+    const args = ["status", "--timeout", "1s"];
+    const options = { env: { [name]: value } };
+    await expectFailure(createFixture(), args, code, `environment variable ${name}`, options);
   });
 });

@@ -16,7 +16,7 @@ import {
   formatEntryCount,
   shellQuote,
 } from "../../diagnostics/format.ts";
-import { inheritedClusterId } from "../../lookup/variables.ts";
+import { CLUSTER_VARIABLE, inheritedClusterId } from "../../lookup/variables.ts";
 import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
@@ -68,8 +68,13 @@ export function explainClientError(
     const details = error.details;
     const nodes = allNodes.filter((node) => node.cluster === details.cluster);
     const summaries = summarizeLocalNodes(nodes, suggestions);
+    // If a local node has this name, the name is not the mistake.
+    const origin =
+      nodes.length === 0 && context.machine.environment[CLUSTER_VARIABLE] === cluster
+        ? `\nThe environment variable ${CLUSTER_VARIABLE} names cluster "${cluster}".`
+        : "";
     return withMessage(
-      `${text}\n${formatUnreachable(details, summaries, context.argv, suggestions)}`,
+      `${text}\n${formatUnreachable(details, summaries, context.argv, suggestions)}${origin}`,
     );
   }
   const lines = [text];
