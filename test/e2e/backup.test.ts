@@ -2,14 +2,16 @@
  * Tests `raft backup` on a cluster that is receiving appends, and the commands that read, verify
  * and restore a backup without a cluster.
  */
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import type { LeaseKind } from "../../src/protocol/leases.ts";
 import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
-import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 const LARGE_PAYLOAD = "x".repeat(300_000);
 
@@ -174,5 +176,19 @@ describe("raft backup and raft restore", () => {
     expect(JSON.parse(failed.stdout)).toEqual({
       error: expect.stringContaining("unrelated files"),
     });
+  });
+});
+
+describe("an interrupted backup", () => {
+  it("says that the next run continues", async () => {
+    const fixture = createFixture();
+    const silentPeer = createSocket("udp4").bind(0, "127.0.0.1");
+    onTestFinished(() => void silentPeer.close());
+    await once(silentPeer, "listening");
+    const peers = ["--peers", `127.0.0.1:${silentPeer.address().port}`, "--timeout", "60s"];
+    const backup = fixture.start(["backup", join(fixture.directory, "backup"), ...peers]);
+    await once(silentPeer, "message");
+    backup.signal("SIGINT");
+    await backup.waitForLine(/interrupted\. The next run will continue/);
   });
 });

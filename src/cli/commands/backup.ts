@@ -165,6 +165,13 @@ async function backUpTo(
   { clock, terminal, signal, executable }: CommandContext,
 ): Promise<BackupResult> {
   let wasCreated: boolean | undefined;
+  // Report at once, because the process may exit before a pending request ends.
+  const reportInterruption = (): void =>
+    terminal.printMessage(
+      "The backup was interrupted. The next run will continue where it stopped.",
+    );
+  if (signal.aborted) reportInterruption();
+  signal.addEventListener("abort", reportInterruption);
   try {
     const outcome = await backUp(commandClient.client, {
       cluster: commandClient.cluster,
@@ -186,6 +193,7 @@ async function backUpTo(
     // The advice about an incomplete backup applies only once the directory exists.
     throw wasCreated === undefined ? error : toCommandError(error, directory, executable);
   } finally {
+    signal.removeEventListener("abort", reportInterruption);
     terminal.showProgress("");
     if (wasCreated === true) maybeRemoveDirectory(directory);
   }
