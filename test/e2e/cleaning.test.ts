@@ -4,6 +4,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { freePort } from "../support/sockets.ts";
 
 const VALUE = "x".repeat(500_000);
 
@@ -47,6 +48,11 @@ describe("an audit log beside a busy store", () => {
       expect(await fixture.mustRun(["retention"])).toMatch(/never deleted[^]*only user entries/);
       expect(await fixture.mustRun(["log", "--json"])).toBe(lines.join(""));
       expect(await fixture.mustRun(["verify", backup])).toMatch(/The key-value store has 4 keys/);
+      const port = await freePort();
+      const gateway = fixture.start(["http", String(port)]);
+      const readOverHttp = async () => (await fetch(`http://127.0.0.1:${port}/log?from=1`)).text();
+      await expect.poll(readOverHttp, { timeout: 60_000 }).toBe(lines.join(""));
+      await gateway.stop();
 
       await fixture.node(1).stop();
       for (const directory of [backup, fixture.dataDirOf(1)])
