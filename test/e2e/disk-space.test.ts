@@ -261,7 +261,7 @@ describe.skipIf(!canMount)("a state machine on a small disk", () => {
     // A higher limit than the default one would be wrong advice.
     expect(checked.stdout).not.toContain(" retention ");
     expect(await fixture.mustRun(["retention"])).toMatch(
-      /^Retention policy: keep up to [\d.]+ MB \(the default[^]*"counter" needs the entries/,
+      /^Retention policy: unlimited [^]*exceeds [\d.]+ MB[^]*"counter" needs the entries/,
     );
     const replica = await client.replicate("counter", COUNTER);
     expect(await replica.propose(PADDING)).toBe(acknowledged + 1);

@@ -15,7 +15,7 @@ describe("raft retention", () => {
     const sent: number[] = [];
     while (sent.length < 20) sent.push((await client.send(LARGE_ENTRY)).index);
     const unlimitedPolicy =
-      /^Retention policy: unlimited .*\nThe log covers indexes 1 to \d+ \(18 MB on each node\)/;
+      /^Retention policy: unlimited .*\nOld internal entries.*\nThe log covers indexes 1 to \d+ \(18 MB on each node\)/;
     expect(await fixture.mustRun(["retention"])).toMatch(unlimitedPolicy);
     const deletion = /delete all log entries before index \d+ \(written on /;
     const prompt = await expectFailure(fixture, ["retention", "5MB"], 2, deletion);

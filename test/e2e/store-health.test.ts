@@ -58,7 +58,7 @@ describe("the health of a node with a store", () => {
     await node.waitForLine(/diagnostic\.cleared.*store service/);
   });
 
-  it("warns at 80%, fails only --check when the store is full, and warns of an untrimmed log", async () => {
+  it("warns at 80%, and fails --check but not /readyz when the store is full", async () => {
     const { fixture, httpFlags, json, expectCheck, expectGet } = await createMonitors();
     const { server } = await startEtcdCluster(fixture, 1, ...httpFlags);
     const node = fixture.node(1);
@@ -80,7 +80,6 @@ describe("the health of a node with a store", () => {
     await expectGet("/readyz", /^200 .*"warnings":.*store is full/);
     await expectGet("/metrics", /^raft_store_full 1$[^]*result="resource_exhausted"\} [1-9]/m);
     await node.waitForLine(/store\.full/);
-    await server(1).ready();
     await server(1).post("kv/range", { key: btoa("large/0") });
     await server(1).post("kv/deleterange", { key: btoa("large/"), range_end: btoa("large0") });
     await expectGet("/readyz", /^200 \{"ready":true\}/);
