@@ -51,7 +51,8 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
         "the nodes have no disk space for a snapshot of the store",
         {
           details: { diskFull: null },
-          advice: "No key was changed. Free disk space on the nodes, and then retry.",
+          advice:
+            "No key was changed. Delete keys or free disk space on the nodes, and then retry.",
         },
       );
     case "renewalDiskFull":

@@ -9,6 +9,7 @@
 import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
+import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
 import { PAYLOADS_OFFSET, type RecordHeader } from "../../protocol/record.ts";
 import type { Rejection, Response } from "../../protocol/responses.ts";
 import { encodeStorePayload } from "../../protocol/state-machines.ts";
@@ -131,8 +132,19 @@ export class StoreProposals {
     this.#isFlushScheduled = false;
     // Without a leader, commands stay in the queue, where a timeout proves that they had no effect.
     if (!this.#link.hasLeader) return;
+    if (this.#rejection?.code === "disk full") this.#sendShrinking();
     while (this.#queue.length > 0 && this.#inFlight < MAX_BATCHES_IN_FLIGHT)
       this.#send(this.#queue.splice(0, batchLength(this.#queue)), null);
+  }
+
+  /** Sends the commands that may use the headroom, which a put in their batch would prevent. */
+  #sendShrinking(): void {
+    if (this.#inFlight >= MAX_BATCHES_IN_FLIGHT) return;
+    const all = this.#queue.filter(({ payload }) => isShrinkingPayload(this.#storeId, payload));
+    if (all.length === 0) return;
+    const batch = new Set(all.slice(0, batchLength(all)));
+    this.#queue = this.#queue.filter((proposal) => !batch.has(proposal));
+    this.#send([...batch], null);
   }
 
   #send(proposals: readonly Proposal[], term: Term | null): void {

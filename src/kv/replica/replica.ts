@@ -213,9 +213,9 @@ export class StoreReplica {
    * @throws {UnusableEntryError} As `StoreApplier.handleRecords` does. Call `stop` then.
    */
   handleRecords(message: NodeMessage<"records">): void {
+    if (message.hasChunk) this.#snapshots.handleChunk();
     this.#applier.handleRecords(message);
     this.#lastContactMs = this.#link.clock.monotonicMs();
-    if (message.hasChunk) this.#snapshots.handleChunk();
     if (this.#isLoaded) this.#snapshots.maybeWrite();
   }
 

@@ -5,11 +5,15 @@
  * Only the leader's service begins a snapshot by itself, so that each is written once. An attempt
  * continues if that node loses its leadership, and the next leader's service waits while it sees
  * chunks. Frequent elections therefore cannot keep a large store from ever getting a snapshot.
+ *
+ * The history takes disk space only as a part of a snapshot, so this file also limits it to what
+ * the disks can hold. The limit takes effect through a command, and so is the same on all replicas.
  */
 
 import { encode } from "../../base/schema.ts";
-import type { MonotonicMs } from "../../base/types.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { type Entropy, randomSenderId } from "../../os/entropy.ts";
+import { encodeCommand } from "../../protocol/kv/commands.ts";
 import type { Response } from "../../protocol/responses.ts";
 import {
   cutIntoChunks,
@@ -18,6 +22,7 @@ import {
 } from "../../protocol/snapshots.ts";
 import {
   encodePrefixed,
+  encodeStorePayload,
   lastIncludedIndexOf,
   stateMachineChange,
 } from "../../protocol/state-machines.ts";
@@ -31,6 +36,8 @@ import type { SessionPool } from "./sessions.ts";
 const REQUEST_TIMEOUT_MS = 15_000;
 /** The number of chunks that are sent together, so that a snapshot keeps up with the commands. */
 const CHUNKS_IN_FLIGHT = 4;
+/** The disk space of a snapshot as a multiple of its size. Chunks do not fill segments exactly. */
+const DISK_OVERHEAD_FACTOR = 1.1;
 
 /** The dependencies of `StoreSnapshots`. */
 export interface StoreSnapshotsDependencies {
@@ -52,6 +59,8 @@ export class StoreSnapshots {
   readonly #deps: StoreSnapshotsDependencies;
   /** The time at which the node last passed a chunk of the store, or an attempt ended. */
   #lastActivityMs: MonotonicMs = -Infinity;
+  /** The store's S during that attempt. If S has risen since, the attempt has succeeded. */
+  #lastActivityIndex: LogIndex = 0;
   /** Settles when the writes that have been requested so far have ended. Null if there is none. */
   #lastWrite: Promise<unknown> | null = null;
   /** The write that callers have requested and that has not begun yet, or null. */
@@ -61,17 +70,22 @@ export class StoreSnapshots {
     this.#deps = deps;
   }
 
-  /** Notes that some service is writing a snapshot. */
+  /** Notes that some service is writing a snapshot. Call it before applying the same records. */
   handleChunk(): void {
+    this.#lastActivityIndex = lastIncludedIndexOf(this.#deps.applier.row);
     this.#lastActivityMs = this.#deps.link.clock.monotonicMs();
   }
 
   /** Starts a snapshot in the background if one is due. Call after new records or a new state. */
   maybeWrite(): void {
-    const { link, limits, onError } = this.#deps;
+    const { applier, link, limits, onError } = this.#deps;
     if (link.node?.isLeader !== true || this.#lastWrite !== null) return;
     if (!link.node.isSnapshotNeeded && !this.#hasOutgrownSnapshot()) return;
-    if (link.clock.monotonicMs() - this.#lastActivityMs < limits.quietMs) return;
+    // Fast writes fill a small disk in less than the quiet time, so a needed snapshot waits only
+    // for an attempt that has failed or may still be running.
+    const isUrgent =
+      link.node.isSnapshotNeeded && lastIncludedIndexOf(applier.row) > this.#lastActivityIndex;
+    if (!isUrgent && link.clock.monotonicMs() - this.#lastActivityMs < limits.quietMs) return;
     this.write().catch((error: unknown) => {
       if (!(error instanceof ReplicaError)) throw error;
       if (error.code !== "stopped") onError(error);
@@ -82,12 +96,14 @@ export class StoreSnapshots {
    * Writes a snapshot that includes every command that was committed before the call. All calls
    * that are made before a write begins share it.
    *
-   * @throws {ReplicaError} If a request fails. The store is not affected.
+   * @throws {ReplicaError} If a request fails, or with "disk full" if the snapshot would not fit
+   *   even without the history. No key is affected.
    */
   write(): Promise<void> {
     if (this.#nextWrite !== null) return this.#nextWrite;
     const write = Promise.resolve(this.#lastWrite).then(() => {
       this.#nextWrite = null;
+      this.#lastActivityIndex = lastIncludedIndexOf(this.#deps.applier.row);
       return this.#write();
     });
     const ended: Promise<void> = Promise.allSettled([write]).then(() => {
@@ -106,8 +122,44 @@ export class StoreSnapshots {
       snapshotBytes,
       logBytes: commandBytes + otherBytes,
       startupBytes: snapshotBytes + commandBytes,
-      stateBytes: store.totalBytes,
+      stateBytes: store.totalBytes - this.#excessHistoryBytes(),
     });
+  }
+
+  /**
+   * Returns the size of the history that the next snapshot must leave out. The log holds two
+   * snapshots and the commands between them, so a snapshot should take at most half of its room.
+   * The history gets half of what the data leaves of that, which is up to an eighth of the disk.
+   */
+  #excessHistoryBytes(): number {
+    const { totalBytes, historyBytes } = this.#deps.applier.store;
+    const allowedBytes = Math.max(0, this.#roomBytes / 2 - (totalBytes - historyBytes)) / 2;
+    return Math.max(0, historyBytes - allowedBytes);
+  }
+
+  get #roomBytes(): number {
+    return this.#deps.link.node?.snapshotRoomBytes ?? Infinity;
+  }
+
+  /** Throws unless a snapshot fits. An abandoned one would use up the headroom for nothing. */
+  #throwIfTooLarge(bytes: number): void {
+    if (DISK_OVERHEAD_FACTOR * bytes > this.#roomBytes) throw new ReplicaError("disk full");
+  }
+
+  /** Catches up with the log, and compacts the history that the disks cannot hold. */
+  async #prepare(): Promise<void> {
+    const { applier, catchUp, throwIfStopped } = this.#deps;
+    await catchUp(REQUEST_TIMEOUT_MS);
+    // A replica that has stopped may have a half-updated store.
+    throwIfStopped();
+    const { row, store } = applier;
+    const excessBytes = this.#excessHistoryBytes();
+    if (excessBytes === 0) return;
+    this.#throwIfTooLarge(store.totalBytes - excessBytes);
+    const revision = store.revisionThatFrees(excessBytes);
+    const command = encodeCommand({ type: "compact", revision });
+    await this.#append("command", encodeStorePayload(row.id, command));
+    await catchUp(REQUEST_TIMEOUT_MS);
   }
 
   /**
@@ -116,11 +168,11 @@ export class StoreSnapshots {
    */
   async #write(): Promise<void> {
     const { applier, entropy, limits, catchUp, throwIfStopped } = this.#deps;
-    await catchUp(REQUEST_TIMEOUT_MS);
-    // A replica that has stopped may have a half-updated store.
+    await this.#prepare();
     throwIfStopped();
     const { row, appliedIndex: lastIncludedIndex, store } = applier;
     if (lastIncludedIndex <= lastIncludedIndexOf(row)) return;
+    this.#throwIfTooLarge(store.totalBytes);
     const { id, version } = row;
     const attemptId = randomSenderId(entropy);
     let bytes = 0;
@@ -138,8 +190,8 @@ export class StoreSnapshots {
     await catchUp(REQUEST_TIMEOUT_MS);
   }
 
-  /** Appends one entry at least once. A repeated chunk or snapshot record has no effect. */
-  async #append(kind: "chunk" | "snapshot", payload: Uint8Array): Promise<void> {
+  /** Appends one entry at least once. A repeated compaction, chunk or snapshot has no effect. */
+  async #append(kind: "command" | "chunk" | "snapshot", payload: Uint8Array): Promise<void> {
     const { link, sessions, throwIfStopped } = this.#deps;
     const deadlineMs = link.clock.monotonicMs() + REQUEST_TIMEOUT_MS;
     for (let retries = 0; ; retries++) {

@@ -227,6 +227,11 @@ export class Store {
     return this.#extraWorkBytes;
   }
 
+  /** Returns the lowest revision at which a compaction frees `bytes`, from 1 to `historyBytes`. */
+  revisionThatFrees(bytes: number): Revision {
+    return this.#keys.revisionThatFrees(bytes);
+  }
+
   /** Returns the size of the store and its limit, in constant time. */
   usage(): Pick<StoreUsage, "dataBytes" | "quotaBytes" | "keys" | "leases"> {
     return {

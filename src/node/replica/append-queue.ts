@@ -37,7 +37,7 @@ import type { LogStore } from "../../storage/log/store.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
-import { validateAppend } from "./append-validation.ts";
+import { mayUseHeadroom, validateAppend } from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
@@ -303,8 +303,9 @@ export class AppendQueue {
       );
     }
     if (sequence === "early") return "hold";
-    const isSnapshot = request.type === "stateMachineAppend" && request.kind !== "command";
-    if (!log.acceptsEntries || diskQuorum.isFull(isSnapshot)) return rejection("disk full");
+    if (!log.acceptsEntries || diskQuorum.isFull(true)) return rejection("disk full");
+    if (diskQuorum.isFull() && !mayUseHeadroom(request, log.state.summary.stateMachines))
+      return rejection("disk full");
     // Limit the unwritten records, because the followers can keep committing faster than the
     // leader's own disk writes.
     const isBusy =

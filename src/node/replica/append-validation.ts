@@ -2,8 +2,10 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { decodeControlCommand, hasControlCommand } from "../../protocol/control-command.ts";
-import { checkPayloads, firstPayloadOf, RECORD_KIND } from "../../protocol/record.ts";
+import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
+import { checkPayloads, firstPayloadOf, RECORD_KIND, payloadsIn } from "../../protocol/record.ts";
 import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
+import { RESERVED_NAME, type StateMachineTable } from "../../protocol/state-machines.ts";
 
 /** Returns the reason why the leader must not append a request, or null if the request is valid. */
 export function validateAppend(request: AppendRequest): string | null {
@@ -17,4 +19,16 @@ export function validateAppend(request: AppendRequest): string | null {
   const isSnapshot =
     count === 1 && decodeControlCommand(kind, firstPayloadOf(request.payloads)) !== null;
   return isSnapshot ? null : "invalid snapshot record";
+}
+
+/**
+ * Reports whether a valid request helps to free disk space. That is true for a part of a snapshot,
+ * and for commands that cannot make the key-value store larger.
+ */
+export function mayUseHeadroom(request: AppendRequest, { rows }: StateMachineTable): boolean {
+  const kind = appendKindOf(request);
+  if (kind !== "command") return kind !== "client";
+  const store = rows.find(({ name }) => name === RESERVED_NAME);
+  if (store === undefined) return false;
+  return payloadsIn(request.payloads).every((payload) => isShrinkingPayload(store.id, payload));
 }

@@ -5,8 +5,8 @@
  * (see `diskReserveBytes`), when it connects and once a second after that. Unlike a count of free
  * bytes, this limit remains valid as the log grows, and it accounts for entries that a lagging
  * member has yet to receive. The leader rejects client appends when fewer than a quorum of voters
- * are below their limits. While a state machine exists, it rejects everything but snapshots earlier
- * (state-machine-space.ts).
+ * are below their limits. While a state machine exists, it rejects the entries that free no space
+ * earlier (state-machine-space.ts).
  */
 
 import type { Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
@@ -92,10 +92,10 @@ export class DiskQuorum {
   /**
    * Reports whether fewer than a quorum of the voters have free space for another entry.
    *
-   * @param isSnapshot - Whether the entry is a part of a snapshot, which may use the headroom.
+   * @param mayUseHeadroom - Whether the entry helps to free space, as a part of a snapshot does.
    */
-  isFull(isSnapshot = false): boolean {
-    return this.availableBytes() <= (isSnapshot ? 0 : snapshotHeadroomBytes(this.#deps.log));
+  isFull(mayUseHeadroom = false): boolean {
+    return this.availableBytes() <= (mayUseHeadroom ? 0 : snapshotHeadroomBytes(this.#deps.log));
   }
 
   /** Returns the IDs of the other voters that respond and have free space. */

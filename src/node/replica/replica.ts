@@ -63,6 +63,7 @@ import { Replication } from "./replication.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
+import { snapshotRoomBytes } from "./state-machine-space.ts";
 import { StateMachineManager } from "./state-machine-manager.ts";
 import { assertStoredTermMatches } from "./term-check.ts";
 
@@ -578,6 +579,12 @@ export class Replica {
   /** Whether this member, or too many of the voters, have no disk space for more commands. */
   get isDiskFull(): boolean {
     return this.#deps.directory.availableBytes === 0 || this.#diskQuorum.isFull();
+  }
+
+  /** The disk space that a new snapshot can count on, in bytes, or null if it is not known. */
+  get snapshotRoomBytes(): number | null {
+    const bytes = snapshotRoomBytes(this.log, this.#diskQuorum.availableBytes());
+    return bytes === Infinity ? null : bytes;
   }
 
   /** The corruption that this member has found and repaired since it started. */

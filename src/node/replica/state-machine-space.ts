@@ -63,8 +63,8 @@ export function oldestStateMachine({ rows }: StateMachineTable): StateMachineRow
 }
 
 /**
- * Returns the disk space that only snapshots and the copies of a cleaning may use, in bytes. It is
- * 0 without a state machine.
+ * Returns the disk space that only snapshots, the copies of a cleaning and the commands that shrink
+ * the key-value store may use, in bytes. It is 0 without a state machine.
  *
  * The headroom is enough for a new snapshot of every state machine. It never exceeds the size of
  * the log, because the log contains every state, and so it takes at most half of a small disk.
@@ -73,6 +73,16 @@ export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): 
   const table = log.state.summary.stateMachines;
   if (table.rows.length === 0) return 0;
   return Math.min(log.recordBytes, BASE_HEADROOM_BYTES + MAX_STATE_GROWTH * snapshotBytesOf(table));
+}
+
+/**
+ * Returns the disk space that a new snapshot can count on, in bytes. Commands may fill half of a
+ * small disk while the snapshot is being written.
+ *
+ * @param availableBytes - The number of bytes by which the log can still grow, or Infinity.
+ */
+export function snapshotRoomBytes(log: Pick<Log, "recordBytes">, availableBytes: number): number {
+  return Math.min(availableBytes, Math.floor((log.recordBytes + availableBytes) / 2));
 }
 
 /**

@@ -285,10 +285,12 @@ export class StoreLink {
     const { term, leader: leaderId, role, configuration } = replica.core;
     const isLeader = role === "leader";
     const { state } = service;
+    const isSnapshotNeeded = isLeader && replica.retention.snapshotNeededId === this.#row?.id;
     const hasChanged =
       state?.term !== term ||
       state.leaderId !== leaderId ||
       state.isLeader !== isLeader ||
+      state.isSnapshotNeeded !== isSnapshotNeeded ||
       service.configuration !== configuration;
     if (!hasChanged && (nowMs < service.nextStateMs || service.silentSinceMs < Infinity)) return;
     const { clusterId, identity } = this.#deps.directory;
@@ -302,7 +304,8 @@ export class StoreLink {
       leaderId,
       isLeader,
       members: configuration.members,
-      isSnapshotNeeded: isLeader && replica.retention.snapshotNeededId === this.#row?.id,
+      isSnapshotNeeded,
+      snapshotRoomBytes: replica.snapshotRoomBytes,
       isBehind: service.feed.lagMs(nowMs) >= MAX_SERVICE_PAUSE_MS,
       isTableFull: replica.log.state.summary.stateMachines.rows.length >= MAX_STATE_MACHINES,
       isDiskFull: replica.isDiskFull,

@@ -50,6 +50,8 @@ export const nodeMessages = variants({
       members: list(struct({ id: nodeId, incarnation: id16 }), MAX_MEMBERS),
       /** True if the node leads, and needs a snapshot of the store in order to trim the log. */
       isSnapshotNeeded: bool,
+      /** The disk space that a snapshot can count on, in bytes, or null if it is not known. */
+      snapshotRoomBytes: nullable(uint),
       /** True if the service is so far behind the log that its linearizable reads fail. */
       isBehind: bool,
       /** True if the table of state machines has no room for another one. */
