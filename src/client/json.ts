@@ -16,6 +16,7 @@ import {
   type StateMachineStatus,
 } from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
+import { memberReports } from "./status-reports.ts";
 import { clusterStoreUsage, listServices } from "./status-services.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
@@ -181,7 +182,8 @@ function storeJson({ reports }: ClusterStatus): object | null {
   const usage = clusterStoreUsage(reports);
   if (usage === null) return null;
   const { dataBytes, quotaBytes, keys, leases, isRefusingWrites: full } = usage;
-  const nearlyFull = diagnoseStoreSize(usage).length > 0;
+  const disks = memberReports(reports).map(({ disk }) => disk);
+  const nearlyFull = diagnoseStoreSize(usage, disks).length > 0;
   return { dataBytes, quotaBytes, keys, leases, nearlyFull, full };
 }
 

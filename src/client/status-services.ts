@@ -29,7 +29,10 @@ export function diagnoseClusterServices(
     ...diagnoseUnavailableStore(members),
     ...diagnoseStoppedStore(members),
     ...otherServices.flatMap(diagnoseServices),
-    ...diagnoseStoreSize(clusterStoreUsage(reports)),
+    ...diagnoseStoreSize(
+      clusterStoreUsage(reports),
+      members.map(({ disk }) => disk),
+    ),
     ...members.flatMap((member) => diagnoseMissingPorts(member, portRecords)),
     ...diagnoseStoreMemory(members, clusterStoreUsage(reports)),
     ...members.flatMap(diagnoseServiceWarnings),

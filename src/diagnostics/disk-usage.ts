@@ -18,6 +18,8 @@ const GROWTH_WINDOW_MS = 7 * DAY_MS;
  * reported.
  */
 const WARNING_HORIZON_MS = 30 * DAY_MS;
+/** The largest share of the log that a suggested size limit retains. */
+const MAX_RETAINED_FRACTION = 0.75;
 
 /** The usage of the disk that holds a node's data directory. */
 export interface DiskUsage {
@@ -76,15 +78,17 @@ export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diag
  * @param fittingBytes - A size limit that would free enough space, or null if there is none.
  */
 function chooseRemedies(
-  { stateMachines }: DiskUsage,
+  { stateMachines, logBytes }: DiskUsage,
   fittingBytes: number | null,
 ): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "stateMachine"> {
   if (stateMachines === undefined) return { suggestedLimitBytes: fittingBytes };
   const { headroomBytes, limitBytes, oldest } = stateMachines;
   if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
   const targetBytes = Math.min(fittingBytes, limitBytes);
+  // No limit deletes what a state machine retains. It would only cost the older user entries.
+  const canTrim = oldest.retainedBytes <= MAX_RETAINED_FRACTION * logBytes;
   return {
-    suggestedLimitBytes: targetBytes === limitBytes ? null : fittingBytes,
+    suggestedLimitBytes: canTrim && targetBytes < limitBytes ? fittingBytes : null,
     headroomBytes,
     ...(oldest.retainedBytes > targetBytes && { stateMachine: oldest }),
   };
@@ -123,7 +127,7 @@ function suggestSizeLimit({
   const usableBytes = logBytes + freeBytes - 2 * diskReserveBytes(diskBytes);
   // The headroom shrinks with the log, so a third of the space always leaves enough of it.
   const fittingBytes = Math.max(usableBytes - (stateMachines?.headroomBytes ?? 0), usableBytes / 3);
-  const limitBytes = Math.min(0.75 * logBytes, fittingBytes);
+  const limitBytes = Math.min(MAX_RETAINED_FRACTION * logBytes, fittingBytes);
   if (diskBytes === 0 || limitBytes < 0.25 * logBytes || limitBytes < 1e6) return null;
   // Round down to one significant digit, so that the limit is easy to type.
   return Number(String(Math.floor(limitBytes)).replaceAll(/\B\d/g, "0"));

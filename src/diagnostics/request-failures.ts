@@ -115,6 +115,9 @@ export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
       `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of the key-value store and of state machines.`,
     diskBytes > 0 && usage,
     stateMachine !== undefined && formatRetainer(stateMachine),
+    stateMachine?.name === RESERVED_NAME &&
+      !stateMachine.isIncomplete &&
+      "A snapshot needs as much free space as the keys take. If it does not fit, delete keys with 'raft kv delete'.",
     `Free some disk space on ${formatList([...new Set(peers.map((peer) => formatHost(peer)))])}. ${resumes} automatically.`,
   );
 }

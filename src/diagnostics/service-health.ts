@@ -3,6 +3,7 @@
  * node's log, `raft status` and `/readyz` all use these rules. Performs no I/O.
  */
 
+import { diskReserveBytes } from "../base/limits.ts";
 import { MIN_QUOTA_BYTES } from "../protocol/kv/limits.ts";
 import {
   findLackedOption,
@@ -11,11 +12,14 @@ import {
   type PortRecord,
 } from "../protocol/ports.ts";
 import type { NodeReport, StoreUsage } from "../protocol/status-report.ts";
+import type { DiskUsage } from "./disk-usage.ts";
 import type { PeerName } from "./format.ts";
 import type { ServiceDiagnostic, StoreMemoryDiagnostic } from "./messages/services.ts";
 
 /** The share of its quota from which the store causes a warning. docs/alerts.yml repeats it. */
 const FILLING_FRACTION = 0.8;
+/** The least space that the log needs, as a multiple of the size of the store. */
+const MIN_DISK_FACTOR = 3;
 /** The time that a service gets to find a leader after its node has found one. */
 const LEADER_GRACE_MS = 10_000;
 /** The memory of a node and its store service while the store is small. */
@@ -93,13 +97,29 @@ export function storeUsageOf(nodes: readonly Pick<NodeReport, "services">[]): St
   return (loaded.find(({ state }) => state === "serving") ?? loaded[0])?.store ?? null;
 }
 
-/** Returns a diagnostic if the store is at least 80% full or refuses writes. */
-export function diagnoseStoreSize(usage: StoreUsage | null): readonly ServiceDiagnostic[] {
+/**
+ * Returns a diagnostic if the store refuses writes, or has reached 80% of its quota or of the size
+ * that a disk can hold.
+ *
+ * @param disks - The disks of the nodes to judge.
+ */
+export function diagnoseStoreSize(
+  usage: StoreUsage | null,
+  disks: readonly Pick<DiskUsage, "freeBytes" | "diskBytes" | "logBytes">[],
+): readonly ServiceDiagnostic[] {
   if (usage === null) return [];
   const { dataBytes, quotaBytes } = usage;
   if (usage.isRefusingWrites) return [{ type: "store full", dataBytes, quotaBytes }];
-  const isFilling = dataBytes >= FILLING_FRACTION * quotaBytes;
-  return isFilling ? [{ type: "store filling", dataBytes, quotaBytes }] : [];
+  const logSpaceBytes = disks
+    .filter(({ diskBytes }) => diskBytes > 0)
+    .map(
+      ({ freeBytes, diskBytes, logBytes }) => logBytes + freeBytes - diskReserveBytes(diskBytes),
+    );
+  const diskLimitBytes = Math.max(0, Math.floor(Math.min(...logSpaceBytes) / MIN_DISK_FACTOR));
+  // A disk that cannot hold the smallest store is full of other files, which is reported as such.
+  const isDiskLower = diskLimitBytes < quotaBytes && diskLimitBytes >= MIN_QUOTA_BYTES;
+  if (dataBytes < FILLING_FRACTION * (isDiskLower ? diskLimitBytes : quotaBytes)) return [];
+  return [{ type: "store filling", dataBytes, quotaBytes, ...(isDiskLower && { diskLimitBytes }) }];
 }
 
 /** Returns the memory that each machine needs for a full store, in bytes. It is an estimate. */

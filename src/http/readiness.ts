@@ -36,7 +36,7 @@ export function nodeReadiness(report: NodeReport): Readiness {
     failures.push({ type: "store loading", peer: report });
   return {
     failures: failures.map(summarize),
-    warnings: diagnoseStoreSize(storeUsageOf([report])).map(summarize),
+    warnings: diagnoseStoreSize(storeUsageOf([report]), [report.disk]).map(summarize),
   };
 }
 

@@ -57,6 +57,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "retainedBytes",
   "firstIndex",
   "dataBytes",
+  "diskLimitBytes",
   "problem",
   "clockMs",
   "logTimeMs",

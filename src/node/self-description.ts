@@ -225,7 +225,7 @@ export class SelfDescription {
         { id: self.id, clock: this.#deps.replica()?.clusterClock.report() },
       ]),
       ...diagnoseMissingPorts({ ...peer, incarnation: self.incarnation, ports: this.#ports() }, []),
-      ...diagnoseStoreSize(storeUsageOf([{ services }])),
+      ...diagnoseStoreSize(storeUsageOf([{ services }]), [this.#diskUsage()]),
       ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
     ];
   }

@@ -218,6 +218,23 @@ describe.skipIf(!canMount)("a full disk", () => {
   });
 });
 
+describe.skipIf(!canMount)("the key-value store on a small disk", () => {
+  it("survives overwrites, and warns before its keys outgrow the disk", async () => {
+    const { fixture, dataDirFlag } = createSmallDisk(100);
+    await fixture.bootstrap(1, ...dataDirFlag);
+    await fixture.mustRun(["send", "kept"]);
+    const { kv } = await fixture.client({ timeoutMs: 20_000 });
+    const value = "x".repeat(500_000);
+    for (let count = 0; count < 300; count++) await kv.put(`key ${count % 5}`, value);
+    expect(await fixture.runUntil(["status", "--check"], 0)).not.toMatch(/outgrowing/);
+    expect(await fixture.mustRun(["log"])).toContain("kept");
+    for (let count = 0; count < 52; count++) await kv.put(`key ${count}`, value);
+    await until("the status warns", async () =>
+      (await fixture.run(["status"])).stdout.includes("store is outgrowing a disk"),
+    );
+  });
+});
+
 describe.skipIf(!canMount)("a state machine on a small disk", () => {
   /** A state machine that counts its commands, whatever they contain. */
   const COUNTER = {

@@ -92,6 +92,8 @@ export interface StoreStoppedDiagnostic {
 /** Reports a key-value store that is close to its quota, or so close that it refuses writes. */
 export interface StoreSizeDiagnostic<Type> extends Pick<StoreUsage, "dataBytes" | "quotaBytes"> {
   readonly type: Type;
+  /** The size of the largest store that the smallest disk can hold, if that is below the quota. */
+  readonly diskLimitBytes?: number;
 }
 
 /** Reports nodes that may run out of memory before the key-value store reaches its quota. */
@@ -171,12 +173,18 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
     ),
 
   "store filling": (usage, { suggestions }) =>
-    lines(
-      `the key-value store is nearly full: it holds ${formatStoreSize(usage)}`,
-      "Once it is full, it refuses writes that add data.",
-      deleteKeysAdvice(suggestions),
-      raiseQuotaAdvice(usage.quotaBytes, suggestions),
-    ),
+    usage.diskLimitBytes !== undefined
+      ? lines(
+          `the key-value store is outgrowing a disk: it holds ${formatSize(usage.dataBytes)}, and the disk has room for a store of about ${formatSize(usage.diskLimitBytes)}`,
+          `The log needs at least three times the size of the store, so the disk will be full before the store reaches its quota of ${formatSize(usage.quotaBytes)}. Free some disk space, or use larger disks.`,
+          deleteKeysAdvice(suggestions),
+        )
+      : lines(
+          `the key-value store is nearly full: it holds ${formatStoreSize(usage)}`,
+          "Once it is full, it refuses writes that add data.",
+          deleteKeysAdvice(suggestions),
+          raiseQuotaAdvice(usage.quotaBytes, suggestions),
+        ),
 
   "store full": (usage, { suggestions }) =>
     lines(

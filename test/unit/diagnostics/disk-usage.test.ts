@@ -14,7 +14,8 @@ const RETAIN_ALL = { bytes: null, ageMs: null };
 describe("diagnoseFullDisks", () => {
   it.each([
     ["suggests a limit that leaves room for snapshots", 90e6, 5e6, 20e6, false],
-    ["also names a state machine that would keep the log above that limit", 90e6, 45e6, 20e6, true],
+    ["also names a state machine that would keep the log above that limit", 90e6, 30e6, 20e6, true],
+    ["suggests no limit while a state machine retains nearly all the log", 90e6, 44e6, null, true],
     ["names only the state machine if the current limit is low enough", 10e6, 45e6, null, true],
   ])("%s", (_, limitBytes, retainedBytes, suggestedLimitBytes, isNamed) => {
     const oldest = { name: "bank", firstIndex: 7, retainedBytes, isIncomplete: false };
