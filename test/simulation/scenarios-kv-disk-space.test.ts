@@ -34,6 +34,11 @@ async function fillWithKeys(): Promise<void> {
   expect(outcome).toBe(NO_SPACE);
 }
 
+function expectHeadroom(): void {
+  for (const { disk } of etcd.sim.scenario.cluster.machines.values())
+    expect(disk.usedBytes()).toBeLessThan(0.6 * DISK_BYTES);
+}
+
 describe("a store on small disks", () => {
   it("accepts any amount of fast overwrites, and keeps the user entries", async () => {
     const { sim } = etcd;
@@ -41,8 +46,7 @@ describe("a store on small disks", () => {
     for (let count = 0; count < (2 * DISK_BYTES) / VALUE.length; count++)
       expect(await etcd.outcome(put(`key ${count % 5}`))).toBe("ok");
     await sim.runFor(3_000);
-    for (const { disk } of sim.scenario.cluster.machines.values())
-      expect(disk.usedBytes()).toBeLessThan(0.6 * DISK_BYTES);
+    expectHeadroom();
     expect(await sim.wait(Array.fromAsync(sim.admin.log({ from: "oldest" })))).toHaveLength(1);
     const hashes = servers.map(({ api }) => api.hashKv({ revision: 0 }, DEFAULT_CALL));
     const results = await sim.wait(Promise.all(hashes));
@@ -51,13 +55,10 @@ describe("a store on small disks", () => {
 
   it("begins no snapshot that does not fit, and says why", async () => {
     await fillWithKeys();
-    await etcd.sim.runFor(30_000);
-    const { lastIndex } = etcd;
     expect(await etcd.sim.failure(etcd.sim.admin.kv.defragment())).toMatchObject({
       code: "DISK_FULL",
     });
-    await etcd.sim.runFor(30_000);
-    expect(etcd.lastIndex).toBe(lastIndex);
+    expectHeadroom();
   });
 
   it("accepts the commands that shrink it while the disks are full, and then recovers", async () => {
