@@ -51,7 +51,7 @@ export class EtcdEndpoint {
   /** Waits until the server can serve a linearizable read. */
   async ready(): Promise<void> {
     const isHealthy = () =>
-      this.#fetch("/health").then(
+      this.#fetch("/health?exclude=NOSPACE").then(
         async (response) => (await response.bytes(), response.ok),
         () => false,
       );
