@@ -178,7 +178,7 @@ describe("a backup with state machines", () => {
     expect(await readCounter((await restore(fixture, backup)).client)).toBe(7);
   });
 
-  it("keeps up with the default retention limit in steps of 100 MB, but not once a trim has passed it", async () => {
+  it("keeps up with the default size limit in steps of 100 MB, and continues if a cleaning has passed it", async () => {
     const { fixture, client, backup } = await startSingleNode();
     const abandoned = join(fixture.directory, "abandoned");
     const counter = await startCounter(client);
@@ -189,16 +189,11 @@ describe("a backup with state machines", () => {
         await Promise.all(Array.from({ length: 10 }, () => counter.propose(megabyte)));
       await counter.snapshot();
       if (step === 2)
-        await until("the log is trimmed", async () => (await client.retention()).firstIndex > 1);
+        await until("the log is cleaned", async () => (await client.retention()).cleanedBefore > 1);
       expect(await fixture.mustRun(["backup", backup])).toContain(COMPLETE);
     }
-    await expectFailure(
-      fixture,
-      ["backup", abandoned],
-      8,
-      /trimmed entries that were not backed up/,
-    );
-    expect(await readCounter((await restore(fixture, backup)).client)).toBe(300);
+    expect(await fixture.mustRun(["backup", abandoned])).toContain(COMPLETE);
+    expect(await readCounter((await restore(fixture, abandoned)).client)).toBe(300);
   });
 });
 
