@@ -50,7 +50,16 @@ describe("an audit log beside a busy store", () => {
       expect(await fixture.mustRun(["verify", backup])).toMatch(/The key-value store has 4 keys/);
       const port = await freePort();
       const gateway = fixture.start(["http", String(port)]);
-      const readOverHttp = async () => (await fetch(`http://127.0.0.1:${port}/log?from=1`)).text();
+      const readOverHttp = async (): Promise<string> => {
+        let text = "";
+        for (let from = "", next = "1"; next !== from;) {
+          from = next;
+          const response = await fetch(`http://127.0.0.1:${port}/log?from=${from}`);
+          text += await response.text();
+          next = response.headers.get("Raft-Next")!;
+        }
+        return text;
+      };
       await expect.poll(readOverHttp, { timeout: 60_000 }).toBe(lines.join(""));
       await gateway.stop();
 

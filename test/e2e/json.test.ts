@@ -50,6 +50,7 @@ describe("--json output", () => {
     const client = await fixture.client();
     await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
     await fixture.mustRun(["kv", "put", "color", "blue", "--timeout", "20s"]);
+    await fixture.mustRun(["backup", "first-backup"]);
     await fixture.mustRun(["key", "new", "--key-file", "other.key"]);
     for (const [name, args] of Object.entries(ARGS_BY_COMMAND)) {
       const command = [name, "--json", ...args];
