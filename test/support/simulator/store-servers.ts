@@ -179,7 +179,8 @@ export class StoreServers {
       this.#trimLog();
       await sleepUpTo(1);
       this.#down.delete(machine);
-      cluster.partition([machine], others, "heal");
+      // After the fault phase, the liveness check decides which links are cut.
+      if (cluster.nowMs < cluster.plan.faultPhaseMs) cluster.partition([machine], others, "heal");
       process.resume();
     }
   }
