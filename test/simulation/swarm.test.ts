@@ -24,6 +24,12 @@ describe("a simulated cluster under random faults", () => {
       expect(outcome.violations.join("\n"), outcome.command).toBe("");
     },
   );
+
+  // The liveness campaign found this seed. A new node gets a read index, and then a later trim.
+  it("does not take the store of a node that is catching up for incomplete", async () => {
+    const outcome = await runSeed(11, { elections: 12, intensity: 6 });
+    expect(outcome.violations.join("\n"), outcome.command).toBe("");
+  }, 120_000);
 });
 
 afterAll(() => {

@@ -89,6 +89,8 @@ export class StoreFeed {
    */
   #phase: "idle" | "subscribed" | "confirming" | "confirmed" | Position = "idle";
   #nextStartMs: MonotonicMs = 0;
+  /** The log's oldest readable entry at the time at which the feed last asked for a read index. */
+  #confirmedFirstIndex: LogIndex = 1;
   #unacknowledgedBytes = 0;
   /** The callers that wait for the feed, in the order of their indexes and deadlines. */
   #waiters: Waiter[] = [];
@@ -161,8 +163,9 @@ export class StoreFeed {
       this.#sendRecords(core, position, []);
   }
 
-  #confirm({ reads }: FeedSource, nowMs: MonotonicMs): void {
+  #confirm({ log, reads }: FeedSource, nowMs: MonotonicMs): void {
     this.#phase = "confirming";
+    this.#confirmedFirstIndex = log.firstReadableIndex;
     this.#nextStartMs = nowMs + START_RETRY_MS;
     const respond: Respond = ({ type }) => {
       this.#phase = type === "rejected" ? "subscribed" : "confirmed";
@@ -174,6 +177,9 @@ export class StoreFeed {
   #start(row: StateMachineRow | null, { firstReadableIndex: firstIndex }: FeedSource["log"]): void {
     const index = row === null ? 0 : lastIncludedIndexOf(row);
     const isUsable = row !== null && incompleteReasonOf(row, firstIndex) === null;
+    // A node that is catching up can learn of a trim that is later than its read index. The
+    // snapshot that allowed the trim is then still to come, and the store only seems incomplete.
+    if (!isUsable && firstIndex > this.#confirmedFirstIndex) return this.restart();
     const progress = { otherBytes: 0, hasChunk: false, isLoaded: false, target: null, lagMs: 0 };
     this.#phase = { row, isUsable, index, reportedIndex: index, ...progress };
     this.#send({ type: "load", row, firstIndex });
