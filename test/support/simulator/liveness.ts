@@ -37,6 +37,11 @@ const FAILOVER_DEADLINE_ELECTIONS = 4 + ELECTION_DEADLINE_ELECTIONS;
 const STABLE_ELECTIONS = 16;
 /** The duration of the slow condition, in configured election timeouts. */
 const SLOW_PHASE_ELECTIONS = 60;
+/**
+ * The further duration in a run with the store, which allows one more slow election. A node that
+ * wins before its service has loaded the store hands over to a voter whose service is ready.
+ */
+const HANDOVER_ELECTIONS = 20;
 
 /** The result of healing only a quorum of the nodes. */
 export interface QuorumLiveness {
@@ -284,7 +289,8 @@ export class LivenessChecker {
     const { plan, electionTimeoutMs } = cluster;
     const canAdapt = 16 * plan.timings.electionMinMs <= MAX_ADAPTED_TIMEOUT_MS;
     if (!canAdapt || !plan.nemeses.includes(slowCluster.name)) return true;
-    const untilMs = cluster.nowMs + SLOW_PHASE_ELECTIONS * electionTimeoutMs;
+    const elections = SLOW_PHASE_ELECTIONS + (plan.store ? HANDOVER_ELECTIONS : 0);
+    const untilMs = cluster.nowMs + elections * electionTimeoutMs;
     cluster.network.quality = HEALTHY_LINK;
     pick(this.#random, Object.values(SLOW_CONDITIONS))(cluster, this.#random, untilMs);
     const term = () => cluster.leaders().at(-1)?.node?.replica?.core.term;
