@@ -286,11 +286,14 @@ describe("the lease of a live holder", () => {
     const id = await hold("live", 15);
     for (const { disk } of machines()) disk.capacityBytes = 500_000;
     await renewFor(id, 3_000);
-    const fill = () => fixture.kv.put("fill", ".".repeat(8_000), { timeoutMs: 500 });
+    // Each put has its own key, because the cluster would reclaim the space of overwritten values.
+    let count = 0;
+    const fill = () => fixture.kv.put(`fill ${count++}`, ".".repeat(8_000), { timeoutMs: 500 });
     while (await fixture.sim.wait(fill().then(Boolean, () => false)));
     await OUTAGES["a restart of all services"](0);
     expect(await fixture.sim.failure(renew(id))).toMatchObject({ code: "DISK_FULL" });
     await runFor(40_000);
+    expect(await fixture.sim.failure(fill())).toMatchObject({ code: "DISK_FULL" });
     for (const { disk } of machines()) disk.capacityBytes = 1e12;
     await runFor(20_000);
     await renewFor(id, 1_000);
