@@ -30,6 +30,7 @@ export const GATE_FILES = [
   "test/e2e/bootstrap.test.ts",
   "test/e2e/client-key.test.ts",
   "test/e2e/election.test.ts",
+  "test/e2e/etcd-certificates.test.ts",
   "test/e2e/etcd-etcdctl.test.ts",
   "test/e2e/etcd-oracle.test.ts",
   "test/e2e/http-failures.test.ts",

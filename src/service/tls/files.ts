@@ -4,6 +4,8 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { messageOf } from "../../base/text.ts";
 import { readSmallFile } from "../../os/file-system.ts";
 import { type Credentials, CredentialsError } from "./credentials.ts";
+import { quoteName } from "./diagnosis.ts";
+import { KEY_TYPES } from "./rejections.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
 /** The extended key usages "serverAuth" and "any" (RFC 5280 §4.2.1.12). */
@@ -65,8 +67,10 @@ function validate(files: Credentials, paths: CredentialPaths): void {
     }
   };
   // Given an empty list of CAs, the runtime would trust every CA of its default trust store.
-  parse("ca", parseCertificates);
-  const [certificate] = parse("cert", parseCertificates);
+  const authorities = parse("ca", parseCertificates);
+  const [certificate, ...issuers] = parse("cert", parseCertificates);
+  checkKeyTypes(authorities, paths, "ca");
+  checkKeyTypes([certificate], paths, "cert");
   // A certificate without a list of usages is valid for all of them.
   const usages = certificate.keyUsage as readonly string[] | undefined;
   if (usages?.some((usage) => SERVER_USAGES.has(usage)) === false)
@@ -74,15 +78,56 @@ function validate(files: Credentials, paths: CredentialPaths): void {
       paths,
       "cert",
       "it is not valid for a server, as it lacks the usage serverAuth",
+      "Use a server's certificate, or issue this one again with extendedKeyUsage=serverAuth.",
     );
-  if (!certificate.checkPrivateKey(parse("key", createPrivateKey)))
+  const key = parse("key", createPrivateKey);
+  if (!certificate.checkPrivateKey(key)) {
+    if (issuers.some((other) => other.checkPrivateKey(key)))
+      throw fileError(
+        paths,
+        "cert",
+        "the server's own certificate is not the first in the file",
+        "Move it before the certificates of its CAs.",
+      );
     throw fileError(paths, "key", `it is not the key of the first certificate in ${paths.cert}`);
+  }
+  checkRuntimeAccepts(files, paths);
+}
+
+/** Refuses a certificate whose key the runtime cannot read, such as an Ed448 or RSA-PSS key. */
+function checkKeyTypes(
+  certificates: readonly X509Certificate[],
+  paths: CredentialPaths,
+  part: keyof Credentials,
+): void {
+  for (const certificate of certificates) {
+    try {
+      void certificate.publicKey;
+    } catch {
+      const reason = `the type of the key in ${quoteName(certificate.subject)} is not supported`;
+      throw fileError(paths, part, reason, `Use only certificates with keys of type ${KEY_TYPES}.`);
+    }
+  }
+}
+
+/** Refuses a certificate that the runtime would not present. Only it can read the key usage. */
+function checkRuntimeAccepts({ cert, key }: Credentials, paths: CredentialPaths): void {
+  try {
+    // Load the module only now, so that a command without certificate files does not need it.
+    process.getBuiltinModule("node:tls").createSecureContext({ cert, key });
+  } catch (error) {
+    if (!messageOf(error).includes("KEY_USAGE_BIT"))
+      throw fileError(paths, "cert", messageOf(error));
+    const remedy = "Issue it again with keyUsage=digitalSignature.";
+    throw fileError(paths, "cert", "its key usage lacks digitalSignature", remedy);
+  }
 }
 
 function fileError(
   paths: CredentialPaths,
   part: keyof Credentials,
   reason: string,
+  remedy?: string,
 ): CredentialsError {
   const content = {
     cert: "the server's certificate",
@@ -90,6 +135,6 @@ function fileError(
     ca: "the certificate of the CA that signs the clients' certificates",
   }[part];
   return new CredentialsError(
-    `cannot use --tls-${part} ${paths[part]}: ${reason}\nIt must be a PEM file with ${content}.`,
+    `cannot use --tls-${part} ${paths[part]}: ${reason}\n${remedy ?? `It must be a PEM file with ${content}.`}`,
   );
 }

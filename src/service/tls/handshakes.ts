@@ -3,15 +3,16 @@
  * it limits the number of handshakes, their duration and their share of the event loop.
  */
 
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
 import { connectionBudget } from "../descriptors.ts";
 import type { Credentials } from "./credentials.ts";
+import { diagnoseHandshake } from "./diagnosis.ts";
 import { parseCertificates } from "./files.ts";
-import { reasonOf, type RejectionLog, type RejectionReason } from "./rejections.ts";
+import type { RejectionLog, RejectionReason } from "./rejections.ts";
 
 /** The maximum number of connections that have not completed their handshake. */
 const MAX_HANDSHAKES = 1_024;
@@ -25,8 +26,12 @@ const HANDSHAKE_RECORD = 22;
 const PLAINTEXT_RESPONSE =
   "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port requires TLS. Use an https:// URL and a client certificate.\n";
 
-/** The number of a rejected client's certificates that are searched for a trusted issuer. */
-const MAX_CHAIN_LENGTH = 8;
+/** The signatures of the handshake. Unlike etcd, the runtime omits P-521 and Ed25519. */
+const SIGNATURE_ALGORITHMS = [
+  ...["ecdsa_secp256r1_sha256", "ecdsa_secp384r1_sha384", "ecdsa_secp521r1_sha512", "ed25519"],
+  ...["rsa_pss_rsae_sha256", "rsa_pss_rsae_sha384", "rsa_pss_rsae_sha512"],
+  ...["rsa_pkcs1_sha256", "rsa_pkcs1_sha384", "rsa_pkcs1_sha512"],
+].join(":");
 
 /** Returns the limit on a port's handshakes, which leaves most descriptors to the clients. */
 export function maxHandshakes(): number {
@@ -67,12 +72,13 @@ export class Handshakes {
       // root may also sign certificates that should have no access.
       allowPartialTrustChain: true,
       minVersion: "TLSv1.2",
+      sigalgs: SIGNATURE_ALGORITHMS,
       // gRPC clients offer only h2. Clients that offer both, such as curl, want JSON on HTTP/1.1.
       ALPNProtocols: ["http/1.1", "h2"],
     });
     this.#server.on("secureConnection", (socket) => this.#handleSecure(socket));
     this.#server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) =>
-      this.#handleFailure(socket, error.code ?? error.message),
+      this.#handleFailure(socket, `${error.code}: ${error.message}`),
     );
   }
 
@@ -134,31 +140,13 @@ export class Handshakes {
     else handshake.onAuthenticated(socket);
   }
 
-  #handleFailure(socket: TLSSocket, code: string): void {
-    // The runtime reports the dates even of a certificate that an attacker has made. The status
-    // treats such a rejection as evidence that real clients fail, so it must not be forgeable.
-    const reason = reasonOf(code);
-    const isForeign = (reason === "expired" || reason === "premature") && !this.#isTrusted(socket);
-    this.#reject(connectionId(socket), isForeign ? "foreign" : reason, code);
+  #handleFailure(socket: TLSSocket, error: string): void {
+    const nowMs = this.#clock.wallMs();
+    const { reason, detail } = diagnoseHandshake(socket, error, this.#authorities, nowMs);
+    // If the client's first message is unacceptable, only the TCP socket still has the address.
+    const { _parent: tcp } = socket as TLSSocket & { _parent?: Socket };
+    this.#reject(connectionId(tcp ?? socket), reason, detail);
     socket.destroy();
-  }
-
-  /** Reports whether a trusted CA has signed the client's chain, whatever the dates in it are. */
-  #isTrusted(socket: TLSSocket): boolean {
-    try {
-      let link = socket.getPeerCertificate(true);
-      for (let length = 0; length < MAX_CHAIN_LENGTH; length++) {
-        const certificate = new X509Certificate(link.raw);
-        const isIssuer = (other: X509Certificate): boolean =>
-          other.subject === certificate.issuer && certificate.verify(other.publicKey);
-        if (this.#authorities.some(isIssuer)) return true;
-        link = link.issuerCertificate;
-        if (!isIssuer(new X509Certificate(link.raw))) break;
-      }
-    } catch {
-      // The chain has ended, or has a certificate or a key that the runtime cannot parse.
-    }
-    return false;
   }
 
   /**
@@ -171,11 +159,11 @@ export class Handshakes {
       if (this.#counts.byHost.get(host) === highest) return this.#reject(id, "flood");
   }
 
-  #reject(id: string, reason: RejectionReason, code?: string): void {
+  #reject(id: string, reason: RejectionReason, detail?: string): void {
     const handshake = this.#take(id);
     if (handshake === undefined) return;
     handshake.socket.destroy();
-    this.#rejections.add(reason, handshake.host, code);
+    this.#rejections.add(reason, handshake.host, detail);
   }
 
   #take(id: string): Handshake | undefined {
