@@ -72,7 +72,8 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
     leader === null ? 0 : Math.max(0, dependable - majorityOf(voters.length));
   return {
     cluster: key.cluster,
-    auth: key.auth,
+    // A node in the rotation to a first key accepts clients without one, whatever this client has.
+    auth: reports.some(({ auth }) => auth === "none") ? "none" : key.auth,
     bootstrapped: configuration !== null,
     leader: leader?.id ?? null,
     leaderSinceMs: leader?.leaderSinceMs ?? null,

@@ -102,6 +102,7 @@ export class StoreService implements Service {
       {
         ...servingAt(this.#port?.address ?? null),
         ...this.#runner!.status(),
+        access: this.#port?.access ?? null,
         tls: this.#options.port?.tls?.report() ?? null,
         store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
         requests: this.#meter.stats(),

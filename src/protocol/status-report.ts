@@ -206,6 +206,12 @@ export const serviceStatusFields = {
   problem: nullable(multilineText),
   /** Messages like `problem`, about problems in spite of which the service serves its clients. */
   warnings: list(multilineText, MAX_WARNINGS),
+  /**
+   * The clients that can reach the data through the etcd or HTTP port: those with a "certificate"
+   * or the bearer "token", all "local" users, or with `--etcd-insecure` everyone ("insecure"). Null
+   * if the service has no such port, or is not running.
+   */
+  access: nullable(choice("certificate", "token", "local", "insecure")),
   /** Null unless the service has a port with TLS. */
   tls: nullable(tlsReport),
   /** Null unless the service has loaded the key-value store. */

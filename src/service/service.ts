@@ -66,6 +66,7 @@ export function servingAt(address: string | null): ServiceStatus {
     state: "serving",
     problem: null,
     warnings: [],
+    access: null,
     tls: null,
     store: null,
     stoppedAt: null,

@@ -132,6 +132,12 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     );
     const node = up("--etcd", address, "--etcd-insecure");
     await waitForText(node, /anyone who can reach port[^]*has loaded the store/);
+    await until("the status warns", async () =>
+      /warning: anyone .* etcd port of node 1 .* --etcd-insecure/.test(
+        await fixture.mustRun(["status"]),
+      ),
+    );
+    expect(await fixture.mustRun(["status", "--json"])).toContain('"access":"insecure"');
     const plain = [...PUT, `http://127.0.0.1:${port}/v3/kv/put`];
     expect(await curl(...plain, "-H", "Host: etcd", "-H", "X-Real-IP: 10.0.0.9")).toBe(200);
     expect(
@@ -159,7 +165,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
       write(await clientOf(KEY_A)),
       write(await clientOf(KEY_B)),
     ];
-    const { fixture, port, url, up, curl } = await createMachine({
+    const { fixture, port, url, up, key, curl } = await createMachine({
       ...{ NODE_EXTRA_CA_CERTS: other.ca, NODE_TLS_REJECT_UNAUTHORIZED: "0" },
       ...{ RAFT_TLS_CERT: paths.cert, RAFT_TLS_KEY: paths.key, RAFT_TLS_CA: paths.ca },
     });
@@ -168,6 +174,14 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
       Promise.all(
         [own, other].map((files) => curl(...flagsOf({ ...files, ca: own.ca }), `${url}/version`)),
       );
+    const files = Object.entries(paths).map(([part, path]) => `--tls-${part}=${path}`);
+    for (const args of [
+      ["up", "--id", "1", ...flags],
+      ["up", "--id", "1", ...flags, "--print-systemd-unit"],
+      ["http", String(port), "--http-tls", ...files],
+    ])
+      await expectFailure(fixture, args, 2, /cannot use --tls-cert without a cluster key/);
+    await key("new");
     await expectFailure(fixture, ["up", "--id", "1", ...flags], 2, /--tls-ca .* is empty/);
     writeFileSync(paths.ca, server.ca);
     const unit = await fixture.run(["up", "--id", "1", ...flags, "--print-systemd-unit"]);
@@ -183,7 +197,8 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
   });
 
   it("warns before a certificate expires, fails the check afterward, and notices a renewal", async () => {
-    const { fixture, directory, port, up } = await createMachine();
+    const { fixture, directory, port, up, key } = await createMachine();
+    await key("new");
     const httpPort = await freePort();
     const root = await certify("root");
     const { keys } = await certify("middle");
@@ -231,6 +246,22 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     await waitForCheck(0, (text) => !text.includes("certificate"));
     writeFileSync(paths.key, root.key);
     await waitForCheck(0, (text) => /is not the key of[^]*keeps its previous/.test(text));
+  });
+
+  it("says that a token or a certificate can be bypassed until the cluster requires a key", async () => {
+    const { fixture, directory, port, up, key } = await createMachine();
+    const tokenFile = join(directory, "token");
+    writeFileSync(tokenFile, "s3cret", { mode: 0o600 });
+    const keyless = up("--http", `0.0.0.0:${await freePort()}`, "--http-token-file", tokenFile);
+    await waitForText(keyless, /requires a token, but raft's own commands can read and write/);
+    await keyless.ready();
+    await key("rotate");
+    await keyless.stop();
+    const { cert, key: keyPath, ca } = writeCredentials(directory, await serverOf(KEY_A));
+    const files = [`--tls-cert=${cert}`, `--tls-key=${keyPath}`, `--tls-ca=${ca}`];
+    await up("--etcd", `0.0.0.0:${port}`, ...files).ready();
+    const warning = /bypass .* etcd port of node 1 and the HTTP port[^]*Authentication: none/;
+    await until("the status warns", async () => warning.test(await fixture.mustRun(["status"])));
   });
 
   it("serves the HTTP API to clients with a certificate, and to no others", async () => {

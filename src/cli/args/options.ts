@@ -186,7 +186,7 @@ export const FLAGS = {
   ),
   "tls-cert": valueFlag(
     "FILE",
-    "Your own server certificate in PEM format. It needs --tls-key and --tls-ca. The three files are reloaded when they change",
+    "Your own server certificate in PEM format. It needs --tls-key, --tls-ca and a cluster key. The three files are reloaded when they change",
     "a certificate issued from the cluster key",
   ),
   "tls-key": valueFlag("FILE", "Private key of --tls-cert", "none"),

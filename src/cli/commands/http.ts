@@ -70,6 +70,9 @@ export const httpCommand: RaftCommand = {
           : tlsUrls().map((url) => `serving ${subject} at ${url}/log`);
       for (const message of messages)
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
+      const access = tls !== null ? "certificate" : token !== null ? "token" : "local";
+      if (auth === "none" && access !== "local")
+        log({ event: "http.insecure", message: formatBypassWarning(access) });
       const warning = formatAccessWarning(auth === "key", tokenFile);
       if (warning !== null && tls === null) log({ event: "http.insecure", message: warning });
       if (parent === null) {
@@ -89,7 +92,8 @@ export const httpCommand: RaftCommand = {
       });
       const status = (): ServiceStatus => {
         const url = tls === null ? `http://${formatAddress(address)}` : tlsUrls()[0]!;
-        return withFindings({ ...servingAt(url), tls: tls?.report() ?? null }, gateway.findings());
+        const serving = { ...servingAt(url), access, tls: tls?.report() ?? null } as const;
+        return withFindings(serving, gateway.findings());
       };
       await runService({ ended, status, close: () => gateway.close() }, parent, signal);
       return 0;
@@ -139,6 +143,10 @@ export function formatAddresses(
     ...lines,
     `serving metrics at ${urls(remote, "/metrics")} (other machines cannot access the log unless you add --http-token-file)`,
   ];
+}
+
+function formatBypassWarning(credential: "certificate" | "token"): string {
+  return `the HTTP port requires a ${credential}, but raft's own commands can read and write the log without one, because the cluster accepts clients without a key\nTo require a key, follow "Rotate the cluster key" in 'raft help operations' to its end.`;
 }
 
 /** Returns a warning if other users of this machine can access the log, and otherwise null. */

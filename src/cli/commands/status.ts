@@ -39,7 +39,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], services: [{node, kind, address, state, problem, warnings, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -62,6 +62,10 @@ export const statusCommand: RaftCommand = {
       ["stateMachines", "The state machines; see `raft state-machine --help`"],
       ["state", "A service is starting, loading, waiting (for a quorum), serving or down"],
       ["warnings", "Problems in spite of which the service serves its clients"],
+      [
+        "access",
+        "Who can use the etcd or HTTP port: clients with a certificate or the token, every local user, or anyone (insecure, for --etcd-insecure)",
+      ],
       [
         "certificates",
         "The most urgent ones in --tls-cert and --tls-ca, each as {file, subject, validFromMs, validToMs, isRequired}",

@@ -29,6 +29,7 @@ import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";
+import { formatOpenPorts } from "./open-ports.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
 import { styleText } from "node:util";
 
@@ -82,6 +83,7 @@ export function formatStatus(
   return [
     table,
     ...formatServices(status, terminalColumns),
+    ...formatOpenPorts(status.reports),
     ...formatLastBackup(status, suggestions),
     ...formatHealth(status, suggestions, suspended, removed),
   ].join("\n\n");

@@ -111,15 +111,19 @@ export function usesTls(args: ArgumentReader): boolean {
 }
 
 /**
- * Checks that a port with TLS has valid files, or a key from which to issue a certificate.
+ * Checks that a port with TLS has valid files, or a key from which to issue a certificate. The
+ * cluster needs a key in both cases, because clients could otherwise bypass the port.
  *
- * @throws {CommandError} If it has neither (exit code 2).
+ * @throws {CommandError} If the key or the files are missing or unusable (exit code 2).
  */
 export function checkCredentials(
   port: PortSettings,
   { key, suggestions }: Pick<ClusterTarget, "key" | "suggestions">,
 ): void {
   if (port.security !== "tls") return;
+  // A rotation to a first key passes, because a running cluster has no other way to gain a key.
+  if (port.files !== null && key.auth === "none" && key.previous === null)
+    throw new CommandError(explainKeylessTls(suggestions), EXIT.usage);
   try {
     if (port.files !== null) return void fileCredentials(port.files)();
   } catch (error) {
@@ -129,16 +133,27 @@ export function checkCredentials(
   const failure = `cannot serve ${formatAddress(port)} with mutual TLS`;
   const lines = [
     key.node === null
-      ? `${failure}, because ${suggestions.keyFile} is a client key\nOnly the key file of the nodes can issue certificates. Give it with --key-file FILE.`
+      ? `${failure}, because ${suggestions.keyFile} is a client key\nOnly the key file of the nodes can issue certificates. Give it with --key-file FILE.\nTo use your own certificates, add --tls-cert FILE --tls-key FILE --tls-ca FILE.`
       : advice(
           `${failure}, because the cluster has no key from which to issue certificates\nTo create a key (if the cluster is running, use 'key rotate' instead):`,
           suggestions.command("key new"),
         ),
-    "To use your own certificates, add --tls-cert FILE --tls-key FILE --tls-ca FILE.",
   ];
   if (port.name === "etcd")
     lines.push("To let anyone on the network read and write all keys, add --etcd-insecure.");
   throw new CommandError(lines.join("\n"), EXIT.usage);
+}
+
+function explainKeylessTls(suggestions: ClusterTarget["suggestions"]): string {
+  return [
+    "cannot use --tls-cert without a cluster key, because the port would demand certificates while anyone could read and write the data with raft's own commands",
+    "If the other nodes have a key, copy their raft.key to this machine, or add --key-file FILE.",
+    advice("If the cluster is new, create a key:", suggestions.command("key new")),
+    advice(
+      `If it already runs without one, follow "Rotate the cluster key" in 'raft help operations', which needs no downtime and starts with:`,
+      suggestions.command("key rotate"),
+    ),
+  ].join("\n");
 }
 
 /** Returns the arguments with which `raft kv serve` or `raft http` opens a port. */

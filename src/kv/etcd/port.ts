@@ -7,12 +7,13 @@
  * a foreign program: if its holder cannot open the port, that is a problem to report.
  */
 
+import { isLoopback } from "../../base/hosts.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
 import { localHosts } from "../../os/host.ts";
 import { type ServiceEndpoint, endpointUrls, findLostAddress } from "../../service/endpoint.ts";
 import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
 import { ListenError } from "../../service/listen.ts";
-import type { Finding } from "../../service/service.ts";
+import type { Finding, ServiceStatus } from "../../service/service.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { EtcdApi } from "./api.ts";
@@ -103,6 +104,13 @@ export class EtcdPort {
       ...(this.#listener?.findings() ?? []),
       ...(this.#verifiable?.findings ?? []),
     ];
+  }
+
+  /** The clients that the port admits now. `--etcd-insecure` can end while the port is open. */
+  get access(): ServiceStatus["access"] {
+    const { endpoint, tls } = this.#options;
+    if (tls !== null && !tls.isPlain) return "certificate";
+    return isLoopback(endpoint.host) ? "local" : "insecure";
   }
 
   /**

@@ -32,6 +32,7 @@ const running = (service: Partial<ServiceReport> = {}): Fields => ({
       restarts: 0,
       problem: null,
       warnings: [],
+      access: null,
       tls: null,
       stoppedAt: null,
       store: USAGE,

@@ -119,11 +119,17 @@ describe("the options of a port on the network", () => {
     const machine = new Machine();
     writeCredentials(machine.home, await serverOf(KEY_A));
     await machine.start(`--id 1 ${INSECURE}`);
+    await expect(machine.resolve(`--id 1 ${FILES}`)).rejects.toThrow(
+      /--tls-cert without a cluster key[^]*copy their raft.key[^]*key new[^]*key rotate/,
+    );
+    writeFileSync(machine.writeKey("raft.key", "raft"), "previous none\n", { flag: "a" });
     await machine.start(`--id 1 ${FILES} --http 8443 --http-tls`);
     await machine.start("--id 1 --etcd off --http off");
     expect(await machine.recall("--id 1 --http 8443")).toBe(
       `--http-tls ${FILES.replace(/\w+\.pem/g, "~/$&")}`,
     );
+    rmSync(join(machine.home, "raft.key"));
+    await expect(machine.resolve("--id 1 --http 8443")).rejects.toThrow(/without a cluster key/);
     await machine.start("--id 1 --tls-cert off");
     await expect(machine.resolve("--id 1 --http 8443")).rejects.toThrow(/has no key/);
   });
