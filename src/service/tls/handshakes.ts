@@ -26,13 +26,6 @@ const HANDSHAKE_RECORD = 22;
 const PLAINTEXT_RESPONSE =
   "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port requires TLS. Use an https:// URL and a client certificate.\n";
 
-/** The signatures of the handshake. Unlike etcd, the runtime omits P-521 and Ed25519. */
-const SIGNATURE_ALGORITHMS = [
-  ...["ecdsa_secp256r1_sha256", "ecdsa_secp384r1_sha384", "ecdsa_secp521r1_sha512", "ed25519"],
-  ...["rsa_pss_rsae_sha256", "rsa_pss_rsae_sha384", "rsa_pss_rsae_sha512"],
-  ...["rsa_pkcs1_sha256", "rsa_pkcs1_sha384", "rsa_pkcs1_sha512"],
-].join(":");
-
 /** Returns the limit on a port's handshakes, which leaves most descriptors to the clients. */
 export function maxHandshakes(): number {
   return Math.min(MAX_HANDSHAKES, Math.floor(connectionBudget() / 4));
@@ -72,7 +65,6 @@ export class Handshakes {
       // root may also sign certificates that should have no access.
       allowPartialTrustChain: true,
       minVersion: "TLSv1.2",
-      sigalgs: SIGNATURE_ALGORITHMS,
       // gRPC clients offer only h2. Clients that offer both, such as curl, want JSON on HTTP/1.1.
       ALPNProtocols: ["http/1.1", "h2"],
     });
