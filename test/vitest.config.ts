@@ -35,6 +35,7 @@ export const GATE_FILES = [
   "test/e2e/etcd-oracle.test.ts",
   "test/e2e/http-failures.test.ts",
   "test/e2e/kv.test.ts",
+  "test/e2e/limited-certificates{,-model}.test.ts",
   "test/e2e/lock.test.ts",
   "test/e2e/members.test.ts",
   "test/e2e/retention.test.ts",

@@ -1,11 +1,12 @@
 /**
  * Decides which requests the gateway accepts. The monitoring paths are public. All other paths need
  * the bearer token if there is one, and otherwise are limited to programs that run on this machine
- * or have a client certificate.
+ * or have a client certificate. A limited certificate allows only the monitoring paths.
  */
 
 import { isSameSecret } from "../os/secrets.ts";
 import { bearerToken, checkLocalRequest, checkTlsRequest } from "../service/access.ts";
+import type { CertifiedClient } from "../service/tls/clients.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
@@ -43,6 +44,17 @@ export function checkAccess(
   }
   const denial = checkLocalRequest(headers, hostname, remoteHost);
   return denial === null ? null : new Problem(403, `${denial} ${TOKEN_ADVICE}`);
+}
+
+/** Returns the error for a request that a client's certificate does not allow, or else null. */
+export function checkCertificate(path: string, client: CertifiedClient): Problem | null {
+  // The log contains every key and value of the store.
+  if (client.limits === null || PUBLIC_PATHS.includes(path)) return null;
+  client.report("refused", "log", () => "was denied access to the log, because it is limited");
+  return new Problem(
+    403,
+    "Permission denied, because the client certificate is limited. It allows only its keys in the key-value store, through the etcd port. The log needs a certificate without --prefix and --read-only.",
+  );
 }
 
 function checkToken(presented: string | undefined, token: string): Problem | null {

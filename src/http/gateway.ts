@@ -14,7 +14,7 @@ import { findLostAddress } from "../service/endpoint.ts";
 import { listen } from "../service/listen.ts";
 import type { Finding } from "../service/service.ts";
 import { openRelay, type Relay } from "../service/tls/relay.ts";
-import { type AccessPolicy, checkAccess, PUBLIC_PATHS } from "./access.ts";
+import { type AccessPolicy, checkAccess, checkCertificate, PUBLIC_PATHS } from "./access.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
 import type { RouteDependencies } from "./route-context.ts";
@@ -90,8 +90,11 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       fetch(request, server) {
         if (tls) {
           const peer = server.requestIP(request);
-          if (peer === null || relay?.isRelayed({ host: peer.address, port: peer.port }) !== true)
+          const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
+          if (!certified)
             throw new Problem(403, `This port is internal. Use TLS on port ${address.port}.`);
+          const denial = checkCertificate(pathOf(request), certified);
+          if (denial !== null) throw denial;
         }
         // The monitoring paths respond promptly, so their connections are soon idle again.
         if (!guard.makeRoomForRequest() && !PUBLIC_PATHS.includes(pathOf(request)))

@@ -194,5 +194,7 @@ function permissionToAppend(
 function permissionForStoreCommand(value: Uint8Array, find: FindStateMachine): Permission {
   const bytes = byteArrayIn(value);
   const command = bytes && bytes.length <= MAX_REQUEST_BYTES ? tryDecodeCommand(bytes) : null;
-  return command === null ? "invalid" : lookUp(STORE_COMMANDS, command, find);
+  if (command === null) return "invalid";
+  // Only a server knows the certificate of a caller.
+  return command.caller === undefined ? lookUp(STORE_COMMANDS, command, find) : "admin";
 }

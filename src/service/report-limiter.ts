@@ -21,7 +21,7 @@ export class ReportLimiter {
   /**
    * Counts an event, and reports it now unless the same reason was reported recently.
    *
-   * @param reason - One of a fixed set of names.
+   * @param reason - One of a set of names that clients cannot enlarge at will.
    * @param report - Receives the number of events since the last report. If several events are
    *   reported together, only the latest one's callback runs.
    */
@@ -36,8 +36,13 @@ export class ReportLimiter {
    */
   flush(): void {
     const nowMs = this.#clock.monotonicMs();
+    // The map is in the order of the times, because a reason is added only while it is absent.
+    for (const [reason, reportedMs] of this.#reportedMs) {
+      if (nowMs - reportedMs < REPORT_INTERVAL_MS) break;
+      this.#reportedMs.delete(reason);
+    }
     for (const [reason, { report, count }] of this.#pending) {
-      if (nowMs - (this.#reportedMs.get(reason) ?? -Infinity) < REPORT_INTERVAL_MS) continue;
+      if (this.#reportedMs.has(reason)) continue;
       this.#reportedMs.set(reason, nowMs);
       this.#pending.delete(reason);
       report(count);

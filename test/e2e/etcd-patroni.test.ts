@@ -11,6 +11,7 @@ import {
   PatroniFixture,
   TTL_SECONDS,
 } from "../support/etcd/patroni-fixture.ts";
+import { ETCDCTL } from "../support/etcd/real-etcd.ts";
 
 /** The line that Patroni logs on the primary after each renewal of its lease. */
 const RENEWAL_LINE = /no action\. I am .*the leader with the lock/;
@@ -21,6 +22,18 @@ async function waitForRenewals(cluster: PatroniFixture, primary: DatabaseMachine
   await cluster.waitUntil(`${primary.name} renews its lease ${count} times`, () => {
     expect(demotionsOf(primary)).toEqual([]);
     return primary.patroniLog.slice(from).filter((line) => RENEWAL_LINE.test(line)).length >= count;
+  });
+}
+
+/** Waits until Patroni on `observer` knows that `replica` could take over. */
+async function waitUntilRunning(
+  cluster: PatroniFixture,
+  observer: DatabaseMachine,
+  replica: DatabaseMachine,
+) {
+  await cluster.waitUntil(`Patroni lists ${replica.name} as a running replica`, async () => {
+    const members = await observer.patronictl("list", "--format", "tsv");
+    return new RegExp(`${replica.name}\t.*\tReplica\t(running|streaming)`).test(members);
   });
 }
 
@@ -69,6 +82,64 @@ describe.skipIf(noPatroniReason !== null)("Patroni", { timeout: 400_000 }, () =>
       await raft.restart(host);
     }
     expect(cluster.primaryHistory).toEqual([primary.name]);
+  });
+
+  it("keeps two clusters with limited certificates apart in one store", async (context) => {
+    const first = new PatroniFixture(context, 6);
+    const firstPrimary = await first.start();
+    const second = new PatroniFixture(context, first);
+    const secondPrimary = await second.start();
+    const { raft, directory } = first;
+    await raft.issueCertificate("monitor", directory, "--read-only", "--prefix", "/service/");
+    const options = { program: ETCDCTL, cwd: directory };
+    const as = (name: string, ...args: string[]) => [
+      ...["--endpoints", `${raft.firstHost.address}:2379`, "--command-timeout", "30s"],
+      ...["--cacert", "ca.crt", "--cert", `${name}.crt`, "--key", `${name}.key`, ...args],
+    ];
+    const expectDenied = async (name: string, ...args: string[]) => {
+      const { stdout, stderr } = await raft.firstHost.run(as(name, ...args), options);
+      expect(stdout + stderr, args.join(" ")).toContain("permission denied");
+    };
+    const watch = raft.firstHost.start(as("monitor", "watch", "--prefix", "/service/"), options);
+    const denials = () =>
+      raft.hosts
+        .flatMap((host) => host.node(host.id).lines)
+        .filter((line) => /was denied/.test(line));
+    expect(denials()).toEqual([]);
+
+    for (const [own, other] of [
+      [first.scope, second.scope],
+      [second.scope, first.scope],
+    ] as const) {
+      const key = `/service/${other}/leader`;
+      const fields = await raft.firstHost.mustRun(
+        as("monitor", "get", key, "-w", "fields"),
+        options,
+      );
+      const lease = BigInt(/"Lease" : (\d+)/.exec(fields)![1]!).toString(16);
+      await expectDenied(own, "get", key);
+      await expectDenied(own, "get", "--prefix", "/service/");
+      await expectDenied(own, "watch", key);
+      await expectDenied(own, "put", key, "intruder");
+      await expectDenied(own, "del", key);
+      await expectDenied(own, "put", `/service/${own}/x`, "x", "--lease", lease);
+      await expectDenied(own, "lease", "keep-alive", "--once", lease);
+      await expectDenied(own, "lease", "timetolive", lease);
+      await expectDenied(own, "lease", "revoke", lease);
+      await expectDenied("monitor", "del", key);
+      expect(await raft.firstHost.mustRun(as(own, "lease", "list"), options)).not.toContain(lease);
+    }
+
+    // A switchover in one cluster needs all of Patroni's calls, and leaves the other one alone.
+    const [candidate] = second.machinesExcept(secondPrimary);
+    await waitUntilRunning(second, secondPrimary, candidate);
+    await secondPrimary.patronictl("switchover", "--candidate", candidate.name, "--force");
+    await second.waitForReplication(candidate);
+    await first.waitForReplication(firstPrimary);
+    expect(first.primaryHistory).toEqual([firstPrimary.name]);
+    expect(second.primaryHistory).toEqual([secondPrimary.name, candidate.name]);
+    await watch.waitForLine(/^\/service\/second\/leader$/);
+    await watch.waitForLine(/^\/service\/main\//);
   });
 });
 
@@ -140,10 +211,7 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
     await cluster.waitForReplication(survivor, [primary]);
     expect(cluster.primaryHistory).toEqual([primary.name, survivor.name]);
 
-    await cluster.waitUntil(`Patroni lists ${primary.name} as a running replica`, async () => {
-      const members = await survivor.patronictl("list", "--format", "tsv");
-      return new RegExp(`${primary.name}\t.*\tReplica\t(running|streaming)`).test(members);
-    });
+    await waitUntilRunning(cluster, survivor, primary);
     await survivor.patronictl("switchover", "--candidate", primary.name, "--force");
     await cluster.waitForReplication(primary, [survivor]);
     expect(cluster.primaryHistory).toEqual([primary.name, survivor.name, primary.name]);

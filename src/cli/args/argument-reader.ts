@@ -17,6 +17,9 @@ export type ParsedArguments = Readonly<Record<string, unknown>> & {
   readonly _?: readonly string[];
 };
 
+/** Separates the values of a repeatable option. No argument can contain this character. */
+export const VALUE_SEPARATOR = "\0";
+
 /** The unparsed value of an option, and the words with which an error message refers to it. */
 interface OptionText {
   readonly text: string;
@@ -94,6 +97,14 @@ export class ArgumentReader {
   read<T, D>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>, fallback: D): T | D {
     const source = this.#lookUp(name);
     return source === null ? fallback : this.#parse(source.text, source.label, parse, fallback);
+  }
+
+  /** Returns the valid values of a repeatable option, in the order of the command line. */
+  readAll<T>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>): T[] {
+    const texts = this.text(name)?.split(VALUE_SEPARATOR) ?? [];
+    return texts
+      .map((text) => this.#parse(text, formatValueLabel(text, `--${name}`), parse, null))
+      .filter((value) => value !== null);
   }
 
   /**

@@ -33,6 +33,8 @@ export type FlagDefinition = ArgDef & {
   readonly alias?: string;
   /** The value of the option if it is given without one. By default, a value is required. */
   readonly impliedValue?: string;
+  /** True if the option may be given several times. See `ArgumentReader.readAll`. */
+  readonly isRepeatable?: boolean;
 } & (
     | { readonly type: "boolean" }
     | {
@@ -192,7 +194,7 @@ export const FLAGS = {
   "tls-key": valueFlag("FILE", "Private key of --tls-cert", "none"),
   "tls-ca": valueFlag(
     "FILE",
-    "Certificates of the CAs whose clients get full access",
+    "Certificates of the CAs whose clients get access",
     "the CA of the cluster key",
   ),
   ui: booleanFlag(
@@ -329,6 +331,12 @@ export const FLAGS = {
     "no copy",
   ),
   out: valueFlag("DIR", "For `key cert`: directory for the three files", "the working directory"),
+  "read-only": booleanFlag("For `key cert`: allow reading and watching, but no change"),
+  lifetime: valueFlag(
+    "AGE",
+    "For `key cert`: time until the certificate expires, such as 30m, 12h, 90d or 1y",
+    "10y, which is the maximum",
+  ),
   // Options of `raft ui`.
   "no-open": booleanFlag("Print the address of the page, but do not open a browser"),
   // Options of `raft trim`.
@@ -407,6 +415,16 @@ export function pickFlags(
 ): Readonly<Record<string, FlagDefinition>> {
   return Object.fromEntries(names.map((name) => [name, FLAGS[name]]));
 }
+
+/** The --prefix option of `raft key cert`. That of `raft kv` has no value. */
+export const CERTIFICATE_PREFIX_FLAG: FlagDefinition = {
+  ...valueFlag(
+    "PREFIX",
+    "For `key cert`: allow only the keys that start with PREFIX. Repeat the option for several prefixes",
+    "all keys",
+  ),
+  isRepeatable: true,
+};
 
 /** The --timeout option of commands that append entries. Its default outlasts a leader election. */
 export const SEND_TIMEOUT_FLAG = valueFlag(

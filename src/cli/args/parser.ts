@@ -14,7 +14,7 @@ import { formatList } from "../../base/lists.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { UsageError } from "../exit-codes.ts";
-import type { ParsedArguments } from "./argument-reader.ts";
+import { type ParsedArguments, VALUE_SEPARATOR } from "./argument-reader.ts";
 import { didYouMean, adviceForUnknown, suggestOption, suggestSubcommand } from "./suggestions.ts";
 import type { CommandSyntax } from "./syntax.ts";
 
@@ -60,7 +60,7 @@ export function inspectOptions(
   const options = { ...command.args, ...HELP_OPTION };
   const rawArgs = [...argv];
   const problems: string[] = [];
-  const seen = new Set<string>();
+  const seen = new Map<string, string>();
   let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
     const text = argv[index] ?? "";
@@ -77,7 +77,7 @@ export function inspectOptions(
       rawArgs[index] = escapeLiteral(text);
     }
     for (const { name, spelling, hasValue } of used ?? []) {
-      const { type, valueHint = "VALUE", impliedValue } = command.args[name] ?? {};
+      const { type, valueHint = "VALUE", impliedValue, isRepeatable } = command.args[name] ?? {};
       if (name === "help") wantsHelp = true;
       if (type === "boolean" && hasValue) problems.push(`option ${spelling} does not take a value`);
       if (type !== "string") continue;
@@ -90,8 +90,13 @@ export function inspectOptions(
       if (next === undefined || /^-\D/.test(next)) {
         problems.push(`option ${spelling} requires a value: ${spelling} ${valueHint}`);
         if (next !== undefined) rawArgs[index] = escapeLiteral(next);
-      } else if (seen.has(name)) problems.push(`option --${name} is given more than once`);
-      seen.add(name);
+      } else if (seen.has(name) && !isRepeatable)
+        problems.push(`option --${name} is given more than once`);
+      const value = hasValue ? text.slice(spelling.length + 1) : (next ?? "");
+      seen.set(name, seen.has(name) ? seen.get(name) + VALUE_SEPARATOR + value : value);
+      // citty keeps only the last value, so make that one contain the earlier ones.
+      if (isRepeatable && next !== undefined)
+        rawArgs[index] = `${hasValue ? `${spelling}=` : ""}${seen.get(name)}`;
     }
   }
   // Without this check, `once -- backup.sh full` would use "backup.sh" as the key.

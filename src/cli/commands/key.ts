@@ -36,7 +36,7 @@ import {
   withPreviousKey,
   type ClusterKey,
 } from "../../transport/key.ts";
-import { customFlag, pickFlags } from "../args/options.ts";
+import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import { TARGET_FLAGS } from "../cluster/target.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -60,7 +60,7 @@ export const keyCommand: RaftCommand = {
     "`key new` creates the file raft.key. Run it before you start the nodes.",
     "`key rotate` changes the key of a running cluster without downtime, or gives it its first key. It adds a new key to the key file, and prints the remaining steps.",
     "`key client` creates client.key next to the cluster key, or updates it during a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
-    "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. The certificate gives full access to the data for ten years, and only a key rotation revokes it. No file is overwritten.",
+    "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. No file is overwritten. Without --prefix and --read-only, the certificate gives full access to the data. With either, the client can use only its keys in the store, and only the leases that were granted under its NAME. Give each program a NAME of its own.",
     "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
     "On a file system without permissions, such as FAT, every user can read a key file.",
   ],
@@ -75,7 +75,8 @@ export const keyCommand: RaftCommand = {
       "yes",
       "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one",
     ),
-    ...pickFlags("out"),
+    prefix: CERTIFICATE_PREFIX_FLAG,
+    ...pickFlags("read-only", "lifetime", "out"),
     json: customFlag("json", "For `key cert`: print the result, or the error, as one JSON object"),
     ...TARGET_FLAGS,
     "key-file": customFlag(
@@ -85,9 +86,11 @@ export const keyCommand: RaftCommand = {
     ),
   },
   json: {
-    shape: "{name, ca, cert, key, expires, caFingerprint}",
+    shape: "{name, serial, prefixes, readOnly, ca, cert, key, expires, caFingerprint}",
     fields: [
       ["name", "The client's name in the certificate"],
+      ["serial", "The serial number of the certificate, in hexadecimal"],
+      ["prefixes, readOnly", "The limits of the certificate; prefixes is null for all keys"],
       ["ca, cert, key", "Absolute paths of the three files"],
       ["expires", "End of the certificate's validity, in ISO 8601 format"],
       ["caFingerprint", "Fingerprint of the CA's public key"],
@@ -100,6 +103,8 @@ export const keyCommand: RaftCommand = {
     ],
     ["key new --cluster g4", 'Create a cluster key for "g4"'],
     ["key cert app --out certs", "Create the TLS files for an etcd client"],
+    ["key cert shop --prefix /shop/ --lifetime 1y", "Limit a client to its own keys for a year"],
+    ["key cert monitor --read-only", "Let a client read and watch all keys"],
   ],
   exitCodes: [4, 8, 130],
   hasSideEffects: true,

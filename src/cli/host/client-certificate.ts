@@ -1,14 +1,19 @@
 /** `raft key cert NAME`: writes the three files with which a client uses mutual TLS. */
 
 import { X509Certificate } from "node:crypto";
+import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../base/limits.ts";
+import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseFailure } from "../../base/parse.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
+import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { FoundKey } from "../../lookup/key-file.ts";
 import { absolutePath, platformPath } from "../../lookup/paths.ts";
 import { fileIdentity, makeDirectory, removeFile, writeNewFile } from "../../os/file-system.ts";
+import { toKeyString } from "../../protocol/kv/keys.ts";
 import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
 import { type CredentialPaths, parseCertificates } from "../../service/tls/files.ts";
+import type { AccessLimits } from "../../service/tls/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_ETCD_PORT } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
@@ -21,10 +26,24 @@ const MAX_CA_FILE_BYTES = 1 << 20;
  * lifetime is counted from this time, because the certificate might otherwise have expired already.
  */
 const EARLIEST_ISSUE_MS = Date.UTC(2026, 0);
+/** The limits on the prefixes of one certificate, which must fit into a TLS handshake. */
+const MAX_PREFIXES = 32;
+const MAX_PREFIX_BYTES = 128;
+const LIFETIME_UNITS_MS: Readonly<Record<string, number>> = {
+  s: 1_000,
+  m: 60_000,
+  h: HOUR_MS,
+  d: DAY_MS,
+  y: CLIENT_CERTIFICATE_LIFETIME_MS / 10,
+};
 
 /** The arguments of `raft key cert`. */
 export interface CertificateRequest {
   readonly name: string;
+  /** The prefixes of the keys that the client may use, or none for all keys. */
+  readonly prefixes: readonly string[];
+  readonly isReadOnly: boolean;
+  readonly lifetimeMs: number;
   readonly directory: string;
   readonly isJson: boolean;
 }
@@ -34,14 +53,43 @@ export function readCertificateRequest(args: ArgumentReader): CertificateRequest
   const [action, argument] = args.positionals;
   if (action !== "cert") {
     if (argument !== undefined) args.problems.push(`unexpected argument ${quoted(argument)}`);
-    for (const flag of ["out", "json"] as const)
+    for (const flag of ["prefix", "read-only", "lifetime", "out", "json"] as const)
       if (args.isSpecified(flag)) args.problems.push(`--${flag} applies only to 'key cert'`);
     return null;
   }
   if (argument === undefined)
     args.problems.push("'key cert' needs the name of the client, as in 'key cert app'");
   const name = args.readPositional(argument, parseCertificateName) ?? "";
-  return { name, directory: args.text("out") ?? ".", isJson: args.isEnabled("json") };
+  const prefixes = [...new Set(args.readAll("prefix", parsePrefix))];
+  if (prefixes.length > MAX_PREFIXES)
+    args.problems.push(`a certificate can have at most ${MAX_PREFIXES} prefixes`);
+  return {
+    name,
+    prefixes,
+    isReadOnly: args.isEnabled("read-only"),
+    lifetimeMs: args.read("lifetime", parseLifetime, CLIENT_CERTIFICATE_LIFETIME_MS),
+    directory: args.text("out") ?? ".",
+    isJson: args.isEnabled("json"),
+  };
+}
+
+function parsePrefix(text: string): Parsed<string> {
+  // The likely cause is an unset shell variable.
+  if (text === "")
+    return parseFailure("an empty prefix would allow all keys. If you want that, omit --prefix");
+  if (Buffer.byteLength(text) > MAX_PREFIX_BYTES)
+    return parseFailure(`a prefix can have at most ${MAX_PREFIX_BYTES} bytes`);
+  return { ok: true, value: text };
+}
+
+/** Parses a lifetime such as `90d` into milliseconds. */
+function parseLifetime(text: string): Parsed<number> {
+  const [, amount, unit = ""] = /^([1-9]\d{0,8})([smhdy])$/.exec(text) ?? [];
+  if (amount === undefined)
+    return parseFailure("expected a whole number with a unit, such as 30m, 12h, 90d or 1y");
+  const lifetimeMs = Number(amount) * LIFETIME_UNITS_MS[unit]!;
+  if (lifetimeMs > CLIENT_CERTIFICATE_LIFETIME_MS) return parseFailure("the maximum is 10y");
+  return { ok: true, value: lifetimeMs };
 }
 
 /** Validates the name of a client, which becomes its certificate's common name and file name. */
@@ -61,9 +109,10 @@ function parseCertificateName(text: string): Parsed<string> {
  */
 export async function createClientCertificate(
   found: FoundKey | null,
-  { name, directory, isJson }: CertificateRequest,
+  request: CertificateRequest,
   { machine, terminal, executable, clock }: CommandContext,
 ): Promise<ExitCode> {
+  const { name, prefixes, isReadOnly, lifetimeMs, directory, isJson } = request;
   const [secret] = found === null ? [] : authoritySecrets(found.key);
   if (found === null || secret === undefined) {
     const reason =
@@ -78,16 +127,20 @@ export async function createClientCertificate(
   const { Authority } = await import("../../service/tls/authority.ts");
   const authority = await Authority.derive(secret);
   const nowMs = clock.wallMs();
-  const credentials = await authority.issueClient(name, Math.max(nowMs, EARLIEST_ISSUE_MS));
+  const expiresMs = Math.max(nowMs, EARLIEST_ISSUE_MS) + lifetimeMs;
+  const credentials = await authority.issueClient(name, expiresMs, limitsOf(request));
   const parent = absolutePath(machine, directory);
   const pathOf = (file: string): string => platformPath(machine).join(parent, file);
   const paths = { ca: pathOf("ca.crt"), cert: pathOf(`${name}.crt`), key: pathOf(`${name}.key`) };
   makeDirectory(parent);
   writeFiles(paths, credentials);
-  const expires = new X509Certificate(credentials.cert).validToDate.toISOString();
+  const { validToDate, serialNumber: serial } = new X509Certificate(credentials.cert);
+  const expires = validToDate.toISOString();
   const caFingerprint = authority.fingerprint;
   if (isJson) {
-    await terminal.writeOutput(`${JSON.stringify({ name, ...paths, expires, caFingerprint })}\n`);
+    const limits = { prefixes: prefixes.length === 0 ? null : prefixes, readOnly: isReadOnly };
+    const result = { name, serial, ...limits, ...paths, expires, caFingerprint };
+    await terminal.writeOutput(`${JSON.stringify(result)}\n`);
     return EXIT.success;
   }
   await terminal.writeOutput(`${Object.values(paths).join("\n")}\n`);
@@ -96,7 +149,8 @@ export async function createClientCertificate(
   const url = `https://HOST:${DEFAULT_ETCD_PORT}`;
   const lines = [
     `Created a client certificate for "${name}" in cluster "${found.key.cluster}" (CA fingerprint ${caFingerprint}).`,
-    `It is valid for ten years, until ${expires.slice(0, 10)}. Only a key rotation revokes it. Keep ${name}.key secret, because it gives full access to the data.`,
+    ...describeAccess(request),
+    `Keep ${name}.key secret. The certificate has the serial number ${serial}, and expires on ${expires.slice(0, 10)} at ${expires.slice(11, 16)} UTC.`,
     advice(
       "Copy the three files to the client, and use them like this:",
       `etcdctl --endpoints ${url} ${flags} endpoint health`,
@@ -104,11 +158,35 @@ export async function createClientCertificate(
     ),
   ];
   if (nowMs < EARLIEST_ISSUE_MS)
-    lines.push("This machine's clock is in the past, so the ten years are counted from 2026.");
+    lines.push("This machine's clock is in the past, so the lifetime is counted from 2026.");
   if (found.key.previous !== null)
     lines.push("A key rotation is in progress. Only servers with the new key accept these files.");
   terminal.printMessage(lines.join("\n"));
   return EXIT.success;
+}
+
+function limitsOf({ prefixes, isReadOnly }: CertificateRequest): AccessLimits | null {
+  if (prefixes.length === 0) return isReadOnly ? { prefixes: [""], isReadOnly } : null;
+  return { prefixes: prefixes.map((prefix) => toKeyString(Buffer.from(prefix))), isReadOnly };
+}
+
+/** Returns the lines that say what a certificate allows. */
+function describeAccess({ prefixes, isReadOnly }: CertificateRequest): string[] {
+  if (prefixes.length === 0 && !isReadOnly)
+    return ["It gives full access to the data. To limit a client, use --prefix or --read-only."];
+  const keys =
+    prefixes.length === 0
+      ? "all keys"
+      : `only the keys that start with ${formatList(prefixes.map(quoted), "or")}`;
+  const open = prefixes.find((prefix) => /[\p{L}\p{N}]$/u.test(prefix));
+  return [
+    `It allows ${isReadOnly ? "reading and watching" : "reading and writing"} ${keys}.`,
+    ...(open === undefined
+      ? []
+      : [
+          `That includes a key such as ${quoted(`${open}2`)}. To exclude it, end the prefix with a separator such as "/".`,
+        ]),
+  ];
 }
 
 /** Writes all files or none. Several clients can share a directory and its ca.crt. */

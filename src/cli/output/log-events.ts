@@ -144,6 +144,8 @@ export const EVENT_LEVELS = {
   "tls.loaded": "info",
   "tls.load_failed": "error",
   "tls.rejected": "warn",
+  "tls.call_denied": "warn",
+  "tls.destructive_call": "info",
   "tls.required": "warn",
   "tls.certificate_dates": "warn",
 

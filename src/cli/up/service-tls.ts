@@ -105,6 +105,11 @@ function formatEvent(event: TlsEvent, port: PortSettings, target: ClusterTarget)
       const message = `${event.message}\nUntil this is corrected, ${title} ${effect}. No restart is needed.`;
       return { event: "tls.load_failed", message, fields: { address } };
     }
+    case "call": {
+      const { type: _type, outcome, message, ...fields } = event;
+      const name = outcome === "refused" ? "tls.call_denied" : "tls.destructive_call";
+      return { event: name, message, fields: { address, ...fields } };
+    }
     case "rejected": {
       const { reason, client, count } = event;
       const text = `${title} ${event.message}`;

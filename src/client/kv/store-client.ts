@@ -285,7 +285,7 @@ export class StoreClient implements KvClient {
 
   /** Reads or renews a lease in the leader's service. Returns null if the cluster has no store. */
   async #queryLease(type: "lease" | "renew", id: bigint, limits: CallLimits) {
-    const query = { type, storeId: ANY_STORE, id, isForwarded: false };
+    const query = { type, storeId: ANY_STORE, id, isForwarded: false, owner: "" };
     return (await this.#leaseQueries.send(query, "lease", limits))?.reply ?? null;
   }
 

@@ -42,6 +42,7 @@ import type {
   WatchResponse,
 } from "../../protocol/kv/messages.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
+import type { CertifiedClient } from "../../service/tls/clients.ts";
 
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
 export const ETCD_VERSION = "3.5.30";
@@ -52,6 +53,11 @@ export interface EtcdCall {
   readonly requiresLeader: boolean;
   /** The time that the client is willing to wait, in milliseconds. Null if it has set no limit. */
   readonly timeoutMs: number | null;
+  /**
+   * The client, if it has a certificate. The transport has checked the keys of each request against
+   * its limits, and the server must check the leases.
+   */
+  readonly client?: Pick<CertifiedClient, "name" | "limits"> | undefined;
   /** Returns the IP address of this server to which the client has connected, if it is known. */
   readonly serverHost?: () => string | undefined;
   /** A signal that aborts when the call ends, for example because the client has canceled it. */
@@ -139,6 +145,12 @@ export interface EtcdApi {
   /** Resolves with null if the server can serve a read, and otherwise with the reason. */
   health(options: { readonly serializable: boolean }): Promise<string | null>;
 }
+
+/**
+ * Stands in for a request to create a watch that exceeds its client's limits. The server must
+ * refuse it in its place among the others, because clients match the responses by their order.
+ */
+export const DENIED_WATCH: WatchRequest = {};
 
 /** The handler of a stream that the server has rejected. */
 export const IGNORING_HANDLER: StreamHandler<unknown> = {

@@ -3,6 +3,7 @@
 import type { MonotonicMs } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
 import { type Clock, sleep } from "../../os/clock.ts";
+import { type EtcdError, etcdError } from "../../protocol/kv/errors.ts";
 import type { LeaseId } from "../../protocol/kv/messages.ts";
 import { MAX_BATCH_QUERIES, type StoreQuery, type StoreReply } from "../../protocol/kv/queries.ts";
 import { ReplicaError } from "../replica/errors.ts";
@@ -15,7 +16,7 @@ interface PendingQuery {
   readonly query: StoreQuery<"lease" | "renew">;
   readonly deadlineMs: MonotonicMs;
   readonly resolve: (reply: StoreReply<"lease">) => void;
-  readonly reject: (error: ReplicaError) => void;
+  readonly reject: (error: ReplicaError | EtcdError) => void;
 }
 
 /** The queries that wait for the leader. The leader's own service takes the same path. */
@@ -35,11 +36,18 @@ export class LeaderQueries {
   /**
    * Reads or renews a lease. Queries that begin together share one request and one read index.
    *
+   * @param owner - The name of a limited client, which must own the lease, or else "".
    * @throws {ReplicaError} If the leader's service has not replied in time, or cannot renew.
+   * @throws {EtcdError} If the lease has another owner.
    */
-  send(type: "lease" | "renew", id: LeaseId, timeoutMs: number): Promise<StoreReply<"lease">> {
+  send(
+    type: "lease" | "renew",
+    id: LeaseId,
+    owner: string,
+    timeoutMs: number,
+  ): Promise<StoreReply<"lease">> {
     return new Promise((resolve, reject) => {
-      const query = { type, id, storeId: this.#replica.id, isForwarded: true };
+      const query = { type, id, storeId: this.#replica.id, isForwarded: true, owner };
       const call = { query, deadlineMs: this.#clock.monotonicMs() + timeoutMs, resolve, reject };
       this.#pending.add(call);
       this.#timer.fireBy(call.deadlineMs);
@@ -71,6 +79,12 @@ export class LeaderQueries {
       for (const [position, call] of batch.entries()) {
         const reply = replies[position];
         if (reply?.type === "lease" && this.#pending.delete(call)) call.resolve(reply);
+        else if (
+          reply?.type === "error" &&
+          reply.name === "permissionDenied" &&
+          this.#pending.delete(call)
+        )
+          call.reject(etcdError(reply.name));
         // The only other error says that the store has been replaced.
         else if (reply?.type === "error")
           this.#fail(call, reply.name === "renewalDiskFull" ? "disk full" : "stopped");

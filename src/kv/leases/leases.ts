@@ -2,10 +2,10 @@
 
 import type { MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import { afterPendingIo, type Clock, sleep } from "../../os/clock.ts";
-import type { LeaseId } from "../../protocol/kv/messages.ts";
 import type { StoreQuery, StoreReply } from "../../protocol/kv/queries.ts";
 import { ignoreReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
+import { isForeignLease } from "../store/lease-access.ts";
 import type { StoreLease } from "../store/lease-registry.ts";
 import type { StoreChange } from "../store/store.ts";
 import { MAX_PAUSE_MS } from "./lease-clock.ts";
@@ -21,10 +21,12 @@ const STABLE_MS = 5_000;
 /** The longest time for which a batch of renewals waits for those that need a command. */
 const MAX_COMMAND_WAIT_MS = 1_000;
 
+type LeaseQuery = StoreQuery<"lease" | "renew">;
+
 /** Returns the reply to a query of a prepared batch, or null if the client must ask again. */
 export type LeaseReplier = (
-  query: StoreQuery<"lease" | "renew">,
-) => StoreReply<"lease"> | "renewalDiskFull" | null;
+  query: LeaseQuery,
+) => StoreReply<"lease"> | "renewalDiskFull" | "permissionDenied" | null;
 
 /** The leases in one service. Only the leader's service has timers, and replies to queries. */
 export class StoreLeases {
@@ -77,10 +79,15 @@ export class StoreLeases {
    * @param leaderTerm - The term in which a quorum has confirmed this node as the leader after the
    *   queries arrived, or null. The store must have applied the read index of that confirmation.
    */
-  async prepare(ids: readonly LeaseId[], leaderTerm: Term | null): Promise<LeaseReplier> {
+  async prepare(queries: readonly LeaseQuery[], leaderTerm: Term | null): Promise<LeaseReplier> {
     const lessor = leaderTerm === null ? null : this.#lessorOf(leaderTerm);
     if (lessor === null) return () => null;
-    const writes = lessor.renew(ids);
+    const { store } = this.#replica;
+    const isDenied = ({ id, owner }: LeaseQuery): boolean =>
+      owner !== "" && isForeignLease(store.lease(id), owner);
+    const denied = new Set(queries.filter(isDenied));
+    const renewals = queries.filter((query) => query.type === "renew" && !denied.has(query));
+    const writes = lessor.renew(renewals.map(({ id }) => id));
     let isDiskFull = false;
     if (writes.length > 0) {
       const waited = new AbortController();
@@ -89,9 +96,11 @@ export class StoreLeases {
       waited.abort();
       isDiskFull = errors.some((error) => error?.code === "disk full");
     }
-    const { store } = this.#replica;
-    return ({ type, id }) => {
+    return (query) => {
+      const { type, id } = query;
       if (lessor !== this.#lessor) return null;
+      // While the commands were pending, another client may have granted a lease with the same ID.
+      if (denied.has(query) || isDenied(query)) return "permissionDenied";
       if (type === "renew" && lessor.needsCommand(id)) return isDiskFull ? "renewalDiskFull" : null;
       const lease = store.lease(id);
       const remainingMs = lease === null ? 0 : Math.floor(lessor.remainingMs(lease));

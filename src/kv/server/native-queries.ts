@@ -166,10 +166,9 @@ export class NativeQueries {
       const reply = await (only.type === "watch" ? this.#watch(only) : this.#snapshot());
       return () => reply;
     }
-    const renewedIds = queries.flatMap((query) => (query.type === "renew" ? query.id : []));
-    const replyForLease = queries.some(isLeaderQuery)
-      ? await leases.prepare(renewedIds, leaderTerm)
-      : null;
+    const leaseQueries = queries.filter(isLeaderQuery);
+    const replyForLease =
+      leaseQueries.length > 0 ? await leases.prepare(leaseQueries, leaderTerm) : null;
     const lastIndex = Math.max(0, ...queries.map((it) => (it.type === "result" ? it.index : 0)));
     if (lastIndex > replica.appliedIndex) await results.waitFor(lastIndex, CATCH_UP_TIMEOUT_MS);
     const evaluate = (query: StoreQuery): StoreReply | null => {

@@ -191,6 +191,11 @@ export class KeySpace {
     return addresses.map((address) => records.key(address).slice());
   }
 
+  /** Returns true if all keys that are attached to a lease pass a test, which borrows them. */
+  everyAttached(id: LeaseId, test: (key: Uint8Array) => boolean): boolean {
+    return this.#leaseKeys.every(id, test);
+  }
+
   /**
    * Iterates over the events from a revision on. A compaction invalidates the iterator.
    *

@@ -47,6 +47,15 @@ export class LeaseKeys {
     return addresses.sort((a, b) => records.compareKeys(a, b));
   }
 
+  /** Returns true if the keys of all current versions of a lease pass a test. */
+  every(id: LeaseId, test: (key: Uint8Array) => boolean): boolean {
+    const records = this.#records;
+    let address = this.#heads.get(id) ?? NO_ADDRESS;
+    for (; address !== NO_ADDRESS; address = records.link(address, LINK.next))
+      if (!test(records.key(address))) return false;
+    return true;
+  }
+
   /** Makes `next` follow `previous`. `NO_ADDRESS` stands for the start or the end of the list. */
   #join(lease: LeaseId, previous: RecordAddress, next: RecordAddress): void {
     if (next !== NO_ADDRESS) this.#records.setLink(next, LINK.previous, previous);

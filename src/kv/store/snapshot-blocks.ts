@@ -4,7 +4,7 @@ import { assert } from "../../base/assert.ts";
 import { crc32 } from "../../protocol/bytes.ts";
 
 /** The number of the only format that this release writes and reads. */
-const FORMAT = 3;
+const FORMAT = 4;
 /** The limit on the content of a block, in bytes. It bounds the memory for a corrupt length. */
 const MAX_CONTENT_BYTES = 64 << 20;
 

@@ -187,9 +187,10 @@ function* encodeLeases(leases: StoreContents["leases"]): Generator<SnapshotBlock
   if (writer.length > 0) yield ["leases", writer.take()];
 }
 
-function writeLease(writer: BinaryWriter, { id, ttl, renewalIndex, age }: AgedLease): void {
+function writeLease(writer: BinaryWriter, { id, ttl, owner, renewalIndex, age }: AgedLease): void {
   writer.leaseId(id);
   writer.integer(ttl);
+  writer.text(owner);
   writer.integer(renewalIndex);
   writer.integer(age.ageMs);
   writer.integer(age.outageMs);
@@ -200,6 +201,7 @@ function readLease(reader: BinaryReader): AgedLease {
   const lease = {
     id: reader.leaseId(),
     ttl: reader.integer(),
+    owner: reader.text(),
     renewalIndex: reader.integer(),
     age: { ageMs: reader.integer(), outageMs: reader.integer(), recordedAtMs: reader.integer() },
   };

@@ -31,6 +31,7 @@ import { DeferredReads, DeferredResult } from "./deferred-result.ts";
 import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
+import { mayUseLeases } from "./lease-access.ts";
 import { type AgedLease, type LeaseAge, LeaseRegistry, type StoreLease } from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
@@ -93,6 +94,8 @@ export interface CommandOrigin {
   /** The leader's time when it appended the command. It can decrease. */
   readonly timeMs: WallMs;
 }
+
+type LeaseTerms = Omit<StoreLease, "renewalIndex">;
 
 /** The result of a command. One that reads many keys evaluates them only on demand. */
 export type AppliedResult = StoreResult | DeferredResult;
@@ -322,6 +325,11 @@ export class Store {
     return this.#keys.attachedTo(id);
   }
 
+  /** Returns false if `apply` would now refuse a command, because of its caller's leases. */
+  permits(command: StoreCommand): boolean {
+    return mayUseLeases(this.#keys, this.#leases, command);
+  }
+
   /** Returns the contents as they are now, for a snapshot. */
   contents(): StoreContents {
     return {
@@ -357,7 +365,7 @@ export class Store {
     this.#removedLeaseId = null;
     this.#extraWorkBytes = 0;
     this.#onCompacting = onCompacting;
-    const result = this.#execute(command, context);
+    const result = this.permits(command) ? this.#execute(command, context) : "permissionDenied";
     assert(
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
@@ -411,12 +419,12 @@ export class Store {
       case "compact":
         return this.#compact(command.revision);
       case "grant":
-        return this.#grant(command.id, command.ttl, context);
+        return this.#grant({ ...command, owner: command.caller?.name ?? "" }, context);
       case "renew": {
         const { id } = command;
         const lease = this.lease(id);
         if (lease === null) return { header: this.#header(), id, ttl: 0 };
-        return this.#setLease(id, lease.ttl, context);
+        return this.#setLease(lease, context);
       }
       case "revoke":
         if (this.lease(command.id) === null) return "leaseNotFound";
@@ -558,7 +566,7 @@ export class Store {
     this.#keys = outcome.keys;
     this.#history.handleImport(this.historyBytes);
     for (const { id, ttl } of outcome.leases)
-      this.#setLease(id, Math.max(ttl, MIN_LEASE_TTL_SECONDS), context);
+      this.#setLease({ id, ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS), owner: "" }, context);
     return { header: this.#header(), succeeded: true };
   }
 
@@ -569,12 +577,15 @@ export class Store {
     return { header: this.#header() };
   }
 
-  #grant(id: LeaseId, ttl: number, context: CommandOrigin): StoreResult<"grant"> {
+  #grant({ id, ttl, owner }: LeaseTerms, context: CommandOrigin): StoreResult<"grant"> {
     if (ttl > MAX_LEASE_TTL_SECONDS) return "leaseTtlTooLarge";
     if (this.lease(id) !== null) return "leaseExists";
     if (this.#freeBytes < OVERHEAD_BYTES) return "noSpace";
     const grantedId = id === 0n ? this.#chooseLeaseId(context) : id;
-    return this.#setLease(grantedId, Math.max(ttl, MIN_LEASE_TTL_SECONDS), context);
+    return this.#setLease(
+      { id: grantedId, ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS), owner },
+      context,
+    );
   }
 
   /**
@@ -587,8 +598,11 @@ export class Store {
     return id;
   }
 
-  #setLease(id: LeaseId, ttl: number, { index, timeMs }: CommandOrigin): StoreResult<"grant"> {
-    const lease = { id, ttl, renewalIndex: index };
+  #setLease(
+    { id, ttl, owner }: LeaseTerms,
+    { index, timeMs }: CommandOrigin,
+  ): StoreResult<"grant"> {
+    const lease = { id, ttl, owner, renewalIndex: index };
     this.#leases.set(lease, { ageMs: 0, outageMs: 0, recordedAtMs: timeMs });
     this.#renewedLease = lease;
     return { header: this.#header(), id, ttl };

@@ -36,7 +36,9 @@ export function formatStoreCommand(encoded: Uint8Array, maxIntegers: number): st
   const reader = new BinaryReader(encoded, maxIntegers, MAX_EXCERPT_BYTES + 1);
   try {
     const command = readCommand(reader);
-    return reader.isAtEnd ? formatDecoded(command) : null;
+    const { caller } = command;
+    const suffix = caller === undefined ? "" : ` as ${formatData(Buffer.from(caller.name))}`;
+    return reader.isAtEnd ? formatDecoded(command) + suffix : null;
   } catch {
     return reader.hasTooManyIntegers ? `transaction of ${encoded.length} bytes` : null;
   }
@@ -86,7 +88,8 @@ function formatPut({ key, value, lease, ignoreValue, ignoreLease }: PutRequest):
   return `put ${formatData(key)} ${valueText}${leaseText}`;
 }
 
-function formatRange({ key, rangeEnd }: KeyRange): string {
+/** Formats the keys of a range, such as `prefix /app/`. Long keys are cut. */
+export function formatRange({ key, rangeEnd }: KeyRange): string {
   const start = formatData(key);
   if (rangeEnd.length === 0) return start;
   if (isUnbounded(rangeEnd)) return isUnbounded(key) ? "all keys" : `keys from ${start}`;

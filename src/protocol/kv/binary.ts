@@ -11,6 +11,9 @@ const MAX_INTEGER_BYTES = 8;
 const CONTINUES = 0x80;
 const NEGATIVE = 0x40;
 
+const TEXT_ENCODER = new TextEncoder();
+const TEXT_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
+
 /** Appends values to a buffer that grows as needed. */
 export class BinaryWriter {
   #buffer = new Uint8Array(256);
@@ -51,6 +54,11 @@ export class BinaryWriter {
     this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#length);
     this.#length += bytes.length;
+  }
+
+  /** Writes a text as a byte array in UTF-8. */
+  text(text: string): void {
+    this.bytes(text === "" ? NO_BYTES : TEXT_ENCODER.encode(text));
   }
 
   /** Writes a version of a key, or a tombstone. */
@@ -168,6 +176,12 @@ export class BinaryReader {
     const start = this.#skipBytes();
     if (start === this.#offset) return NO_BYTES;
     return this.#bytes.subarray(start, Math.min(this.#offset, start + this.#maxArrayBytes));
+  }
+
+  /** Reads a byte array as UTF-8. */
+  text(): string {
+    const bytes = this.borrowBytes();
+    return bytes.length === 0 ? "" : TEXT_DECODER.decode(bytes);
   }
 
   /** Reads a version of a key, or a tombstone. */

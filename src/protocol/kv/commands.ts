@@ -24,7 +24,7 @@ import type {
 } from "./messages.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
 import { EMPTY_IMPORT, type ImportRequest } from "./import.ts";
-import { NO_BYTES } from "./keys.ts";
+import { fromKeyString, type KeyString, NO_BYTES, toKeyString } from "./keys.ts";
 import { MAX_TXN_OPERATIONS } from "./limits.ts";
 import { type MemberRegistration, readRegistration, writeRegistration } from "./members.ts";
 
@@ -38,8 +38,21 @@ export interface LeaseCheckpoint {
   readonly availableAtMs: WallMs;
 }
 
-/** A change to the store. A request must have passed the checks in validation.ts. */
-export type StoreCommand =
+/** The client for which a server proposes a command, as its certificate describes it. */
+export interface StoreCaller {
+  /** The owner of the lease that the command grants. It must own every lease that it uses. */
+  readonly name: string;
+  /** The prefixes of the keys that a `revoke` command may delete. Other commands need none. */
+  readonly prefixes: readonly KeyString[];
+}
+
+/**
+ * A change to the store. A request must have passed the checks in validation.ts. Without a
+ * `caller`, a command may use all leases, and the lease that it grants has no owner.
+ */
+export type StoreCommand = StoreChangeRequest & { readonly caller?: StoreCaller };
+
+type StoreChangeRequest =
   | { readonly type: "put"; readonly request: PutRequest }
   | { readonly type: "deleteRange"; readonly request: DeleteRangeRequest }
   | { readonly type: "txn"; readonly request: TxnRequest }
@@ -109,6 +122,9 @@ const CODE = {
   setQuota: 13,
   import: 14,
 } as const;
+
+/** The code of a {@link StoreCaller}, which precedes the code of its command. */
+const CALLER_CODE = 15;
 
 /** The codes of the operations inside a transaction. */
 const OPERATION_CODE = { put: 1, deleteRange: 2, txn: 3, range: 4 } as const;
@@ -223,6 +239,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
   const writer = commandWriter;
   // An invalid command may have made the previous call throw.
   writer.clear();
+  if (command.caller !== undefined) writeCaller(writer, command.caller);
   writer.integer(CODE[command.type]);
   switch (command.type) {
     case "put":
@@ -264,7 +281,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
       writer.integer(command.registrationIndex);
       break;
     case "setClusterId":
-      writer.bytes(new TextEncoder().encode(command.clusterId));
+      writer.text(command.clusterId);
       writer.integer(command.revision);
       break;
     case "setQuota":
@@ -308,6 +325,19 @@ export function tryDecodeCommand(encoded: Uint8Array): StoreCommand | null {
  */
 export function readCommand(reader: BinaryReader): StoreCommand {
   const code = reader.integer();
+  if (code !== CALLER_CODE) return readArguments(code, reader);
+  const caller = { name: reader.text(), prefixes: reader.list(() => toKeyString(reader.bytes())) };
+  return { ...readArguments(reader.integer(), reader), caller };
+}
+
+function writeCaller(writer: BinaryWriter, { name, prefixes }: StoreCaller): void {
+  writer.integer(CALLER_CODE);
+  writer.text(name);
+  writer.integer(prefixes.length);
+  for (const prefix of prefixes) writer.bytes(fromKeyString(prefix));
+}
+
+function readArguments(code: number, reader: BinaryReader): StoreCommand {
   switch (code) {
     case CODE.put:
       return { type: "put", request: PUT.read(reader) };
@@ -338,10 +368,8 @@ export function readCommand(reader: BinaryReader): StoreCommand {
       return { type: "register", member: readRegistration(reader) };
     case CODE.unregister:
       return { type: "unregister", registrationIndex: reader.integer() };
-    case CODE.setClusterId: {
-      const clusterId = new TextDecoder().decode(reader.bytes());
-      return { type: "setClusterId", clusterId, revision: reader.integer() };
-    }
+    case CODE.setClusterId:
+      return { type: "setClusterId", clusterId: reader.text(), revision: reader.integer() };
     case CODE.setQuota:
       return { type: "setQuota", quotaBytes: reader.integer() };
     default:

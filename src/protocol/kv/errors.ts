@@ -38,6 +38,7 @@ const ERRORS = {
   leaseNotFound: [GRPC_STATUS.notFound, "requested lease not found"],
   leaseExists: [GRPC_STATUS.failedPrecondition, "lease already exists"],
   leaseTtlTooLarge: [GRPC_STATUS.outOfRange, "too large lease TTL"],
+  permissionDenied: [GRPC_STATUS.permissionDenied, "permission denied"],
   authNotEnabled: [GRPC_STATUS.failedPrecondition, "authentication is not enabled"],
   noLeader: [GRPC_STATUS.unavailable, "no leader"],
   timeout: [GRPC_STATUS.unavailable, "request timed out"],

@@ -52,6 +52,47 @@ export function rangeContains(range: KeyRange, key: Uint8Array): boolean {
   return order >= 0 && (isUnbounded(range.rangeEnd) || compareBytes(key, range.rangeEnd) < 0);
 }
 
+/** Returns true if a key starts with one of the prefixes. */
+export function hasAnyPrefix(key: Uint8Array, prefixes: readonly KeyString[]): boolean {
+  return prefixes.some((prefix) => toKeyString(key.subarray(0, prefix.length)) === prefix);
+}
+
+/**
+ * Returns true if every key that a range can select starts with one of the prefixes. A range may
+ * span adjacent prefixes, such as "a" and "b". An empty range counts as its `key`.
+ */
+export function isWithinPrefixes(range: KeyRange, prefixes: readonly KeyString[]): boolean {
+  if (range.rangeEnd.length === 0) return hasAnyPrefix(range.key, prefixes);
+  const { start, end } = toInterval(range);
+  for (let from = start; ;) {
+    const prefix = prefixes.find((each) => from.startsWith(each));
+    if (prefix === undefined) return false;
+    from = endOfPrefix(prefix);
+    if (from >= end) return true;
+  }
+}
+
+/** Returns the first key after all that start with `prefix`, or `AFTER_ALL_KEYS`. */
+function endOfPrefix(prefix: KeyString): KeyString {
+  const stem = prefix.replace(/\xff+$/, "");
+  if (stem === "") return AFTER_ALL_KEYS;
+  return stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
+}
+
+/** Returns the keys of the contenders for a lock or an election, which have the prefix `name/`. */
+export function contenderRange(name: Uint8Array): KeyRange {
+  // The range ends at `name0`, because "0" is the character after "/".
+  return { key: withSuffix(name, "/"), rangeEnd: withSuffix(name, "0") };
+}
+
+/** Returns a new key that consists of `key` and `suffix`. */
+export function withSuffix(key: Uint8Array, suffix: KeyString): Uint8Array {
+  const result = new Uint8Array(key.length + suffix.length);
+  result.set(key);
+  result.set(fromKeyString(suffix), key.length);
+  return result;
+}
+
 /** Returns true if `rangeEnd` is the single zero byte that stands for no upper bound. */
 export function isUnbounded(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;

@@ -25,8 +25,7 @@ export function writeRegistration(writer: BinaryWriter, member: MemberRegistrati
   const { id, name, version, loopbackId, incarnation, clientUrls } = member;
   writer.leaseId(id);
   writer.integer(clientUrls.length);
-  for (const text of [...clientUrls, name, version, loopbackId, incarnation])
-    writer.bytes(new TextEncoder().encode(text));
+  for (const text of [...clientUrls, name, version, loopbackId, incarnation]) writer.text(text);
 }
 
 /**
@@ -35,16 +34,15 @@ export function writeRegistration(writer: BinaryWriter, member: MemberRegistrati
  * @throws {RangeError} If the bytes are invalid.
  */
 export function readRegistration(reader: BinaryReader): MemberRegistration {
-  const readText = (): string => new TextDecoder().decode(reader.bytes());
   const id = reader.leaseId();
   const clientUrls: string[] = [];
-  for (let count = reader.integer(); count > 0; count--) clientUrls.push(readText());
+  for (let count = reader.integer(); count > 0; count--) clientUrls.push(reader.text());
   return {
     id,
     clientUrls,
-    name: readText(),
-    version: readText(),
-    loopbackId: readText(),
-    incarnation: readText(),
+    name: reader.text(),
+    version: reader.text(),
+    loopbackId: reader.text(),
+    incarnation: reader.text(),
   };
 }

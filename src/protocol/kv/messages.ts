@@ -120,6 +120,9 @@ export type MemberListResponse = Plain<etcd.MemberListResponse>;
 /** The state of the server that responds. Sizes are in bytes. */
 export type StatusResponse = Plain<etcd.StatusResponse>;
 
+/** The values of `AlarmRequest.action`. */
+export const ALARM_ACTION = { list: 0, raise: 1, clear: 2 } as const;
+
 /** Lists (0), raises (1) or clears (2) alarms. */
 export type AlarmRequest = Plain<etcd.AlarmRequest>;
 

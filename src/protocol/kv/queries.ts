@@ -32,6 +32,8 @@ interface LeaseQuery {
   id: LeaseId;
   /** True if a service asks for an etcd client, and so has counted the request in its metrics. */
   isForwarded: boolean;
+  /** The name of the limited client that asks, which must own the lease, or else "". */
+  owner: string;
 }
 
 type Query =

@@ -105,6 +105,7 @@ function writeQuery(writer: BinaryWriter, query: StoreQuery): void {
     case "renew":
       writer.leaseId(query.id);
       writer.boolean(query.isForwarded);
+      writer.text(query.owner);
       break;
     case "result":
       writer.integer(query.index);
@@ -139,9 +140,14 @@ function readQuery(reader: BinaryReader): StoreQuery {
     case QUERY.txn:
       return { type: "txn", storeId, command: reader.bytes() };
     case QUERY.lease:
-      return { type: "lease", storeId, id: reader.leaseId(), isForwarded: reader.boolean() };
     case QUERY.renew:
-      return { type: "renew", storeId, id: reader.leaseId(), isForwarded: reader.boolean() };
+      return {
+        type: code === QUERY.lease ? "lease" : "renew",
+        storeId,
+        id: reader.leaseId(),
+        isForwarded: reader.boolean(),
+        owner: reader.text(),
+      };
     case QUERY.result:
       return { type: "result", storeId, index: reader.unsigned(), skip: reader.unsigned() };
     case QUERY.watch:

@@ -10,9 +10,9 @@ import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { createECDH, createHash, KeyObject } from "node:crypto";
 import { isIP } from "node:net";
-import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../base/limits.ts";
 import { hkdf } from "../../transport/crypto.ts";
 import type { Credentials } from "./credentials.ts";
+import { type AccessLimits, formatLimitsUri } from "./limits.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 /** The number of points on the curve P-256. A private key is a positive number below it. */
@@ -69,10 +69,17 @@ export class Authority {
     });
   }
 
-  /** Issues a certificate with a new private key. It is valid for a client and not for a server. */
-  issueClient(name: string, nowMs: number): Promise<Credentials> {
-    return this.#issue(name, new Date(nowMs + CLIENT_CERTIFICATE_LIFETIME_MS), [
+  /**
+   * Issues a certificate with a new private key. It is valid for a client and not for a server.
+   *
+   * @param expiresMs - The end of its validity, as Unix time. It is rounded down to a second.
+   * @param limits - Null for full access to the data.
+   */
+  issueClient(name: string, expiresMs: number, limits: AccessLimits | null): Promise<Credentials> {
+    const uris = limits === null ? [] : [formatLimitsUri(limits)];
+    return this.#issue(name, new Date(expiresMs), [
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]),
+      ...uris.map((value) => new x509.SubjectAlternativeNameExtension([{ type: "url", value }])),
     ]);
   }
 

@@ -6,15 +6,17 @@
 import { connect, type Socket } from "node:net";
 import type { Address } from "../../base/hosts.ts";
 import { listenTcp } from "../listen.ts";
+import type { CertifiedClient } from "./clients.ts";
 import type { TlsTerminator } from "./terminator.ts";
 
 /** An open TLS port, as returned by {@link openRelay}. */
 export interface Relay {
   /**
-   * Reports whether a connection to the server comes from this relay. The server must reject all
-   * others, because every user of this machine can reach its loopback port.
+   * Returns the client behind a connection to the server, or null if the connection does not come
+   * from this relay. The server must reject those, because every user of this machine can reach its
+   * loopback port.
    */
-  isRelayed(client: Address): boolean;
+  clientOf(peer: Address): CertifiedClient | null;
   /** Stops listening. An open connection ends when the server closes it. */
   close(): void;
 }
@@ -33,13 +35,16 @@ export async function openRelay(
   target: Address,
   makeRoom: () => boolean,
 ): Promise<Relay> {
-  const byLocalPort = new Map<number, Socket>();
-  const relay = (client: Socket): void => {
+  const byLocalPort = new Map<number, { upstream: Socket; certified: CertifiedClient | null }>();
+  const relay = (client: Socket, certified: CertifiedClient | null): void => {
     if (!makeRoom()) return void client.destroy();
     const upstream = connect({ ...target, noDelay: true }, () => {
       const port = upstream.localPort!;
-      byLocalPort.set(port, upstream);
-      upstream.on("close", () => byLocalPort.get(port) === upstream && byLocalPort.delete(port));
+      byLocalPort.set(port, { upstream, certified });
+      upstream.on(
+        "close",
+        () => byLocalPort.get(port)?.upstream === upstream && byLocalPort.delete(port),
+      );
       client.pipe(upstream).pipe(client);
     });
     upstream.on("error", () => undefined).on("close", () => client.destroySoon());
@@ -49,7 +54,10 @@ export async function openRelay(
     makeRoom() ? tls.accept(socket, relay) : socket.destroy(),
   );
   return {
-    isRelayed: ({ host, port }) => byLocalPort.get(port)?.localAddress === host,
+    clientOf({ host, port }) {
+      const relayed = byLocalPort.get(port);
+      return relayed?.upstream.localAddress === host ? relayed.certified : null;
+    },
     close: () => void server.close(),
   };
 }

@@ -3,15 +3,18 @@
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { messageOf } from "../../base/text.ts";
+import type { WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { TlsReport } from "../../protocol/status-report.ts";
 import { type Finding, FINDING_MEMORY_MS } from "../service.ts";
+import { CallLog, type CallReport, type CertifiedClient } from "./clients.ts";
 import {
   type Credentials,
   CredentialsError,
   type CredentialSource,
   type ServerCredentials,
 } from "./credentials.ts";
+import { quoteName } from "./diagnosis.ts";
 import { CertificateDates } from "./expiry.ts";
 import { parseCertificates } from "./files.ts";
 import { Handshakes, maxHandshakes } from "./handshakes.ts";
@@ -32,7 +35,14 @@ export type TlsEvent =
     }
   /** There are no usable new credentials. Reported once for each cause. */
   | { readonly type: "load failed"; readonly message: string; readonly isServing: boolean }
-  | ({ readonly type: "rejected" } & TlsRejection);
+  | ({ readonly type: "rejected" } & TlsRejection)
+  | ({ readonly type: "call" } & CallReport);
+
+/** A client's certificate, and the end of its validity, which is slow to read from it. */
+interface Expiry {
+  readonly certificate: X509Certificate;
+  readonly expiresMs: WallMs;
+}
 
 /** The credentials in use. */
 interface Loaded {
@@ -51,6 +61,7 @@ export class TlsTerminator {
   readonly #clock: Clock;
   readonly #onEvent: (event: TlsEvent) => void;
   readonly #rejections: RejectionLog;
+  readonly #calls: CallLog;
   /** The admitted connections with their clients' certificates. A plain one has none. */
   readonly #connections = new Map<Socket, X509Certificate | undefined>();
   #loaded: Loaded | null = null;
@@ -63,6 +74,8 @@ export class TlsTerminator {
     readonly atMs: number;
     readonly wallMs: number;
   } | null = null;
+  /** The time at which the certificate of each admitted connection expires. */
+  readonly #expiries = new Map<Socket, Expiry>();
   #isPlain = false;
   /** The message of the last refresh if it failed, or else null. */
   #failure: string | null = null;
@@ -72,6 +85,7 @@ export class TlsTerminator {
     this.#source = source;
     this.#clock = clock;
     this.#onEvent = onEvent;
+    this.#calls = new CallLog(clock, (report) => onEvent({ type: "call", ...report }));
     this.#rejections = new RejectionLog(clock, (rejection) => {
       const { reason, client } = rejection;
       if (reason === "expired" || reason === "premature")
@@ -138,19 +152,33 @@ export class TlsTerminator {
     };
   }
 
-  /** Calls `serve` with the decrypted connection if its client is allowed, or else closes it. */
-  accept(socket: Socket, serve: (socket: Socket) => void): void {
+  /**
+   * Calls `serve` with the decrypted connection if its client is allowed, or else closes it. The
+   * `client` is null if the port is plain.
+   */
+  accept(socket: Socket, serve: (socket: Socket, client: CertifiedClient | null) => void): void {
     socket.on("error", () => undefined);
     const admit = (connection: Socket, certificate?: X509Certificate): void => {
+      // A resumed TLS session has no new check of the dates.
+      if (certificate !== undefined) {
+        const expiry = { certificate, expiresMs: certificate.validToDate.getTime() };
+        if (this.#closeIfExpired(connection, expiry)) return;
+        this.#expiries.set(connection, expiry);
+        connection.on("close", () => this.#expiries.delete(connection));
+      }
       this.#connections.set(connection, certificate);
       connection.on("close", () => this.#connections.delete(connection));
-      serve(connection);
+      const address = connection.remoteAddress ?? "an unknown address";
+      serve(connection, certificate ? this.#calls.identify(certificate, address) : null);
     };
     if (this.#isPlain) return admit(socket);
     if (this.#loaded === null) return void socket.destroy();
-    this.#loaded.handshakes.accept(socket, (secure) =>
-      admit(secure, secure.getPeerX509Certificate()),
-    );
+    this.#loaded.handshakes.accept(socket, (secure) => {
+      // Without its certificate, a client would count as one of a plain port, which has no limits.
+      const certificate = secure.getPeerX509Certificate();
+      if (certificate === undefined) secure.destroy();
+      else admit(secure, certificate);
+    });
   }
 
   /** Stops refreshing and ends the handshakes. The server closes the admitted connections. */
@@ -180,8 +208,19 @@ export class TlsTerminator {
     } catch (error) {
       this.#handleFailure(error);
     }
+    for (const [socket, expiry] of this.#expiries) this.#closeIfExpired(socket, expiry);
     this.#rejections.flush();
+    this.#calls.flush();
     this.#clock.after(REFRESH_INTERVAL_MS, () => void this.#refresh());
+  }
+
+  /** Closes a connection that has outlived its certificate, and returns true if it has. */
+  #closeIfExpired(socket: Socket, { certificate, expiresMs }: Expiry): boolean {
+    if (this.#clock.wallMs() <= expiresMs) return false;
+    const detail = `its certificate ${quoteName(certificate.subject)}`;
+    this.#rejections.add("expired", socket.remoteAddress ?? "an unknown address", detail);
+    socket.destroy();
+    return true;
   }
 
   #load(credentials: ServerCredentials): void {

@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from "node:fs";
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
-  type ClientSessionOptions,
+  type SecureClientSessionOptions,
   connect,
   constants,
 } from "node:http2";
@@ -18,6 +18,7 @@ import { createConnection } from "node:net";
 import type * as rpc from "etcd3";
 import protobuf from "protobufjs";
 import type { Address } from "../../../src/base/hosts.ts";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
 import { DEFAULT_TIMEOUT_MS } from "../e2e/wait.ts";
 
 /** The request and response of each method that takes one request. */
@@ -105,15 +106,22 @@ export function definitionOf(method: MethodName): protobuf.Method {
 export class GrpcClient {
   readonly port: number;
   readonly #host: string;
-  readonly #options: ClientSessionOptions;
+  readonly #scheme: string;
+  readonly #options: SecureClientSessionOptions;
   #session: ClientHttp2Session | null = null;
 
-  /** @param socketPath - A Unix socket that forwards to the port, if that is not reachable. */
-  constructor(address: Address | number, socketPath?: string) {
+  /**
+   * @param route - A Unix socket that forwards to the port, if that is not reachable, or the
+   *   client's files for a port with mutual TLS.
+   */
+  constructor(address: Address | number, route?: string | Credentials) {
     this.port = typeof address === "number" ? address : address.port;
     this.#host = typeof address === "number" ? "127.0.0.1" : address.host;
+    this.#scheme = typeof route === "object" ? "https" : "http";
     this.#options =
-      socketPath === undefined ? {} : { createConnection: () => createConnection(socketPath) };
+      typeof route === "string"
+        ? { createConnection: () => createConnection(route) }
+        : { ...route };
   }
 
   /**
@@ -161,7 +169,7 @@ export class GrpcClient {
   ): GrpcStream<Request, Response> {
     if (this.#session === null || this.#session.closed || this.#session.destroyed) {
       // Each call reports the failure of the connection itself.
-      this.#session = connect(`http://${this.#host}:${this.port}`, this.#options).on(
+      this.#session = connect(`${this.#scheme}://${this.#host}:${this.port}`, this.#options).on(
         "error",
         () => {},
       );

@@ -52,8 +52,8 @@ export class LanEtcdFixture {
   }
 
   /** Writes `ca.crt`, `NAME.crt` and `NAME.key` into `directory`. */
-  async issueCertificate(name: string, directory: string): Promise<void> {
-    await this.firstHost.mustRun(["key", "cert", name, "--out", directory]);
+  async issueCertificate(name: string, directory: string, ...limits: string[]): Promise<void> {
+    await this.firstHost.mustRun(["key", "cert", name, "--out", directory, ...limits]);
   }
 
   /** Waits until the etcd server on `host` can serve a linearizable read. */

@@ -77,9 +77,12 @@ interface PatroniConfiguration {
  * Returns the configuration that `raft help etcd` recommends, so that the tests verify it.
  *
  * @param directory - The directory that contains the certificate files.
+ * @param scope - The name of the Patroni cluster, and of its certificate.
  */
-function readRecipe(directory: string): PatroniConfiguration {
-  const recipe = listingOf("PostgreSQL failover with Patroni", "etcd3:");
+function readRecipe(directory: string, scope: string): PatroniConfiguration {
+  const recipe = listingOf("PostgreSQL failover with Patroni", "etcd3:")
+    .replace("scope: main", `scope: ${scope}`)
+    .replaceAll("/patroni/patroni.", `/patroni/${scope}.`);
   return YAML.parse(recipe.replaceAll("/etc/patroni", directory)) as PatroniConfiguration;
 }
 
@@ -93,12 +96,12 @@ export class DatabaseMachine {
   readonly #patroniStarts: RunningProcess[] = [];
   #connection: SQL | null = null;
 
-  constructor(host: LanHost, parentDirectory: string) {
+  constructor(host: LanHost, parentDirectory: string, scope: string) {
     this.host = host;
     this.name = `db${host.id}`;
     this.#directory = join(parentDirectory, this.name);
     mkdirSync(this.#directory);
-    writeFileSync(this.#configurationPath, JSON.stringify(this.#configuration()));
+    writeFileSync(this.#configurationPath, JSON.stringify(this.#configuration(scope)));
   }
 
   /** Everything that Patroni and PostgreSQL have logged on this machine. */
@@ -176,8 +179,8 @@ export class DatabaseMachine {
   }
 
   /** Returns the recipe with this machine's name, address and paths, and with short timings. */
-  #configuration(): object {
-    const recipe = readRecipe(dirname(this.#directory));
+  #configuration(scope: string): object {
+    const recipe = readRecipe(dirname(this.#directory), scope);
     return {
       ...recipe,
       name: this.name,
@@ -216,17 +219,27 @@ interface AcceptedWrite {
 export class PatroniFixture {
   readonly machines: readonly DatabaseMachine[];
   readonly raft: LanEtcdFixture;
-  readonly #directory: string;
+  /** The name of the Patroni cluster, and of its certificate, which allows only its keys. */
+  readonly scope: string;
+  /** The directory of the certificates. */
+  readonly directory: string;
   readonly #writes: AcceptedWrite[] = [];
   #isEnded = false;
 
-  /** @param hostCount - 3 if each database shares its host with a node, or 6 if none does. */
-  constructor({ onTestFinished, task }: TestContext, hostCount: 3 | 6 = 3) {
+  /**
+   * @param place - 3 if each database shares its host with a node, or 6 if none does. Or a running
+   *   fixture with 6, in which case this second Patroni cluster runs on the hosts of its nodes.
+   */
+  constructor({ onTestFinished, task }: TestContext, place: 3 | 6 | PatroniFixture = 3) {
     // The hooks run in reverse order, so the directory is deleted after the processes are gone.
-    this.#directory = temporaryDirectory("patroni", onTestFinished);
-    const hosts = createLan(hostCount, onTestFinished);
-    this.raft = new LanEtcdFixture(hosts);
-    this.machines = hosts.slice(-3).map((host) => new DatabaseMachine(host, this.#directory));
+    const isFirst = typeof place === "number";
+    this.directory = isFirst ? temporaryDirectory("patroni", onTestFinished) : place.directory;
+    this.scope = isFirst ? "main" : "second";
+    const hosts = isFirst ? createLan(place, onTestFinished) : place.raft.hosts;
+    this.raft = isFirst ? new LanEtcdFixture(hosts) : place.raft;
+    this.machines = hosts
+      .slice(-3)
+      .map((host) => new DatabaseMachine(host, this.directory, this.scope));
     onTestFinished(async () => {
       this.#isEnded = true;
       if (task.result?.state === "fail") console.error(this.#formatLogs());
@@ -246,9 +259,17 @@ export class PatroniFixture {
 
   /** Starts everything, and waits until both replicas follow the primary. Returns the primary. */
   async start(): Promise<DatabaseMachine> {
-    await this.raft.start();
-    await this.raft.issueCertificate("patroni", this.#directory);
-    mustRun("chown", ["-R", "postgres:postgres", this.#directory]);
+    const { scope, directory } = this;
+    if (scope === "main") await this.raft.start();
+    await this.raft.issueCertificate(scope, directory, "--prefix", `/service/${scope}/`);
+    const files = [
+      "ca.crt",
+      `${scope}.crt`,
+      `${scope}.key`,
+      ...this.machines.map(({ name }) => name),
+    ];
+    mustRun("chown", ["-R", "postgres:postgres", ...files.map((file) => join(directory, file))]);
+    mustRun("chown", ["postgres:postgres", directory]);
     for (const machine of this.machines) machine.startPatroni();
     await this.waitUntil("Patroni has created a primary", async () => {
       const statement = "create table if not exists writes (machine text, time float8)";

@@ -164,8 +164,18 @@ export class HostileRequests {
       ...{ revision: this.#unsigned(), limit: this.#unsigned() },
     }),
     txn: () => ({ storeId: 0, command: this.#command() }),
-    lease: () => ({ storeId: 0, id: this.#pick(LEASE_IDS), isForwarded: this.#boolean() }),
-    renew: () => ({ storeId: 0, id: this.#pick(LEASE_IDS), isForwarded: this.#boolean() }),
+    lease: () => ({
+      storeId: 0,
+      id: this.#pick(LEASE_IDS),
+      isForwarded: this.#boolean(),
+      owner: this.#pick(["", "app"]),
+    }),
+    renew: () => ({
+      storeId: 0,
+      id: this.#pick(LEASE_IDS),
+      isForwarded: this.#boolean(),
+      owner: this.#pick(["", "app"]),
+    }),
     result: () => ({ storeId: 0, index: this.#index(), skip: this.#unsigned() }),
     watch: () => ({
       ...{ storeId: 0, key: this.#key(), rangeEnd: this.#key() },

@@ -7,6 +7,7 @@ import { KeyObject, X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../../src/base/limits.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import type { Credentials } from "../../../src/service/tls/credentials.ts";
 import type { CredentialPaths } from "../../../src/service/tls/files.ts";
@@ -19,7 +20,11 @@ export const KEY_B = generateKey("lab", (count) => new Uint8Array(count).fill(2)
 
 /** Issues a client's files from any secret, as an attacker could. */
 export async function clientOf(key: ClusterKey, nowMs = Date.now()): Promise<Credentials> {
-  return (await Authority.derive(key.node!.secret)).issueClient("root", nowMs);
+  return (await Authority.derive(key.node!.secret)).issueClient(
+    "root",
+    nowMs + CLIENT_CERTIFICATE_LIFETIME_MS,
+    null,
+  );
 }
 
 /** Issues the files of a server at 127.0.0.1. */

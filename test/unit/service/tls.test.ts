@@ -150,7 +150,7 @@ describe("the certificate authority", () => {
 
 describe("TlsTerminator", () => {
   const fromClientKey = async () =>
-    (await Authority.derive(KEY_A.client)).issueClient("root", Date.now());
+    (await Authority.derive(KEY_A.client)).issueClient("root", Date.now() + DAY_MS, null);
 
   describe.each(["TLSv1.2", "TLSv1.3"] as const)("with %s", (maxVersion) => {
     it.each([

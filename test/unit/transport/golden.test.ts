@@ -358,8 +358,8 @@ const samples: readonly Sample[] = [
   queriesSample([
     { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
     { type: "txn", storeId: 9, command: bytes },
-    { type: "lease", storeId: 9, id: -(2n ** 62n), isForwarded: false },
-    { type: "renew", storeId: 9, id: 7n, isForwarded: true },
+    { type: "lease", storeId: 9, id: -(2n ** 62n), isForwarded: false, owner: "" },
+    { type: "renew", storeId: 9, id: 7n, isForwarded: true, owner: "app" },
     { type: "result", storeId: 9, index, skip: 3 },
     { type: "watch", ...keyRange, from: 4, skip: 3 },
     { type: "snapshot", storeId: 9 },

@@ -16,7 +16,14 @@
 import type { Clock } from "../../../os/clock.ts";
 import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../protocol/kv/commands.ts";
 import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
-import { compareBytes, type KeyInterval, NO_BYTES, toInterval } from "../../../protocol/kv/keys.ts";
+import {
+  compareBytes,
+  contenderRange,
+  type KeyInterval,
+  NO_BYTES,
+  toInterval,
+  withSuffix,
+} from "../../../protocol/kv/keys.ts";
 import {
   type CampaignRequest,
   type CampaignResponse,
@@ -225,7 +232,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
     const waiter = this.#openWaiter(call, name.length + (value?.length ?? 0));
     // Do not apply the client's deadline to the writes below. If the client gives up, the server
     // must still learn whether the client's key was created, in order to delete it.
-    const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader };
+    const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader, client: call.client };
     try {
       const lease = await this.#ensureLease(requestedLease, innerCall);
       const { leader, joined } = await this.#join({ name, lease }, value, waiter, innerCall);
@@ -401,15 +408,8 @@ function rethrowLikeEtcd(error: unknown): never {
 }
 
 function firstContender(name: Uint8Array): RangeRequest {
-  // Select all keys with the prefix `name/`. The range ends at `name0`, because "0" is the
-  // character after "/".
-  const range = { key: withSuffix(name, "/"), rangeEnd: withSuffix(name, "0") };
   const order = { sortTarget: SORT_TARGET.create, sortOrder: SORT_ORDER.ascend };
-  return { ...EMPTY_RANGE, ...range, ...order, limit: 1 };
-}
-
-function withSuffix(name: Uint8Array, suffix: string): Uint8Array {
-  return Buffer.concat([name, Buffer.from(suffix)]);
+  return { ...EMPTY_RANGE, ...contenderRange(name), ...order, limit: 1 };
 }
 
 function isSameVersion(a: KeyValue, b: KeyValue): boolean {

@@ -18,6 +18,8 @@ import {
   type EtcdErrorName,
   unsupportedError,
 } from "../../../protocol/kv/errors.ts";
+import { hasAnyPrefix } from "../../../protocol/kv/keys.ts";
+import { ALARM_ACTION } from "../../../protocol/kv/messages.ts";
 import type {
   AlarmRequest,
   AlarmResponse,
@@ -57,6 +59,7 @@ import type { StoreUsage } from "../../../protocol/status-report.ts";
 import type { RequestMeter } from "../../request-meter.ts";
 import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../protocol/kv/limits.ts";
 import { DeferredResult } from "../../store/deferred-result.ts";
+import { isForeignLease, leasedPutsOf } from "../../store/lease-access.ts";
 import { SMALL_READ_KEYS } from "../../store/range.ts";
 import type { AppliedResult, Store, StoreChange } from "../../store/store.ts";
 import {
@@ -89,8 +92,7 @@ export const MAX_PENDING_CALLS = 10_000;
 const MAX_PENDING_BYTES = 60_000_000;
 /** The time within which a healthy server completes a linearizable read. */
 const HEALTH_TIMEOUT_MS = 2_000;
-/** The values of `AlarmRequest.action` and of `AlarmRequest.alarm`. */
-const ALARM_ACTION = { list: 0, raise: 1, clear: 2 } as const;
+/** The values of `AlarmRequest.alarm`. */
 const ALARM_TYPE = { any: 0, noSpace: 1 } as const;
 const ALARM_NOT_CLEARED =
   "raft: the alarm NOSPACE cannot be disarmed, and ends by itself once there is space. Run 'raft status' to see whether the store or a disk is full, and what to do.";
@@ -282,18 +284,26 @@ export class EtcdServer implements EtcdApi {
     const found = { ...missing, ttl: Math.floor(reply.remainingMs / 1_000), grantedTtl: reply.ttl };
     if (!keys) return found;
     // The store does not know the number of a lease's keys without listing them.
-    return this.#readList(this.#store.usage().keys, call, (store) => ({
-      ...(store.lease(id) === null ? missing : found),
-      header: this.#header(),
-      keys: store.leaseKeys(id),
-    }));
+    return this.#readList<LeaseTimeToLiveResponse>(this.#store.usage().keys, call, (store) => {
+      const lease = store.lease(id);
+      const attached = store.leaseKeys(id);
+      const { name = "", limits = null } = call.client ?? {};
+      const isDenied =
+        limits !== null &&
+        (isForeignLease(lease, name) ||
+          !attached.every((key) => hasAnyPrefix(key, limits.prefixes)));
+      if (isDenied) return "permissionDenied";
+      return { ...(lease === null ? missing : found), header: this.#header(), keys: attached };
+    });
   }
 
   leaseLeases(_request: object, call: EtcdCall): Promise<LeaseLeasesResponse> {
     return this.#readList(this.#store.usage().leases, call, (store) => {
+      const owner = requiredOwner(call);
       // As in etcd, the lease that expires first comes first, if this is the leader's server.
       const leases = store
         .leases()
+        .filter((lease) => owner === "" || !isForeignLease(lease, owner))
         .map((lease) => ({
           id: lease.id,
           remainingMs: this.#server.leases.estimateRemainingMs(lease),
@@ -429,7 +439,7 @@ export class EtcdServer implements EtcdApi {
   ): Promise<StoreReply<"lease">> {
     this.#throwIfRefusing(call);
     try {
-      return await this.#leaderQueries.send(type, id, timeoutOf(call));
+      return await this.#leaderQueries.send(type, id, requiredOwner(call), timeoutOf(call));
     } catch (error) {
       throw toEtcdError(error, call);
     }
@@ -459,10 +469,10 @@ export class EtcdServer implements EtcdApi {
   #readList<Response extends EmptyResponse>(
     count: number,
     call: EtcdCall,
-    select: (store: Store) => Response,
+    select: (store: Store) => Response | EtcdErrorName,
   ): Promise<Response> {
     if (count <= SMALL_READ_KEYS) return this.#read(select, call);
-    function* steps(store: Store): Steps<Response> {
+    function* steps(store: Store): Steps<Response | EtcdErrorName> {
       yield;
       return select(store);
     }
@@ -470,7 +480,21 @@ export class EtcdServer implements EtcdApi {
   }
 
   #write<Type extends StoreCommand["type"]>(
-    command: StoreCommand & { readonly type: Type },
+    requested: StoreCommand & { readonly type: Type },
+    call: EtcdCall,
+  ): Promise<StoreResponses[Type]> {
+    const command = withCaller(requested, call);
+    if (this.#store.permits(command)) return this.#submit<Type>(command, call);
+    // Keep a denied command out of the log. Catch up first, because this store may be out of date.
+    return this.#catchUp(call, false).then(() => {
+      if (!this.#store.permits(command)) throw etcdError("permissionDenied");
+      return this.#submit<Type>(command, call);
+    });
+  }
+
+  /** Proposes a command, unless it is too large or the server is overloaded. */
+  #submit<Type extends StoreCommand["type"]>(
+    command: StoreCommand,
     call: EtcdCall,
   ): Promise<StoreResponses[Type]> {
     const refusal = this.#refusalOf(call);
@@ -562,4 +586,20 @@ export class EtcdServer implements EtcdApi {
       handleClose,
     };
   }
+}
+
+/** Returns the name of a limited client, which may use only its own leases, or else "". */
+function requiredOwner({ client }: EtcdCall): string {
+  return client?.limits ? client.name : "";
+}
+
+/** Adds the client to a command, if the store needs it to record or check the owner of a lease. */
+function withCaller(command: StoreCommand, { client }: EtcdCall): StoreCommand {
+  if (client === undefined) return command;
+  const { name, limits } = client;
+  if (command.type === "revoke" && limits !== null)
+    return { ...command, caller: { name, prefixes: limits.prefixes } };
+  const needsName =
+    command.type === "grant" || (limits !== null && leasedPutsOf(command).length > 0);
+  return needsName ? { ...command, caller: { name, prefixes: [] } } : command;
 }

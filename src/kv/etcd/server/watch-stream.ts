@@ -11,7 +11,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
-import type { ResponseStream, StreamHandler } from "../api.ts";
+import { DENIED_WATCH, type ResponseStream, type StreamHandler } from "../api.ts";
 import { etcdError } from "../../../protocol/kv/errors.ts";
 import {
   type Revision,
@@ -44,6 +44,8 @@ const BATCH_COST_EVENTS = 20;
 export const BATCH_BYTES = 16_000;
 /** The watch ID of a response that concerns no single watch. */
 const NO_WATCH = -1n;
+/** etcd's words for a watch that is denied. Its Go client compares them. */
+const DENIAL_REASON = `rpc error: code = PermissionDenied desc = ${etcdError("permissionDenied").message}`;
 
 /** The watches of one call. Each reports every matching event once, in the order of revisions. */
 export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
@@ -65,8 +67,10 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     this.#stream = stream;
   }
 
-  handleRequest({ createRequest, cancelRequest, progressRequest }: WatchRequest): void {
-    if (createRequest) this.#create(createRequest);
+  handleRequest(request: WatchRequest): void {
+    const { createRequest, cancelRequest, progressRequest } = request;
+    if (request === DENIED_WATCH) this.#refuse(DENIAL_REASON);
+    else if (createRequest) this.#create(createRequest);
     else if (cancelRequest) this.#cancel(cancelRequest.watchId);
     else if (progressRequest) this.#isProgressRequested = true;
     this.#maybeSendRequestedProgress();
@@ -147,8 +151,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     const request = copyRequest(original);
     const interval = toInterval(request);
     const cancelReason = this.#rejectionOf(request, interval.start >= interval.end);
-    if (cancelReason !== null)
-      return this.#send(NO_WATCH, { created: true, canceled: true, cancelReason });
+    if (cancelReason !== null) return this.#refuse(cancelReason);
 
     const id = request.watchId === 0n ? this.#chooseId() : request.watchId;
     const watch: Watch = { ...interval, id, request, owner: this, isIdle: true, sentRevision: 0 };
@@ -159,6 +162,10 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       this.#hub.requestTurn(this);
     } else if (request.startRevision > 0) this.#early.add(watch);
     this.#send(id, { created: true });
+  }
+
+  #refuse(cancelReason: string): void {
+    this.#send(NO_WATCH, { created: true, canceled: true, cancelReason });
   }
 
   /** Returns the reason why a watch cannot be created, in etcd's words, or null if it can. */

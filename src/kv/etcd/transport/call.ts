@@ -6,7 +6,15 @@
 import type { Readable, Writable } from "node:stream";
 import type { Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../os/clock.ts";
-import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
+import type { CertifiedClient } from "../../../service/tls/clients.ts";
+import { authorize, reportRefusal } from "../access.ts";
+import {
+  DENIED_WATCH,
+  type EtcdApi,
+  type EtcdCall,
+  type ResponseStream,
+  type StreamHandler,
+} from "../api.ts";
 import {
   deadlineError,
   EtcdError,
@@ -17,7 +25,7 @@ import {
 import type { RecordResult, RequestMeter } from "../../request-meter.ts";
 import { decodeJson } from "./codecs.ts";
 import type { MessageReader } from "./framing.ts";
-import type { Method, UnaryMethod } from "./methods.ts";
+import { type Method, METHODS, type UnaryMethod } from "./methods.ts";
 import type { ReportOverload } from "./overload.ts";
 import { AdmissionQueue, StepScheduler } from "./pacing.ts";
 import { PinnedBuffers } from "./pinned-buffers.ts";
@@ -46,6 +54,9 @@ export const REQUEST_TIMEOUT_MS = 20_000;
 const STALL_TIMEOUT_MS = 5_000;
 /** The time after which a large unary response is dropped unread, because it retains old values. */
 const UNREAD_TIMEOUT_MS = 60_000;
+
+/** The only reason for which the server itself denies a call. */
+const LEASE_REFUSAL = "the lease belongs to another name, or has keys outside its prefixes";
 
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -95,6 +106,11 @@ export class CallRegistry {
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
   readonly reportOverload: ReportOverload;
+  /**
+   * The client on each `Channel.connection`, or null if that has no certificate. A call on any
+   * other connection is denied.
+   */
+  readonly clients = new WeakMap<object, CertifiedClient | null>();
   /** The total size of the unfinished or unanswered requests, and of the unread responses. */
   bufferedBytes = 0;
   /** The values of the responses that wait for admission. They count like `bufferedBytes`. */
@@ -127,10 +143,14 @@ export class CallRegistry {
   /** Starts a call, or rejects it if too many are open. */
   start(method: Method, channel: Channel, options: EtcdCall): void {
     const record = method.kind === "unary" ? this.meter.start("etcd", method.name) : null;
-    if (!this.#isStopping && this.calls.size < this.#limits.maxCalls)
-      return new Call(this, method, channel, options, record).start();
-    const refusal = etcdError(this.#isStopping ? "stopped" : "tooManyRequests");
-    if (!this.#isStopping) this.reportOverload("calls", channel.client);
+    const client = this.clients.get(channel.connection);
+    const isFull = this.calls.size >= this.#limits.maxCalls;
+    if (client !== undefined && !this.#isStopping && !isFull)
+      return new Call(this, method, channel, options, client, record).start();
+    const refusal = etcdError(
+      this.#isStopping ? "stopped" : isFull ? "tooManyRequests" : "permissionDenied",
+    );
+    if (isFull && !this.#isStopping) this.reportOverload("calls", channel.client);
     record?.(refusal.status);
     channel.fail(refusal);
   }
@@ -181,6 +201,7 @@ class Call implements ResponseStream<object> {
   readonly #method: Method;
   readonly #channel: Channel;
   readonly #options: EtcdCall;
+  readonly #client: CertifiedClient | null;
   readonly #writer: ResponseWriter;
   /** Null for a stream, whose duration says nothing about the server. */
   readonly #record: RecordResult | null;
@@ -205,8 +226,10 @@ class Call implements ResponseStream<object> {
     method: Method,
     channel: Channel,
     options: EtcdCall,
+    client: CertifiedClient | null,
     record: RecordResult | null,
   ) {
+    this.#client = client;
     this.#record = record;
     this.#registry = registry;
     this.#method = method;
@@ -219,6 +242,7 @@ class Call implements ResponseStream<object> {
     this.#options = {
       requiresLeader: options.requiresLeader,
       timeoutMs: options.timeoutMs,
+      client: client ?? undefined,
       serverHost: () => channel.serverHost,
       // A stream would keep the reserved memory for as long as it is open.
       runLarge: this.isStreaming
@@ -356,6 +380,7 @@ class Call implements ResponseStream<object> {
     const isEmptyRequest = isLenient && reader.pendingBytes === 0;
     const request = this.#request ?? (isEmptyRequest ? decodeJson(method.request, "{}") : null);
     if (request === null) throw this.#channel.truncationError();
+    if (!this.#authorize(request)) return this.#endWith(etcdError("permissionDenied"));
     const registry = this.#registry;
     const heldBytes = this.#requestBytes;
     this.#stopReading();
@@ -384,13 +409,24 @@ class Call implements ResponseStream<object> {
         if (reader.pendingBytes > 0) throw this.#channel.truncationError();
         this.#stopReading();
         if (this.#channel.isLenient && !this.#hasReadRequest && this.#method.hasOneRequest)
-          this.#handler?.handleRequest(decodeJson(this.#method.request, "{}"));
+          this.#handleStreamRequest(decodeJson(this.#method.request, "{}"));
         return this.#handler?.handleRequestsEnd();
       }
       this.#hasReadRequest = true;
       this.#requestSinceMs = null;
-      this.#handler?.handleRequest(request);
+      this.#handleStreamRequest(request);
     }
+  }
+
+  #handleStreamRequest(request: object): void {
+    if (this.#authorize(request)) this.#handler?.handleRequest(request);
+    // As in etcd, the other watches of the stream continue.
+    else if (this.#method === METHODS.watch) this.#handler?.handleRequest(DENIED_WATCH);
+    else this.#endWith(etcdError("permissionDenied"));
+  }
+
+  #authorize(request: object): boolean {
+    return this.#client === null || authorize(this.#client, this.#method.qualifiedName, request);
   }
 
   #respond(response: object): void {
@@ -404,6 +440,12 @@ class Call implements ResponseStream<object> {
 
   #fail(error: unknown): void {
     const failure = this.#registry.toEtcdError(error);
+    if (failure.status === GRPC_STATUS.permissionDenied && this.#client !== null && !this.#hasEnded)
+      reportRefusal(this.#client, this.#method.qualifiedName, LEASE_REFUSAL);
+    this.#endWith(failure);
+  }
+
+  #endWith(failure: EtcdError): void {
     if (this.#markEnded(failure.status)) this.#writer.end(failure);
   }
 

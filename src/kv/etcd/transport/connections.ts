@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import type { Clock } from "../../../os/clock.ts";
 import type { AccessCheck } from "../../../service/access.ts";
 import { ConnectionCounts } from "../../../service/connection-counts.ts";
+import type { CertifiedClient } from "../../../service/tls/clients.ts";
 import { type CallRegistry, REQUEST_TIMEOUT_MS } from "./call.ts";
 import { createGrpcServer } from "./grpc.ts";
 import { createJsonServer } from "./json.ts";
@@ -46,6 +47,7 @@ interface Connection {
 /** The open connections of a listener. */
 export class Connections {
   readonly #clock: Clock;
+  readonly #clients: CallRegistry["clients"];
   readonly #maxConnections: number;
   readonly #resets: ResetGuard;
   readonly #report: ReportOverload;
@@ -63,6 +65,7 @@ export class Connections {
     checkAccess: AccessCheck,
   ) {
     this.#clock = registry.clock;
+    this.#clients = registry.clients;
     this.#maxConnections = maxConnections;
     this.#resets = resets;
     this.#report = registry.reportOverload;
@@ -77,8 +80,13 @@ export class Connections {
     });
   }
 
-  /** Serves a new connection. If there are too many, it closes some others, or else the new one. */
-  accept(socket: Socket): void {
+  /**
+   * Serves a new connection. If there are too many, it closes some others, or else the new one.
+   *
+   * @param certified - The client, or null if the port is plain.
+   */
+  accept(socket: Socket, certified: CertifiedClient | null): void {
+    this.#clients.set(socket, certified);
     socket.on("error", () => {});
     const client = socket.remoteAddress ?? "an unknown address";
     if (this.#open.size >= this.#maxConnections) {
@@ -186,6 +194,7 @@ export class Connections {
       });
     };
     const handleSession = (session: ServerHttp2Session): void => {
+      this.#clients.set(session, this.#clients.get(connection.socket)!);
       connection.session = session.on("stream", handleStream);
     };
     // The server creates the session within `emit`, and offers no other way to find its socket.

@@ -105,8 +105,10 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
     resets,
     allowOnlyPrograms(host),
   );
-  const serve = (socket: Socket): void => connections.accept(socket);
-  const accept = (socket: Socket): void => (tls ? tls.accept(socket, serve) : serve(socket));
+  const accept = (socket: Socket): void =>
+    tls
+      ? tls.accept(socket, connections.accept.bind(connections))
+      : connections.accept(socket, null);
   const servers =
     host === "127.0.0.1"
       ? await listenOnLoopback(port, accept)

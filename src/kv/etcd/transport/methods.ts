@@ -26,6 +26,8 @@ import { ServerStream } from "./server-stream.ts";
 interface MethodBase {
   /** The name without the service, such as "Put". */
   readonly name: string;
+  /** The service without its package, and the name, such as "KV/Put". */
+  readonly qualifiedName: string;
   readonly grpcPath: string;
   /** The paths after `/v3/`. */
   readonly jsonPaths: readonly string[];
@@ -168,7 +170,7 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
     /^\/etcdserverpb\.Auth\/|^auth\//,
     unsupportedError(
       "users and roles",
-      "Every client that can connect has full access. To control access with client certificates, see 'raft help etcd'.",
+      "To limit a client to some keys, give it a certificate from 'raft key cert NAME --prefix PREFIX'.",
     ),
   ],
   [
@@ -244,6 +246,7 @@ async function servingStatus(api: EtcdApi): Promise<HealthResponse_Status> {
 function describeMethod(rpc: DescMethod, jsonPaths: readonly string[]): MethodBase {
   return {
     name: rpc.name,
+    qualifiedName: `${rpc.parent.name}/${rpc.name}`,
     grpcPath: `/${rpc.parent.typeName}/${rpc.name}`,
     jsonPaths,
     request: rpc.input,

@@ -103,6 +103,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ],
   ["0b 09", { type: "unregister", registrationIndex: 9 }],
   ["0c 026964 05", { type: "setClusterId", clusterId: "id", revision: 5 }],
+  ["0f 016e 01 0170 07 0007", { type: "revoke", id: 7n, caller: { name: "n", prefixes: ["p"] } }],
   ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
 ];
 
@@ -145,7 +146,7 @@ const headerBlock = (fields = {}): SnapshotBlock => [
 
 const GOLDEN_SNAPSHOT: SnapshotBlock[] = [
   headerBlock(),
-  ["leases", fromHex("0007 05 0c 03 05 09")],
+  ["leases", fromHex("0007 05 016e 0c 03 05 09")],
   recordsBlock(
     { end: 5, lease: 7 },
     { version: 2, mod: 5, lease: 7, historyBytes: 102, position: 1, text: "a3" },
@@ -184,6 +185,7 @@ describe("a command", () => {
 
   it.each([
     ["an unknown code", fromHex("3f")],
+    ["two callers", fromHex("0f 016e 00 0f 016e 00 07 0007")],
     ["an unknown operation", fromHex("03 00 01 05 00 00")],
     ["an unknown field", fromHex("02 09 0161")],
     ["a negative index", fromHex("08 0007 41")],
@@ -214,11 +216,11 @@ describe("a command", () => {
 });
 
 describe("a snapshot", () => {
-  it("has the bytes of format 3", () => {
+  it("has the bytes of format 4", () => {
     const fixture = new StoreFixture();
     fixture.apply({ type: "setClusterId", clusterId: "id", revision: 0 });
     fixture.timeMs = 1;
-    fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+    fixture.apply({ type: "grant", id: 7n, ttl: 5, caller: { name: "n", prefixes: [] } });
     fixture.timeMs = 9;
     fixture.apply({ type: "checkpoint", sinceIndex: 12, elapsedMs: 3, availableAtMs: 0 });
     fixture.put("a", "1", { lease: 7n });
@@ -242,11 +244,11 @@ describe("a snapshot", () => {
       ["end", bytes("")],
     ]);
     expect([...parts]).toEqual(
-      ["03 01 02000000 524c4908", "aabb", "03 04 00000000 762f9cf6"].map(fromHex),
+      ["04 01 02000000 4b458c02", "aabb", "04 04 00000000 0eb5548e"].map(fromHex),
     );
   });
 
-  it.each(["02", "04"])("is rejected if it has the format %s", (format) => {
+  it.each(["03", "05"])("is rejected if it has the format %s", (format) => {
     const load = () => new StoreFixture().load([fromHex(`${format} 00 00000000 00000000`)]);
     expect(load).toThrow(/its format is unknown/);
   });
@@ -272,7 +274,7 @@ describe("a snapshot", () => {
   });
 
   it("is rejected if a lease has the ID 0", () => {
-    const blocks = GOLDEN_SNAPSHOT.with(1, ["leases", fromHex("00 00 05 01 00 00 00")]);
+    const blocks = GOLDEN_SNAPSHOT.with(1, ["leases", fromHex("00 00 05 00 01 00 00 00")]);
     expect(() => new StoreFixture().restore(blocks)).toThrow(/a lease is invalid/);
   });
 

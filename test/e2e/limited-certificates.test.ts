@@ -1,0 +1,196 @@
+/** Tests `raft key cert` with limits, with the executable and real clients. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { until, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { ETCDCTL } from "../support/etcd/real-etcd.ts";
+import { type IssuedCertificate, SecureNode } from "../support/etcd/secure-node.ts";
+import { checkInstalled } from "../support/programs.ts";
+import { freePort } from "../support/sockets.ts";
+
+const skipReason =
+  checkInstalled(ETCDCTL, "etcd-client") ??
+  checkInstalled("curl", "curl") ??
+  checkInstalled("openssl", "openssl");
+if (skipReason !== null) console.warn(`skipped: limited certificates (${skipReason})`);
+
+const DENIED = /etcdserver: permission denied/;
+
+/** Runs etcdctl and curl with one certificate. */
+function clientOf({ fixture, port }: SecureNode, { ca, cert, key }: IssuedCertificate) {
+  const files = ["--cacert", ca, "--cert", cert, "--key", key];
+  const flags = [`--endpoints=127.0.0.1:${port}`, "--dial-timeout=20s", "--command-timeout=20s"];
+  const ctl = async (...args: string[]): Promise<string> => {
+    const { stdout, stderr } = await fixture.run([...flags, ...files, ...args], {
+      program: ETCDCTL,
+    });
+    return stdout + stderr;
+  };
+  return {
+    ctl,
+    start: (...args: string[]) =>
+      fixture.start([...flags, ...files, ...args], { program: ETCDCTL }),
+    grant: async () => /lease (\w+) granted/.exec(await ctl("lease", "grant", "600"))![1]!,
+    /** Returns the body of the response, and its status on the last line. */
+    curl: (url: string, ...args: string[]) =>
+      fixture.mustRun(["--noproxy", "*", "-sw", "\n%{http_code}", ...files, url, ...args], {
+        program: "curl",
+      }),
+  };
+}
+
+describe.skipIf(skipReason !== null)("a limited certificate", () => {
+  it("allows etcdctl its keys, locks and health checks, and nothing else", async () => {
+    const node = await SecureNode.start();
+    const root = clientOf(node, await node.issue("root"));
+    const issued = await node.issue("shop", "--prefix", "/shop/", "--prefix=/größe/");
+    expect(issued).toMatchObject({ prefixes: ["/shop/", "/größe/"], readOnly: false });
+    const shop = clientOf(node, issued);
+    await root.ctl("put", "/shop2", "secret");
+
+    for (const key of ["/shop/a", "/größe/a"]) expect(await shop.ctl("put", key, "1")).toBe("OK\n");
+    expect(await shop.ctl("get", "--prefix", "/shop/")).toBe("/shop/a\n1\n");
+    expect(await shop.ctl("lock", "/shop/lock", "echo", "locked")).toContain("locked");
+    expect(await shop.ctl("endpoint", "health")).toContain("is healthy");
+    expect(await shop.ctl("endpoint", "status")).toContain("3.5.30");
+    expect(await shop.ctl("member", "list")).toContain("node-1");
+    for (const command of [
+      "get /shop2",
+      "get --prefix /shop",
+      "get --from-key /shop/",
+      "put /shop2 x --prev-kv",
+      "del --from-key /shop/",
+      "watch --prefix /shop",
+      "lock /other true",
+      "compact 2",
+      "defrag",
+      "endpoint hashkv",
+      `snapshot save ${join(node.directory, "stolen.db")}`,
+    ])
+      expect(await shop.ctl(...command.split(" ")), command).toMatch(DENIED);
+    expect(await root.ctl("get", "/shop2")).toBe("/shop2\nsecret\n");
+
+    const name = `certificate "shop" \\(serial ${issued.serial}\\) from 127.0.0.1`;
+    await waitForText(
+      node.process,
+      new RegExp(`${name} was denied a call of KV/Put, because it may not write /shop2`),
+    );
+    await shop.ctl("del", "--prefix", "/shop/");
+    await waitForText(node.process, new RegExp(`${name} asked to delete prefix /shop/`));
+    await root.ctl("compact", "2");
+    await waitForText(node.process, /certificate "root" .* asked to compact the history/);
+  });
+
+  it("keeps the leases of its name through a reissue, a snapshot and a restart", async () => {
+    const node = await SecureNode.start();
+    const unlimited = clientOf(node, await node.issue("shop"));
+    const shop = clientOf(node, await node.issue("shop", "--prefix", "/shop/"));
+    const other = clientOf(node, await node.issue("other", "--prefix", "/shop/"));
+    const [lease, shared] = [await unlimited.grant(), await shop.grant()];
+    await unlimited.ctl("put", "/outside", "x", "--lease", shared);
+    await node.fixture.mustRun(["kv", "defrag"]);
+    await node.restart();
+
+    expect(await shop.ctl("put", "/shop/a", "1", "--lease", lease)).toBe("OK\n");
+    expect(await shop.ctl("lease", "keep-alive", "--once", lease)).toContain("TTL(600)");
+    const lastIndex = async () =>
+      JSON.parse(await unlimited.ctl("endpoint", "status", "-w", "json"))[0].Status.raftIndex;
+    await shop.ctl("lease", "keep-alive", "--once", shared);
+    const indexBefore = await lastIndex();
+    for (const command of [
+      "put /shop/b 1 --lease",
+      "lease keep-alive --once",
+      "lease timetolive",
+      "lease revoke",
+    ])
+      expect(await other.ctl(...command.split(" "), lease), command).toMatch(DENIED);
+    expect(await other.ctl("put", "/shop/a", "2", "--ignore-lease")).toMatch(DENIED);
+    expect(await other.ctl("lease", "list")).toBe("found 0 leases\n");
+    expect(await shop.ctl("lease", "revoke", shared)).toMatch(DENIED);
+    expect(await shop.ctl("lease", "timetolive", "--keys", shared)).toMatch(DENIED);
+    const log = await node.fixture.mustRun(["log", "--all", "--from", String(indexBefore)]);
+    expect(log).not.toMatch(/revoke lease|put /);
+    expect(await shop.ctl("lease", "revoke", lease)).toContain("revoked");
+    await waitForText(
+      node.process,
+      /"other" .* Lease\/LeaseRevoke, because the lease belongs to another name/,
+    );
+  });
+
+  it("gets the monitoring paths of the HTTP gateway, but not the log", async () => {
+    const httpPort = await freePort();
+    const node = await SecureNode.start("--http", `0.0.0.0:${httpPort}`, "--http-tls");
+    const monitor = clientOf(node, await node.issue("monitor", "--read-only"));
+    const url = `https://127.0.0.1:${httpPort}`;
+    await node.process.waitForLine(new RegExp(url.replace("127.0.0.1", ".*")));
+    expect(await clientOf(node, await node.issue("root")).curl(`${url}/log`)).toMatch(/200\n$/);
+    expect(await monitor.curl(`${url}/log`)).toMatch(/certificate is limited.*\n403\n$/s);
+    expect(await monitor.curl(`${url}/log`, "-d", "entry")).toMatch(/403\n$/);
+    expect(await monitor.curl(`${url}/metrics`)).toMatch(/200\n$/);
+    expect(await monitor.curl(`https://127.0.0.1:${node.port}/version`)).toMatch(/200\n$/);
+    await waitForText(node.process, /"monitor" .* was denied access to the log/);
+  });
+
+  it.each(["-tls1_2", "-tls1_3"])(
+    "keeps its limits in a resumed session with %s",
+    async (version) => {
+      const node = await SecureNode.start();
+      const { ca, cert, key } = await node.issue("monitor", "--read-only");
+      const session = join(node.directory, "session");
+      const body = '{"key":"YQ=="}';
+      const stdin = `POST /v3/kv/put HTTP/1.1\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+      const put = async (...flags: string[]) => {
+        const args = [
+          "s_client",
+          version,
+          "-ign_eof",
+          "-CAfile",
+          ca,
+          "-connect",
+          `127.0.0.1:${node.port}`,
+        ];
+        return (await node.fixture.run([...args, ...flags], { program: "openssl", stdin })).stdout;
+      };
+      expect(await put("-cert", cert, "-key", key, "-sess_out", session)).toMatch(DENIED);
+      // A server that resumes no session is safe too.
+      if (existsSync(session)) expect(await put("-sess_in", session)).not.toContain("200 OK");
+    },
+  );
+
+  it("loses its open connections when it expires", async () => {
+    const node = await SecureNode.start();
+    const root = clientOf(node, await node.issue("root"));
+    await root.ctl("put", "a", "before");
+    const issued = await node.issue("guest", "--read-only", "--lifetime", "6s");
+    const watch = clientOf(node, issued).start("watch", "--rev=1", "a");
+    await watch.waitForLine(/before/);
+    await until("the certificate has expired", () => Date.now() > Date.parse(issued.expires));
+    await waitForText(node.process, /certificate "CN=guest" has expired/);
+    await root.ctl("put", "a", "after");
+    expect(watch.stdoutLines).not.toContain("after");
+    await watch.kill();
+  });
+
+  it("is not issued for bad input", async () => {
+    const { fixture, directory } = await SecureNode.start();
+    const out = join(directory, "out");
+    const refusals: [string[], RegExp][] = [
+      [["--prefix", ""], /an empty prefix would allow all keys/],
+      [["--prefix", "/a/", "--prefix", ""], /an empty prefix/],
+      [["--prefix=", "--prefix", "/a/"], /an empty prefix/],
+      [["--prefix"], /requires a value/],
+      [["--prefix", "x".repeat(129)], /at most 128 bytes/],
+      [["--lifetime", "30"], /with a unit/],
+      [["--lifetime", "0d"], /with a unit/],
+      [["--lifetime", "11y"], /the maximum is 10y/],
+    ];
+    for (const [flags, message] of refusals)
+      await expectFailure(fixture, ["key", "cert", "app", "--out", out, ...flags], 2, message);
+    expect(existsSync(out)).toBe(false);
+    await expectFailure(fixture, ["key", "client", "--read-only"], 2, /applies only to 'key cert'/);
+    const { stderr } = await fixture.run(["key", "cert", "app", "--out", out, "--prefix", "/app"]);
+    expect(stderr).toContain('That includes a key such as "/app2"');
+  });
+});

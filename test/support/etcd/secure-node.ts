@@ -1,0 +1,63 @@
+/** Runs one node with a cluster key, whose etcd port requires mutual TLS. */
+
+import { mkdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
+import type { CredentialPaths } from "../../../src/service/tls/files.ts";
+import {
+  createFixture,
+  type ProcessFixture,
+  type RunningProcess,
+  waitForText,
+} from "../e2e/cluster-fixture.ts";
+import { freePort } from "../sockets.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
+
+/** The result of `raft key cert --json`, and the contents of its files. */
+export interface IssuedCertificate extends CredentialPaths {
+  readonly serial: string;
+  readonly expires: string;
+  readonly credentials: Credentials;
+}
+
+/** The node, which is stopped when the test ends. */
+export class SecureNode {
+  readonly directory = temporaryDirectory("secure");
+  readonly keyFile = join(this.directory, "raft", "raft.key");
+  readonly fixture: ProcessFixture = createFixture({ env: { XDG_CONFIG_HOME: this.directory } });
+  port = 0;
+  process!: RunningProcess;
+  #certificateCount = 0;
+
+  /** Creates the key, and waits until the store is loaded. */
+  static async start(...flags: string[]): Promise<SecureNode> {
+    const node = new SecureNode();
+    node.port = await freePort();
+    mkdirSync(join(node.directory, "raft"));
+    await node.fixture.mustRun(["key", "new", "--key-file", node.keyFile]);
+    await node.#up("--size", "1", "--etcd", `0.0.0.0:${node.port}`, ...flags);
+    return node;
+  }
+
+  /** Kills the node, and starts it again with its remembered options. */
+  async restart(): Promise<void> {
+    await this.process.kill();
+    await this.#up();
+  }
+
+  /** Runs `raft key cert` with further options. */
+  async issue(name: string, ...flags: string[]): Promise<IssuedCertificate> {
+    const out = join(this.directory, `certificate-${++this.#certificateCount}`);
+    const args = ["key", "cert", name, "--json", "--out", out, ...flags];
+    const issued = JSON.parse(await this.fixture.mustRun(args)) as IssuedCertificate;
+    const [ca, cert, key] = [issued.ca, issued.cert, issued.key].map((path) =>
+      readFileSync(path, "utf8"),
+    );
+    return { ...issued, credentials: { ca: ca!, cert: cert!, key: key! } };
+  }
+
+  async #up(...flags: string[]): Promise<void> {
+    this.process = this.fixture.up(1, ...flags);
+    await waitForText(this.process, /has loaded the store/);
+  }
+}

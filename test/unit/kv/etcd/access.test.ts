@@ -1,0 +1,82 @@
+/** Tests the rules for limited certificates that need no state. */
+
+import { describe, expect, it } from "vitest";
+import { authorize } from "../../../../src/kv/etcd/access.ts";
+import { decodeJson } from "../../../../src/kv/etcd/transport/codecs.ts";
+import { type Method, METHODS } from "../../../../src/kv/etcd/transport/methods.ts";
+import type { CertifiedClient } from "../../../../src/service/tls/clients.ts";
+import type { AccessLimits } from "../../../../src/service/tls/limits.ts";
+import { bytes, op, rangeRequest, txnRequest } from "../../../support/etcd/store-fixture.ts";
+
+function clientWith(limits: AccessLimits | null): CertifiedClient & { lines: string[] } {
+  const lines: string[] = [];
+  const report: CertifiedClient["report"] = (outcome, kind, describe) =>
+    void lines.push(`${outcome} ${kind}: ${describe()}`);
+  return { name: "app", limits, lines, report };
+}
+
+/** Lists the methods that a client may call with an empty request. */
+function allowedMethods(limits: AccessLimits): string[] {
+  return Object.values<Method>(METHODS)
+    .filter(({ qualifiedName, request }) =>
+      authorize(clientWith(limits), qualifiedName, decodeJson(request, "{}")),
+    )
+    .map(({ name }) => name);
+}
+
+describe("authorize", () => {
+  it("allows only the methods without keys if the keys are outside the prefixes", () => {
+    expect(allowedMethods({ prefixes: ["a"], isReadOnly: false }).join(" ")).toBe(
+      "Txn Watch LeaseGrant LeaseRevoke LeaseKeepAlive LeaseTimeToLive LeaseLeases MemberList Status Alarm AuthStatus Check Watch",
+    );
+  });
+
+  it("allows a read-only client no method that changes anything", () => {
+    expect(allowedMethods({ prefixes: [""], isReadOnly: true }).join(" ")).toBe(
+      "Range Txn Watch LeaseTimeToLive LeaseLeases MemberList Status Alarm Leader Observe AuthStatus Check Watch",
+    );
+  });
+
+  it("denies a method that has no rule, but only to a limited client", () => {
+    expect(authorize(clientWith({ prefixes: [""], isReadOnly: false }), "KV/RangeStream", {})).toBe(
+      false,
+    );
+    expect(authorize(clientWith(null), "KV/RangeStream", {})).toBe(true);
+  });
+
+  it("denies changing an alarm, and observing an election outside the prefixes", () => {
+    const client = clientWith({ prefixes: ["app/"], isReadOnly: false });
+    expect(authorize(client, "Maintenance/Alarm", { action: 2 })).toBe(false);
+    const mayObserve = (name: string) =>
+      authorize(client, "Election/Observe", { name: bytes(name) });
+    expect(["app", "app/x", "ap", "apple", ""].map(mayObserve)).toEqual([
+      true,
+      true,
+      false,
+      false,
+      false,
+    ]);
+  });
+
+  it("allows a range across adjacent prefixes, but not across a gap", () => {
+    const client = clientWith({ prefixes: ["b", "a", "d"], isReadOnly: true });
+    expect(authorize(client, "KV/Range", rangeRequest("a", "c"))).toBe(true);
+    expect(authorize(client, "KV/Range", rangeRequest("a", "e"))).toBe(false);
+    expect(client.lines).toEqual([
+      "refused KV/Range: was denied a call of KV/Range, because it may not read keys from a before e",
+    ]);
+  });
+
+  it("logs the deletions in any branch, and no values", () => {
+    const client = clientWith(null);
+    authorize(
+      client,
+      "KV/Txn",
+      txnRequest([op.put("k", "secret"), op.delete("a")], [op.txn([op.delete("b", "c")])]),
+    );
+    expect(client.lines).toEqual([
+      "destructive key: asked to delete a",
+      "destructive range: asked to delete prefix b",
+    ]);
+  });
+});
