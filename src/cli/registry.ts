@@ -58,7 +58,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       load: async () => (await import("./commands/clusters.ts")).clustersCommand,
     },
     key: {
-      summary: "Create, show or rotate the cluster key",
+      summary: "Manage the cluster key and client certificates",
       load: async () => (await import("./commands/key.ts")).keyCommand,
     },
   },

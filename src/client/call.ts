@@ -66,6 +66,8 @@ const RESPONSE_TYPES = {
   readEntries: "entries",
   resume: "done",
   reportBackup: "done",
+  revocations: "revocations",
+  changeRevocations: "done",
   listStateMachines: "stateMachines",
   createStateMachine: "done",
   deleteStateMachine: "done",

@@ -9,6 +9,12 @@ import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import type { StateMachineStatus } from "../protocol/state-machines.ts";
 import type { RaftTimings } from "../raft/types.ts";
+import {
+  type LogPoint,
+  type RevocationChange,
+  type RevocationList,
+  type RevocationReport,
+} from "../protocol/revocations.ts";
 import type { TraceReport } from "../trace/events.ts";
 import { unauthenticatedKey } from "../transport/key.ts";
 import { AdminClient } from "./admin.ts";
@@ -20,6 +26,7 @@ import { delayReason } from "./failures.ts";
 import { StoreClient } from "./kv/store-client.ts";
 import type { KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./system.ts";
+import { REVOCATION_POLL_TIMEOUT_MS } from "./timeouts.ts";
 import {
   type CallOptions,
   type ClientOptions,
@@ -446,6 +453,52 @@ export class RaftClient extends AdminClient {
    */
   async reportBackup(lastIndex: LogIndex): Promise<void> {
     await this.rpc.request({ type: "reportBackup", lastIndex }, "leader", this.deadlineMs());
+  }
+
+  /**
+   * Returns the revoked certificates, and the end of the log from which they come. The list has
+   * every change that was committed before the call, and may have uncommitted ones.
+   *
+   * @throws {RaftError} If no leader responds before the timeout.
+   * @internal
+   */
+  async revocations(): Promise<{ readonly list: RevocationList; readonly logEnd: LogPoint }> {
+    const request = { type: "revocations", known: null, consistency: "linearizable" } as const;
+    const { list, logEnd } = await this.rpc.request(request, "leader", this.deadlineMs());
+    if (list !== null) return { list, logEnd };
+    throw new RaftError("CORRUPT_RESPONSE", "the node did not send the revoked certificates");
+  }
+
+  /**
+   * Fetches the revoked certificates for a TLS port from the leader, or else from any member.
+   * Resolves with null if none responds.
+   *
+   * @param known - The version of the list that the caller has, if any.
+   * @internal
+   */
+  async pollRevocations(known: LogPoint | null): Promise<RevocationReport | null> {
+    const request = { type: "revocations", known, consistency: "stale" } as const;
+    for (const target of ["leader", "any"] as const) {
+      try {
+        const deadlineMs = this.nowMs + REVOCATION_POLL_TIMEOUT_MS;
+        return await this.rpc.request(request, target, deadlineMs);
+      } catch (error) {
+        if (!(error instanceof RaftError)) throw error;
+      }
+    }
+    return null;
+  }
+
+  /**
+   * Revokes a certificate or undoes a revocation, and resolves when that is committed. Repeating
+   * the call is harmless.
+   *
+   * @throws {RaftError} `REJECTED` if the list is full, `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
+   * @internal
+   */
+  async changeRevocations(change: RevocationChange): Promise<void> {
+    const deadlineMs = this.changeDeadlineMs({}, this.deadlineMs());
+    await this.rpc.request({ type: "changeRevocations", change }, "leader", deadlineMs);
   }
 
   /**

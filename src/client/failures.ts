@@ -424,6 +424,7 @@ export function isMutating(request: Request): boolean {
     "transfer",
     "members",
     "trim",
+    "changeRevocations",
     "deleteStateMachine",
     "upgradeStateMachine",
   ].includes(request.type);

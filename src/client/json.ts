@@ -42,6 +42,7 @@ export function entryJson(
   else if (kind === "retention") json["retention"] = entry.retention;
   else if (kind === "format") json["format"] = entry.format;
   else if (kind === "backup") json["backedUpTo"] = entry.backedUpTo;
+  else if (kind === "revocation") json["revocation"] = entry.revocationChange;
   else if (kind === "entry") {
     const text = decodeUtf8(bytes);
     if (text === null) json["base64"] = encodeBase64(bytes);

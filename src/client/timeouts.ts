@@ -11,3 +11,5 @@ export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
  * syncs in sequence, and each can take seconds on slow disks.
  */
 export const CHANGE_TIMEOUT_MS = 15_000;
+/** The time for which a TLS port waits for one node's list of revoked certificates. */
+export const REVOCATION_POLL_TIMEOUT_MS = 1_000;

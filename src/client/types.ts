@@ -7,6 +7,7 @@ import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { LeaseChange } from "../protocol/leases.ts";
+import type { RevocationChange } from "../protocol/revocations.ts";
 import type { StateMachineChange } from "../protocol/state-machines.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
 import type { Configuration, Member } from "../raft/types.ts";
@@ -47,7 +48,7 @@ export interface LogEntry {
    */
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format" | "backup")
-    | ("copy" | "cleaning")
+    | ("copy" | "cleaning" | "revocation")
     | LeaseChange["type"]
     | (StateMachineChange["type"] | "command" | "chunk");
   /** The entry's payload. */
@@ -72,6 +73,8 @@ export interface LogEntry {
   readonly format?: number;
   /** The last index of the backup that was completed. Set only if `kind` is "backup". */
   readonly backedUpTo?: LogIndex;
+  /** The change to the revoked certificates. Set only if `kind` is "revocation". */
+  readonly revocationChange?: RevocationChange;
   /** The change to a state machine, if `kind` is "create", "snapshot", "upgrade" or "delete". */
   readonly stateMachineChange?: StateMachineChange;
 }

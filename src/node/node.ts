@@ -13,6 +13,7 @@ import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Beacon } from "../discovery/beacon.ts";
 import type { Discovery } from "../discovery/discovery.ts";
+import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import { formatNodeEvent } from "../trace/format.ts";
@@ -24,6 +25,7 @@ import { MemberWatch } from "./member-watch.ts";
 import { collectMetrics } from "./metrics.ts";
 import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
+import type { Respond } from "./responses.ts";
 import { storeRowOf } from "./store/feed.ts";
 import type { NodeMetrics, NodeStats, RunningNode, NodeOptions, StoreConnection } from "./types.ts";
 
@@ -117,6 +119,19 @@ export class RaftNode implements RunningNode {
   /** Reports whether this node knows that the cluster has a key-value store. */
   hasStore(): boolean {
     return this.#replica !== null && storeRowOf(this.#replica) !== null;
+  }
+
+  /** Fetches the revoked certificates for the etcd port. Resolves with null if they are unknown. */
+  revocations(known: LogPoint | null): Promise<RevocationReport | null> {
+    const { router, shutdown, scheduler } = this.#components;
+    return new Promise((resolve) => {
+      if (shutdown.isClosed) return resolve(null);
+      const respond: Respond = (response) =>
+        resolve(response.type === "revocations" ? response : null);
+      const nowMs = this.#resources.env.clock.monotonicMs();
+      this.enter(() => router.fetchRevocations(known, 1, respond, nowMs));
+      scheduler.schedule();
+    });
   }
 
   /** Starts to feed a new process of the store service. */

@@ -12,6 +12,7 @@ import { isAdminRequest, permissionOf } from "../protocol/permissions.ts";
 import { decodeRequest, encodeResponse, packedPage } from "../protocol/request-codec.ts";
 import { isAppendRequest, type Request } from "../protocol/requests.ts";
 import type { RejectionCode, Response } from "../protocol/responses.ts";
+import type { LogPoint } from "../protocol/revocations.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member, MembershipChange } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
@@ -26,6 +27,7 @@ import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
 import type { Reader } from "./replica/read-queue.ts";
 import type { Replica } from "./replica/replica.ts";
+import { reportOwnRevocations } from "./replica/revocations.ts";
 import { type Respond, rejection } from "./responses.ts";
 import type { SelfDescription } from "./self-description.ts";
 import type { Shutdown } from "./shutdown.ts";
@@ -38,6 +40,9 @@ const FORWARD_TIMEOUT_MS = 5_000;
 /** The time for which a node waits for a status report that it requested on behalf of a client. */
 const PEER_STATUS_TIMEOUT_MS = 1_000;
 
+/** The time for which a node waits for the leader's revocations before it uses its own log. */
+const REVOCATIONS_TIMEOUT_MS = 500;
+
 /**
  * The maximum number of clients that are notified of a new leader. The remaining clients find the
  * leader by querying.
@@ -47,7 +52,7 @@ const MAX_NOTIFIED_CLIENTS = 1_000;
 /** The requests that a node serves by itself, even without a replica or during its shutdown. */
 const NODE_REQUESTS = ["status", "leader", "trace", "stop", "resume"] as const;
 /** A request that only a member can serve, because it needs the log. */
-type ReplicaRequest = Exclude<Request, { type: (typeof NODE_REQUESTS)[number] }>;
+type ReplicaRequest = Exclude<Request, { type: (typeof NODE_REQUESTS)[number] | "revocations" }>;
 
 /**
  * The attempt ID of a response that no client has requested. Clients number their requests from 1.
@@ -142,6 +147,12 @@ export class RequestRouter {
         return this.#handleStop(from, request, respond);
       case "resume":
         return respond(this.#handleResume(request.successors, nowMs));
+      case "revocations": {
+        const { known, consistency } = request;
+        if (consistency === "stale") return this.fetchRevocations(known, hops, respond, nowMs);
+        const read = (): Response => reportOwnRevocations(replica!, known);
+        return replica!.reads.respondWhenCurrent(read, respond, nowMs, from);
+      }
       default: {
         // Bypass the audit log when forwarding, because the leader logs the outcome of the request.
         const forward = (): void => this.#forward(request, caller, hops, sendResponse, nowMs);
@@ -163,6 +174,32 @@ export class RequestRouter {
     };
     const forward = (): void => this.#forward(request, undefined, 1, onForwarded, nowMs);
     this.#routeToReplica(replica!, null, request, forward, respond, nowMs);
+  }
+
+  /**
+   * Responds with the leader's list of revoked certificates, so that a node that lags behind admits
+   * none of them. Without a leader, responds according to this node's own log.
+   *
+   * @param known - The version of the list that the sender has, if any.
+   * @param hops - 0 if the request has already been forwarded.
+   */
+  fetchRevocations(
+    known: LogPoint | null,
+    hops: number,
+    respond: Respond,
+    nowMs: MonotonicMs,
+  ): void {
+    const { peers, outgoing } = this.#deps;
+    const replica = this.#deps.replica();
+    if (replica === null) return respond(rejection("not bootstrapped"));
+    const onResponse: ResponseHandler = (response) =>
+      respond(response?.type === "revocations" ? response : reportOwnRevocations(replica, known));
+    const leader =
+      hops < 1 || replica.core.role === "leader" ? undefined : peers.leaderConnection();
+    const request = { type: "revocations", known, consistency: "stale" } as const;
+    const deadlineMs = nowMs + REVOCATIONS_TIMEOUT_MS;
+    if (leader === undefined || !outgoing.send(leader, request, onResponse, deadlineMs))
+      onResponse(null, nowMs);
   }
 
   /**
@@ -271,6 +308,8 @@ export class RequestRouter {
           respond,
           nowMs,
         );
+      case "changeRevocations":
+        return replica.handleRevocationChange(request.change, respond);
       case "reportBackup":
         return replica.handleBackupReport(request.lastIndex, respond);
       case "retention":

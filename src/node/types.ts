@@ -6,6 +6,7 @@ import type { NodeId, LogIndex } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { PortSetting } from "../protocol/ports.ts";
+import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import type { NodeReport, ServiceReport } from "../protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../transport/key.ts";
@@ -151,6 +152,14 @@ export interface RunningNode {
    * @internal
    */
   hasStore(): boolean;
+  /**
+   * Fetches the revoked certificates from the leader, or else from this node's log. Resolves with
+   * null if neither has them.
+   *
+   * @param known - The version of the list that the caller has, if any.
+   * @internal
+   */
+  revocations(known: LogPoint | null): Promise<RevocationReport | null>;
   /**
    * Reports whether this node knows that its cluster goes on without it, for example because it was
    * removed or its data was wiped.

@@ -13,6 +13,7 @@ import { type Cleaning, cleaningPayload } from "./cleaning.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import { type LeaseChange, leaseChange } from "./leases.ts";
 import { isTableChangeKind, RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
+import { type RevocationChange, revocationChange } from "./revocations.ts";
 import { retentionPolicy, members } from "./schemas.ts";
 import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
 
@@ -36,6 +37,8 @@ export interface ControlCommand {
   readonly stateMachineChange?: StateMachineChange;
   /** The last index of a backup that has just been completed. */
   readonly backedUpTo?: LogIndex;
+  /** A change to the list of revoked certificates. */
+  readonly revocationChange?: RevocationChange;
 }
 
 /** The command of a record for which {@link hasControlCommand} is false. */
@@ -115,6 +118,10 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const backup = decode(backupPayload, payload);
     return typeof backup === "string" ? null : backup;
   }
+  if (kind === RECORD_KIND.revocation) {
+    const change = decode(revocationChange, payload);
+    return typeof change === "string" ? null : { revocationChange: change };
+  }
   if (isTableChangeKind(kind)) {
     const change = decode(stateMachineChange, payload);
     if (typeof change === "string") return null;
@@ -153,6 +160,11 @@ export function encodeFormat(format: number): Uint8Array {
 /** Encodes the report that a complete backup has the entries up to the index `backedUpTo`. */
 export function encodeBackup(backedUpTo: LogIndex): Uint8Array {
   return encode(backupPayload, { backedUpTo });
+}
+
+/** Encodes a change to the list of revoked certificates. */
+export function encodeRevocation(change: RevocationChange): Uint8Array {
+  return encode(revocationChange, change);
 }
 
 /** Encodes the command that sets the retention policy. */

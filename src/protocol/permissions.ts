@@ -57,6 +57,8 @@ const REQUESTS = {
   sessions: "client",
   // A client key is enough to make a backup, so it must be enough to report one.
   reportBackup: "client",
+  // An HTTP gateway with a client key must know which certificates to reject.
+  revocations: "client",
   leases: "client",
   status: "client",
   leader: "client",
@@ -73,6 +75,7 @@ const REQUESTS = {
     return firstObstacle(queries, (query) => lookUp(STORE_QUERIES, query, find));
   },
   deleteStateMachine: "admin",
+  changeRevocations: "admin",
   members: "admin",
   transfer: "admin",
   retention: "admin",

@@ -81,6 +81,8 @@ export const RECORD_KIND = {
   cleaning: 20,
   /** The stand-in for records that a cleaning has deleted. It occurs only in copies and backups. */
   placeholder: 21,
+  /** A change to the list of revoked certificates. */
+  revocation: 22,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */
@@ -109,6 +111,7 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.backup]: "backup",
   [RECORD_KIND.copy]: "copy",
   [RECORD_KIND.cleaning]: "cleaning",
+  [RECORD_KIND.revocation]: "revocation",
   // Readers skip placeholders, so no entry ever gets this name from one.
   [RECORD_KIND.placeholder]: "noop",
 } as const satisfies Record<RecordKind, string>;
@@ -475,7 +478,7 @@ export function recordKindAt(bytes: Uint8Array, offset: number): RecordKind {
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.placeholder;
+  return kind <= RECORD_KIND.revocation;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

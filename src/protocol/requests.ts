@@ -24,6 +24,7 @@ import {
 } from "../base/schema.ts";
 import type { MembershipChange } from "../raft/types.ts";
 import { heldLock, leaseRequest } from "./leases.ts";
+import { logPoint, revocationChange } from "./revocations.ts";
 import { retentionPolicy } from "./schemas.ts";
 import { stateMachineId, stateMachineName, stateMachineVersion } from "./state-machines.ts";
 import { messageText } from "./status-report.ts";
@@ -185,6 +186,13 @@ export const requests = variants({
   storeAppend: [22, appendFields],
   /** Reports that a backup is complete, and has the entries up to `lastIndex`. */
   reportBackup: [23, { lastIndex: positiveInteger }],
+  /**
+   * Asks for the revoked certificates. `known` is the version of the list that the sender has, if
+   * any. For a stale read, a follower asks its leader, and uses its own log if that fails.
+   */
+  revocations: [24, { known: nullable(logPoint), consistency: choice("linearizable", "stale") }],
+  /** Revokes a certificate, or undoes a revocation. */
+  changeRevocations: [25, { change: revocationChange }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

@@ -29,6 +29,7 @@ import {
   MAX_POINT_READS_PER_REQUEST,
   MAX_STORE_BODY_BYTES,
 } from "./requests.ts";
+import { revocationReportFields } from "./revocations.ts";
 import { address, configuration } from "./schemas.ts";
 import { MAX_STATE_MACHINES, stateMachineStatus } from "./state-machines.ts";
 import { messageText, nodeReport } from "./status-report.ts";
@@ -204,6 +205,8 @@ export const responses = variants({
    * response with the first page of each result, or null if the leader's service has none.
    */
   applied: [14, { ...appendedFields, results: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
+  /** The revoked certificates at the end of one node's log. */
+  revocations: [15, revocationReportFields],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

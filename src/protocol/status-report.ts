@@ -24,6 +24,7 @@ import {
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
 import { PORT_OPTIONS, portOption, portRecords } from "./ports.ts";
+import { logPoint } from "./revocations.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 import { MAX_STATE_MACHINES, stateMachineName, stateMachineStatus } from "./state-machines.ts";
 
@@ -183,12 +184,14 @@ const certificateReport = struct({
 /** The dates of one certificate from an operator's files, as Unix time in milliseconds. */
 export type CertificateReport = ValueOf<typeof certificateReport>;
 
-/** The facts about a TLS port that can be judged only with a correct clock. */
+/** The facts about a TLS port that only a comparison with the cluster's clocks or log can judge. */
 const tlsReport = struct({
   /** The operator's certificates that are most urgent. Empty if the server issues its own. */
   certificates: list(certificateReport, MAX_CERTIFICATES),
   /** The reason if the port has recently rejected a client's certificate for its dates. */
   dateRejection: nullable(choice("expired", "premature")),
+  /** The end of the log whose revocations the port enforces. Undefined until it has a list. */
+  revocationsAt: optional(logPoint),
 });
 /** The part of a service's report that describes its TLS port. */
 export type TlsReport = ValueOf<typeof tlsReport>;

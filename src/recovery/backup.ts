@@ -211,8 +211,8 @@ async function copyLog(
 
 /**
  * Adds a page before which the backup lacks records, together with the cluster's state machines,
- * leases (locks, jobs and consumers) and sessions. They are fetched after the page, so that they
- * are not older than its first entry.
+ * leases (locks, jobs and consumers), sessions and revoked certificates. They are fetched after the
+ * page, so that they are not older than its first entry.
  */
 async function addWithState(
   writer: BackupWriter,
@@ -222,11 +222,13 @@ async function addWithState(
   const firstComplete = Math.max(page.firstIndex, page.cleanedBefore);
   // Fetch everything first. If a request fails, the writer must still describe what it has.
   const rows = firstComplete > 1 ? await client.stateMachines() : null;
+  const revocations = firstComplete > 1 ? (await client.revocations()).list : null;
   const leases = await client.leases();
   const sessions = page.firstIndex > 1 ? await client.sessionTable() : null;
   // The first record may begin with entries that have been trimmed.
   const trimmedTo = writer.isEmpty ? (await leaderReport(client))?.firstRetainedIndex : 0;
   if (rows !== null) writer.seedStateMachines(rows, firstComplete);
+  if (revocations !== null) writer.seedRevocations(revocations);
   if (sessions !== null) writer.setTrimmedSessions(sessions, page.firstIndex);
   const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo ?? 0, page.lastIndex));
   return writer.add(page, leases, firstEntry);

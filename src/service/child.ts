@@ -5,6 +5,7 @@ import { assert } from "../base/assert.ts";
 import type { ClusterId, Incarnation, NodeId } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { dieWithParent } from "../os/posix/process-tree.ts";
+import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import type { Service, StorePipe } from "./service.ts";
@@ -116,6 +117,11 @@ export class ParentLink implements ParentInfo {
   /** See {@link ParentMethods.clusterKey}. Resolves with null if the parent is stopping. */
   clusterKey(): Promise<string | null> {
     return this.#pipe.request("clusterKey");
+  }
+
+  /** See {@link ParentMethods.revocations}. Stays pending while the node is frozen. */
+  revocations(known: LogPoint | null): Promise<RevocationReport | null> {
+    return this.#pipe.request("revocations", known);
   }
 
   /** Returns the nodes that the parent can start. The list is empty if the parent is stopping. */

@@ -11,6 +11,7 @@
 import type { Readable, Writable } from "node:stream";
 import { deserialize, serialize } from "node:v8";
 import type { NodeId } from "../base/types.ts";
+import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;
@@ -54,6 +55,8 @@ export type ParentMethods = LocalClusterControl & {
   readonly progress: () => void;
   /** Returns the parent's cluster key in the format of a key file, or "" if it has none. */
   readonly clusterKey: () => string;
+  /** Fetches the revoked certificates through the node. See `RevocationSource`. */
+  readonly revocations: (known: LogPoint | null) => Promise<RevocationReport | null> | null;
   /** Returns the state of the node. */
   readonly describeNode: (withMetrics: boolean) => unknown;
 };

@@ -12,6 +12,7 @@ import { splitLines } from "../base/lines.ts";
 import { DecodeError, nodeId, type Schema } from "../base/schema.ts";
 import { afterPendingIo, type Clock } from "../os/clock.ts";
 import { processActivity } from "../os/process.ts";
+import { logPoint } from "../protocol/revocations.ts";
 import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import { type ServiceStatus, serviceStatus } from "./service.ts";
@@ -32,6 +33,8 @@ export interface ProcessListener {
   readonly onStarted: () => void;
   readonly clusterKey: ParentMethods["clusterKey"];
   readonly describeNode: ParentMethods["describeNode"];
+  /** The source of the revoked certificates, if the parent has a node. */
+  readonly revocations?: ParentMethods["revocations"] | undefined;
   /** The nodes that the service may restart, if any. */
   readonly localCluster?: LocalClusterControl | undefined;
   /** Connects a store service to its node, as `RunningNode.connectStore` does. */
@@ -78,6 +81,8 @@ export class ServiceProcess {
       progress: () => this.#detector.handleProgress(),
       clusterKey: listener.clusterKey,
       describeNode: listener.describeNode,
+      revocations: (known) =>
+        listener.revocations?.(known === null ? null : this.#validate(logPoint, known)) ?? null,
       listNodes: () => localCluster?.listNodes() ?? [],
       announceStop: (id) => {
         if (this.#validate(nodeId, id) !== null) localCluster?.announceStop(id);

@@ -4,6 +4,7 @@ import type { LogIndex, WallMs } from "../base/types.ts";
 import type { Cleaning } from "../protocol/cleaning.ts";
 import type { ControlCommand } from "../protocol/control-command.ts";
 import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
+import { applyRevocationChange, type RevocationList } from "../protocol/revocations.ts";
 import { applyStateMachineChange, type StateMachineTable } from "../protocol/state-machines.ts";
 import {
   applyTrim,
@@ -56,6 +57,8 @@ export interface LogSummary {
    * so that the age keeps growing until that cluster has a backup of its own.
    */
   readonly lastBackup: BackupEntry | null;
+  /** The revoked certificates. A restored or recovered cluster inherits them. */
+  readonly revocations: RevocationList;
 }
 
 /** The index and the timestamp of an entry that reports a complete backup. */
@@ -93,6 +96,7 @@ export function copySummary(summary: LogSummary): LogSummary {
     format,
     stateMachines: summary.stateMachines,
     lastBackup: summary.lastBackup,
+    revocations: summary.revocations,
   };
 }
 
@@ -133,6 +137,10 @@ export function summarizeRecord(
         : applyStateMachineChange(before.stateMachines, stateMachineChange, index, header.timeMs),
     lastBackup:
       header.kind === RECORD_KIND.backup ? { index, timeMs: header.timeMs } : before.lastBackup,
+    revocations:
+      command.revocationChange === undefined
+        ? before.revocations
+        : applyRevocationChange(before.revocations, command.revocationChange, header),
   };
 }
 

@@ -337,6 +337,9 @@ export const FLAGS = {
     "For `key cert`: time until the certificate expires, such as 30m, 12h, 90d or 1y",
     "10y, which is the maximum",
   ),
+  undo: booleanFlag(
+    "For `key revoke`: remove the certificate from the list, so that it works again",
+  ),
   // Options of `raft ui`.
   "no-open": booleanFlag("Print the address of the page, but do not open a browser"),
   // Options of `raft trim`.

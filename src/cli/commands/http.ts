@@ -60,7 +60,10 @@ export const httpCommand: RaftCommand = {
     const serve = async ({ client, target, auth, explain }: CommandClient): Promise<ExitCode> => {
       const { cluster } = target;
       const log = openLog(cluster);
-      const tls = await startTls(address, target, log, context);
+      // Ask the cluster and not the parent, because the gateway serves data that its node may lack.
+      const tls = await startTls(address, target, log, context, (known) =>
+        client.pollRevocations(known),
+      );
       const gateway = await openGateway(address, { client, node, token, tls, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
       const tlsUrls = () => endpointUrls(address, true, localHosts(false));

@@ -38,7 +38,7 @@ import {
 } from "../../transport/key.ts";
 import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
-import { TARGET_FLAGS } from "../cluster/target.ts";
+import { CHANGE_FLAGS } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
@@ -61,24 +61,28 @@ export const keyCommand: RaftCommand = {
     "`key rotate` changes the key of a running cluster without downtime, or gives it its first key. It adds a new key to the key file, and prints the remaining steps.",
     "`key client` creates client.key next to the cluster key, or updates it during a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
     "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. No file is overwritten. Without --prefix and --read-only, the certificate gives full access to the data. With either, the client can use only its keys in the store, and only the leases that were granted under its NAME. Give each program a NAME of its own.",
+    "`key revoke FILE` or `key revoke SERIAL` revokes one certificate on all servers, and closes its connections. Without an argument, it lists the revoked certificates. It exits with code 6 if a node has not confirmed the list within a few seconds. Only this action uses --peers and --timeout.",
     "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
     "On a file system without permissions, such as FAT, every user can read a key file.",
   ],
   positionals: {
-    usage: "new | rotate | client | cert NAME | show",
+    usage: "new|rotate|client|cert|revoke|show [ARGUMENT]",
     min: 1,
     max: 2,
-    choices: ["new", "rotate", "client", "cert", "show"],
+    choices: ["new", "rotate", "client", "cert", "revoke", "show"],
   },
   args: {
     yes: customFlag(
       "yes",
-      "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one",
+      "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one. For `key revoke`: accept a certificate that seems foreign, expired or mistyped",
     ),
     prefix: CERTIFICATE_PREFIX_FLAG,
-    ...pickFlags("read-only", "lifetime", "out"),
-    json: customFlag("json", "For `key cert`: print the result, or the error, as one JSON object"),
-    ...TARGET_FLAGS,
+    ...pickFlags("read-only", "lifetime", "out", "undo"),
+    json: customFlag(
+      "json",
+      "For `key cert` and `key revoke`: print the result, or the error, as one JSON object",
+    ),
+    ...CHANGE_FLAGS,
     "key-file": customFlag(
       "key-file",
       "Key file to create, rotate or read. If you omit it, `key new` creates raft.key next to the executable, or in /etc/raft/CLUSTER if the cluster is installed as a systemd service",
@@ -94,6 +98,12 @@ export const keyCommand: RaftCommand = {
       ["ca, cert, key", "Absolute paths of the three files"],
       ["expires", "End of the certificate's validity, in ISO 8601 format"],
       ["caFingerprint", "Fingerprint of the CA's public key"],
+      [
+        "revoked",
+        "`key revoke` prints {revoked, confirmed, unconfirmed} instead. This is the whole list, as [{serial, name, revokedAt, expires}]",
+      ],
+      ["confirmed", "IDs of the nodes whose ports enforce that list"],
+      ["unconfirmed", "The other nodes, as [{id, reason}]"],
     ],
   },
   examples: [
@@ -105,14 +115,18 @@ export const keyCommand: RaftCommand = {
     ["key cert app --out certs", "Create the TLS files for an etcd client"],
     ["key cert shop --prefix /shop/ --lifetime 1y", "Limit a client to its own keys for a year"],
     ["key cert monitor --read-only", "Let a client read and watch all keys"],
+    ["key revoke certs/app.crt", "Shut that client out"],
   ],
-  exitCodes: [4, 8, 130],
+  exitCodes: [3, 4, 5, 6, 8, 130],
   hasSideEffects: true,
   async run(args, context) {
     const { machine, terminal, executable } = context;
     const specifiedCluster = args.read("cluster", parseClusterName, null);
     const [action] = args.positionals;
     const certificate = readCertificateRequest(args);
+    if (action === "revoke")
+      return (await import("../cluster/revocation.ts")).runRevoke(args, context);
+    if (args.isSpecified("undo")) args.problems.push("--undo applies only to 'key revoke'");
     args.throwIfInvalid();
     const specifiedPath = args.text("key-file");
     const findActiveKey = (): FoundKey | null =>

@@ -61,6 +61,7 @@ import { withCorruptionReport } from "../host/offline-log.ts";
 import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { wrongClockError } from "../host/successor-clock.ts";
 import { formatMissingCopies } from "../output/log-defects.ts";
+import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
   deleteAdvice,
@@ -142,6 +143,7 @@ export async function recoverCluster(
   const lines = [
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
+    ...formatLostRevocations(outcome.identity.requiresKey, "this node's log"),
     advice(
       `To start the node, run this with ${formatUsualOptions(false)}:`,
       suggestions.up(outcome.node),

@@ -66,6 +66,7 @@ import {
   formatRestoreDefect,
   formatUnfinishedRun,
 } from "../output/log-defects.ts";
+import { formatLostRevocations } from "../output/revocations.ts";
 import { formatComplete } from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft restore`. */
@@ -76,6 +77,7 @@ export const restoreCommand: RaftCommand = {
     "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
     "The key-value store and all state machines return to their state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
+    "The revoked certificates are those at the end of DIR, also with --to. A certificate that was revoked after that works again, until you repeat `raft key revoke`.",
     "To let old locks expire, the new cluster grants a lock or consumer only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
     "Indexes, fencing tokens and revisions jump to numbers that come from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
@@ -200,11 +202,11 @@ async function restoreCluster(
   const { bootstrapRecord } = identity;
   const lastIndex = bootstrapRecord?.predecessor?.index ?? 0;
   const name = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
-  const access = formatAccess(identity, { keyPath, target });
   const lines = [
-    `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${access}`,
+    `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${formatAccess(identity, { keyPath, target })}`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
     ...formatComplete(inspectStateMachines(directory)),
+    ...formatLostRevocations(identity.requiresKey, from),
     ...formatEtcdUrls(etcdUrls),
     advice(
       `To start the node, run this with ${formatUsualOptions(etcdUrls.length > 0)}:`,

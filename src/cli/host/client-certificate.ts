@@ -52,9 +52,12 @@ export interface CertificateRequest {
 export function readCertificateRequest(args: ArgumentReader): CertificateRequest | null {
   const [action, argument] = args.positionals;
   if (action !== "cert") {
-    if (argument !== undefined) args.problems.push(`unexpected argument ${quoted(argument)}`);
-    for (const flag of ["prefix", "read-only", "lifetime", "out", "json"] as const)
+    if (argument !== undefined && action !== "revoke")
+      args.problems.push(`unexpected argument ${quoted(argument)}`);
+    for (const flag of ["prefix", "read-only", "lifetime", "out"] as const)
       if (args.isSpecified(flag)) args.problems.push(`--${flag} applies only to 'key cert'`);
+    if (args.isSpecified("json") && action !== "revoke")
+      args.problems.push("--json applies only to 'key cert' and 'key revoke'");
     return null;
   }
   if (argument === undefined)

@@ -54,7 +54,7 @@ export const serveCommand: ListedCommand = {
     const service = await StoreService.start({
       port: port && {
         endpoint: port,
-        tls: await startTls(port, target, log, context),
+        tls: await startTls(port, target, log, context, (known) => parent.revocations(known)),
         sharing: lockPath === null ? null : sharePort(lockPath, parent),
       },
       identity: {

@@ -11,6 +11,7 @@ import { formatCommand } from "../../protocol/command-text/command.ts";
 import { formatToVersion } from "../../protocol/format.ts";
 import type { LeaseChange } from "../../protocol/leases.ts";
 import { PREFIX_BYTES, readPrefix, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { formatRevocationChange } from "./revocations.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
 const MAX_ECHO_COLUMNS = 40;
@@ -94,6 +95,8 @@ function formatEntryBody(entry: LogEntry, name: string | null): string {
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
     case "backup":
       return `(backup: complete up to index ${entry.backedUpTo})`;
+    case "revocation":
+      return `(${formatRevocationChange(entry.revocationChange)})`;
     case "create":
     case "snapshot":
     case "upgrade":

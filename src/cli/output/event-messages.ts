@@ -34,6 +34,7 @@ import type { AdminRequest } from "../../protocol/permissions.ts";
 import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogMessage } from "./logger.ts";
+import { formatCertificate } from "./revocations.ts";
 
 /**
  * Converts a node event to log records. Returns no records if the event should not be logged, for
@@ -613,6 +614,18 @@ function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy):
       const { name, id } = action;
       const rest = formatStateMachine(name);
       return text("state_machine.deleted", "delete", "deleted", rest, { name, stateMachineId: id });
+    }
+    case "changeRevocations": {
+      const { change } = action;
+      if (change.type === "undo") {
+        const rest = `the revocation at index ${change.index}`;
+        return text("certificate.revocation_undone", "undo", "undid", rest, {
+          index: change.index,
+        });
+      }
+      const { name, serial } = change.certificate;
+      const rest = formatCertificate(change.certificate);
+      return text("certificate.revoked", "revoke", "revoked", rest, { name, serial });
     }
     case "resume": {
       const rest = `this cluster back into service after it had been replaced by ${formatList(action.successors.map((id) => `cluster ${shortId(id)}`))}`;

@@ -146,6 +146,9 @@ export const EVENT_LEVELS = {
   "tls.rejected": "warn",
   "tls.call_denied": "warn",
   "tls.destructive_call": "info",
+  "tls.revoked": "info",
+  "certificate.revoked": "info",
+  "certificate.revocation_undone": "info",
   "tls.required": "warn",
   "tls.certificate_dates": "warn",
 

@@ -9,10 +9,12 @@ import { certificateHosts } from "../../service/endpoint.ts";
 import type { CredentialSource } from "../../service/tls/credentials.ts";
 import { fileCredentials } from "../../service/tls/files.ts";
 import { issuedCredentials } from "../../service/tls/issued.ts";
+import type { RevocationSource } from "../../service/tls/revocation-filter.ts";
 import type { TlsEvent, TlsTerminator } from "../../service/tls/terminator.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import type { Logger, LogMessage } from "../output/logger.ts";
+import { formatRevocationEvent } from "../output/revocations.ts";
 import { checkCredentials, type PortSettings } from "./port-options.ts";
 import { isChildService } from "./service-command.ts";
 
@@ -31,6 +33,7 @@ export async function startTls(
   target: ClusterTarget,
   log: Logger,
   context: CommandContext,
+  revocations: RevocationSource,
 ): Promise<TlsTerminator | null> {
   const isAlwaysInsecure = port.security === "insecure" && target.keyPath !== null;
   if (port.security === "plain" || isAlwaysInsecure) return null;
@@ -38,9 +41,8 @@ export async function startTls(
   // Import lazily, so that a service without TLS does not load node:tls.
   const { TlsTerminator } = await import("../../service/tls/terminator.ts");
   const source = chooseSource(port, target, log);
-  return TlsTerminator.start(source, context.clock, (event) =>
-    log(formatEvent(event, port, target)),
-  );
+  const onEvent = (event: TlsEvent): void => log(formatEvent(event, port, target));
+  return TlsTerminator.start(source, context.clock, onEvent, revocations);
 }
 
 /** Returns the warning that a port which was open to everyone now requires certificates. */
@@ -100,6 +102,8 @@ function formatEvent(event: TlsEvent, port: PortSettings, target: ClusterTarget)
       const message = withAdvice(lines.map(printable).join("\n"));
       return { event: "tls.loaded", message, fields: { address, expires, closedConnections } };
     }
+    case "revocation":
+      return formatRevocationEvent(event, title, address);
     case "load failed": {
       const effect = event.isServing ? "keeps its previous certificates" : "serves no new clients";
       const message = `${event.message}\nUntil this is corrected, ${title} ${effect}. No restart is needed.`;

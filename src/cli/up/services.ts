@@ -127,6 +127,7 @@ export class Services implements NodeServices {
         isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
         clusterKey: () => (inherited.key === null ? "" : formatKeyFile(inherited.key)),
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
+        revocations: (known) => node && node.revocations(known),
         connectStore: kind === "store" ? (send) => node!.connectStore(send) : undefined,
         localCluster: kind === "ui" ? localCluster : undefined,
         ...relayLog(service, this.#log),

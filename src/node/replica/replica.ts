@@ -26,6 +26,7 @@ import {
   type RecordKind,
 } from "../../protocol/record.ts";
 import type { RetentionRequest, StateMachineRequest } from "../../protocol/requests.ts";
+import type { RevocationChange } from "../../protocol/revocations.ts";
 import type { LastBackup, NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
@@ -60,6 +61,7 @@ import { LeadershipTransfer } from "./leadership-transfer.ts";
 import { LeaseManager } from "./lease-manager.ts";
 import { ReadQueue } from "./read-queue.ts";
 import { Replication } from "./replication.ts";
+import { proposeRevocationChange } from "./revocations.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
@@ -339,6 +341,12 @@ export class Replica {
     const append = this.proposeInternalEntry.bind(this);
     const deps = { core: this.core, log: this.log, diskQuorum: this.#diskQuorum, append };
     this.#respondWhenEffective(handleBackupReport(deps, lastIndex), respond);
+  }
+
+  /** Handles a change to the revoked certificates. Call this method only on the leader. */
+  handleRevocationChange(change: RevocationChange, respond: Respond): void {
+    const append = this.proposeInternalEntry.bind(this);
+    this.#respondWhenEffective(proposeRevocationChange(this, change, append), respond);
   }
 
   /** The last complete backup and its current age, or undefined if there has been none. */

@@ -10,9 +10,11 @@ import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { createECDH, createHash, KeyObject } from "node:crypto";
 import { isIP } from "node:net";
+import { systemEntropy } from "../../os/entropy.ts";
 import { hkdf } from "../../transport/crypto.ts";
 import type { Credentials } from "./credentials.ts";
 import { type AccessLimits, formatLimitsUri } from "./limits.ts";
+import { createSerial } from "./serials.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 /** The number of points on the curve P-256. A private key is a positive number below it. */
@@ -153,6 +155,7 @@ export class Authority {
   async #sign({ name, extensions, ...fields }: Template): Promise<string> {
     const certificate = await x509.X509CertificateGenerator.create({
       ...fields,
+      serialNumber: createSerial(systemEntropy),
       notBefore: NOT_BEFORE,
       subject: [{ CN: [name] }],
       issuer: [{ CN: [this.#name] }],

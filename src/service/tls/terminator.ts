@@ -19,6 +19,11 @@ import { CertificateDates } from "./expiry.ts";
 import { parseCertificates } from "./files.ts";
 import { Handshakes, maxHandshakes } from "./handshakes.ts";
 import { type TlsRejection, RejectionLog } from "./rejections.ts";
+import {
+  type RevocationEvent,
+  RevocationFilter,
+  type RevocationSource,
+} from "./revocation-filter.ts";
 
 /** The interval at which the terminator asks its source for the current credentials. */
 const REFRESH_INTERVAL_MS = 1_000;
@@ -35,6 +40,7 @@ export type TlsEvent =
     }
   /** There are no usable new credentials. Reported once for each cause. */
   | { readonly type: "load failed"; readonly message: string; readonly isServing: boolean }
+  | RevocationEvent
   | ({ readonly type: "rejected" } & TlsRejection)
   | ({ readonly type: "call" } & CallReport);
 
@@ -64,6 +70,7 @@ export class TlsTerminator {
   readonly #calls: CallLog;
   /** The admitted connections with their clients' certificates. A plain one has none. */
   readonly #connections = new Map<Socket, X509Certificate | undefined>();
+  #revocations: RevocationFilter | null = null;
   #loaded: Loaded | null = null;
   /** The dates of the operator's files that are in use, or else of those that were refused. */
   #dates: CertificateDates | null = null;
@@ -94,13 +101,19 @@ export class TlsTerminator {
     });
   }
 
-  /** Loads the first credentials. If that fails, the result has a `problem` and keeps trying. */
+  /**
+   * Loads the first credentials. If that fails, the result has a `problem` and keeps trying.
+   *
+   * @param revocations - The source of the revoked certificates, if the port belongs to a cluster.
+   */
   static async start(
     source: CredentialSource,
     clock: Clock,
     onEvent: (event: TlsEvent) => void,
+    revocations?: RevocationSource,
   ): Promise<TlsTerminator> {
     const terminator = new TlsTerminator(source, clock, onEvent);
+    if (revocations) terminator.#revocations = new RevocationFilter(revocations, clock, onEvent);
     await terminator.#refresh();
     return terminator;
   }
@@ -149,6 +162,7 @@ export class TlsTerminator {
     return {
       certificates: this.#dates?.report(this.#clock.wallMs()) ?? [],
       dateRejection: this.#recentDateRejection?.reason ?? null,
+      revocationsAt: this.#revocations?.logEnd,
     };
   }
 
@@ -176,14 +190,20 @@ export class TlsTerminator {
     this.#loaded.handshakes.accept(socket, (secure) => {
       // Without its certificate, a client would count as one of a plain port, which has no limits.
       const certificate = secure.getPeerX509Certificate();
-      if (certificate === undefined) secure.destroy();
-      else admit(secure, certificate);
+      if (certificate === undefined) return void secure.destroy();
+      const handshakes = this.#loaded?.handshakes;
+      if (this.#revocations === null) return admit(secure, certificate);
+      // If the credentials change while the client waits, its CA may no longer be trusted.
+      this.#revocations.check(secure, certificate, () =>
+        this.#loaded?.handshakes === handshakes ? admit(secure, certificate) : secure.destroy(),
+      );
     });
   }
 
   /** Stops refreshing and ends the handshakes. The server closes the admitted connections. */
   close(): void {
     this.#isClosed = true;
+    this.#revocations?.close();
     this.#loaded?.handshakes.close();
   }
 

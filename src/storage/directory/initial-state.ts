@@ -2,6 +2,7 @@
 
 import type { BootstrapRecord } from "../../base/types.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
+import { NO_REVOCATIONS } from "../../protocol/revocations.ts";
 import { NO_STATE_MACHINES } from "../../protocol/state-machines.ts";
 import type { Member } from "../../raft/types.ts";
 import { NO_LEASES } from "../../state/lease-table.ts";
@@ -28,6 +29,7 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
       format: FIRST_FORMAT,
       stateMachines: NO_STATE_MACHINES,
       lastBackup: null,
+      revocations: NO_REVOCATIONS,
     },
     termRuns: [],
     configurations: [{ index: 0, members }],

@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *     | fixed (264 bytes) | terms | configurations | state machines | sessions | leases | CRC-32 |
- *     |<---------------------- brief header ----------------------->|
+ *     | fixed | terms | configurations | revocations | state machines | sessions | leases | CRC |
+ *     |<----------------------- brief header ------------------------>|
  *
  * A header is also the Raft snapshot (§7), because it contains the replicated state before the
  * segment's first entry. After a restart, the node therefore replays only the last segment.
@@ -19,6 +19,7 @@ import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/byte
 import { decodeMembers, encodeMembers } from "../../protocol/control-command.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import { decodeLeases, encodeLeases } from "../../protocol/leases.ts";
+import { NO_REVOCATIONS, type RevocationList, revocationList } from "../../protocol/revocations.ts";
 import { type StateMachineTable, stateMachineTable } from "../../protocol/state-machines.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
@@ -67,6 +68,11 @@ const OFFSET = {
   sessionCount: 256,
   leasesBytes: 260,
 } as const;
+/**
+ * The first four bytes of the revocations, "RVKD". Their length and the list follow. The header of
+ * a log without a revocation entry has none of the three.
+ */
+const REVOCATIONS_TAG = 0x5256_4b44;
 /** The stored value for a retention limit that is not set. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 /**
@@ -140,7 +146,8 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
       ? new Uint8Array(0)
       : encode(stateMachineTable, snapshot.summary.stateMachines);
   let size = FIXED_BYTES + termRuns.length * 16 + sessions.length + leases.length + 4;
-  size += stateMachines.length;
+  const revocations = encodeRevocations(snapshot?.summary.revocations ?? NO_REVOCATIONS);
+  size += revocations.length + stateMachines.length;
   for (const payload of members) size += 12 + payload.length;
   const bytes = new Uint8Array(size);
   bytes.set(MAGIC);
@@ -174,6 +181,8 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
     bytes.set(payload, offset + 12);
     offset += 12 + payload.length;
   }
+  bytes.set(revocations, offset);
+  offset += revocations.length;
   bytes.set(stateMachines, offset);
   offset += stateMachines.length;
   if (snapshot !== null) writeU32(bytes, OFFSET.briefChecksum, briefChecksum(bytes, offset));
@@ -181,6 +190,28 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   bytes.set(leases, offset + sessions.length);
   writeU32(bytes, size - 4, crc32(bytes.subarray(0, size - 4), 0));
   return bytes;
+}
+
+function encodeRevocations(revocations: RevocationList): Uint8Array {
+  if (revocations.version.index === 0) return new Uint8Array(0);
+  const encoded = encode(revocationList, revocations);
+  const bytes = new Uint8Array(8 + encoded.length);
+  writeU32(bytes, 0, REVOCATIONS_TAG);
+  writeU32(bytes, 4, encoded.length);
+  bytes.set(encoded, 8);
+  return bytes;
+}
+
+/**
+ * The list that was decoded last. The brief headers of all segments stay in memory, and most have
+ * the same list as their neighbor, so they share one copy.
+ */
+let lastDecoded = { bytes: new Uint8Array(0), list: "no list" as RevocationList | string };
+
+function decodeRevocations(bytes: Uint8Array): RevocationList | string {
+  if (Buffer.compare(bytes, lastDecoded.bytes) !== 0)
+    lastDecoded = { bytes: new Uint8Array(bytes), list: decode(revocationList, bytes) };
+  return lastDecoded.list;
 }
 
 function writeSummary(
@@ -206,7 +237,11 @@ function writeSummary(
   writeU64(bytes, OFFSET.cleaningBytes, cleaning.bytes);
 }
 
-function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSummary {
+function readSummary(
+  bytes: Uint8Array,
+  stateMachines: StateMachineTable,
+  revocations: RevocationList,
+): LogSummary {
   const readLimit = (offset: number): number | null => {
     const limit = readU64(bytes, offset);
     return limit === NO_LIMIT ? null : limit;
@@ -239,6 +274,7 @@ function readSummary(bytes: Uint8Array, stateMachines: StateMachineTable): LogSu
     format: readU32(bytes, OFFSET.format),
     stateMachines,
     lastBackup: lastBackup.index === 0 ? null : lastBackup,
+    revocations,
   };
 }
 
@@ -383,10 +419,17 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
     configurations.push({ index: readU64(bytes, offset), members });
     offset += 12 + length;
   }
+  let revocations: RevocationList | string = NO_REVOCATIONS;
+  if (offset + 8 <= end && readU32(bytes, offset) === REVOCATIONS_TAG) {
+    const start = offset + 8;
+    offset = start + readU32(bytes, offset + 4);
+    revocations = decodeRevocations(bytes.subarray(start, Math.min(offset, end)));
+  }
+  if (typeof revocations === "string") return "malformed revocation in the segment header";
   if (offset >= end || readU32(bytes, OFFSET.sessionCount) > MAX_SESSIONS)
     return "inconsistent lengths in the segment header";
   const table = decode(stateMachineTable, bytes.subarray(offset, end));
   if (typeof table === "string") return "malformed state machine in the segment header";
   if (configurations.length === 0) return "no configuration in the segment header";
-  return { summary: readSummary(bytes, table), termRuns, configurations };
+  return { summary: readSummary(bytes, table, revocations), termRuns, configurations };
 }

@@ -15,6 +15,7 @@ import {
   recordHeadersOf,
   verifyRecords,
 } from "../../protocol/record.ts";
+import type { RevocationList } from "../../protocol/revocations.ts";
 import { seedTable, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { NO_LEASES } from "../../state/lease-table.ts";
@@ -209,6 +210,19 @@ export class BackupWriter {
     this.#changeState(({ summary }) => ({
       summary: { ...summary, stateMachines: seedTable(rows, firstIndex) },
     }));
+  }
+
+  /** The revoked certificates after the last entry that was added. */
+  get revocations(): RevocationList {
+    return this.#contents.replicatedState.summary.revocations;
+  }
+
+  /**
+   * Stores the revocations whose entries the backup lacks. Call it before `add` if `needsStateFor`
+   * is true. The list may be newer than the next record, because its entries can be applied twice.
+   */
+  seedRevocations(revocations: RevocationList): void {
+    this.#changeState(({ summary }) => ({ summary: { ...summary, revocations } }));
   }
 
   /**

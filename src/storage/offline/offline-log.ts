@@ -11,6 +11,7 @@ import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, CorruptionError, orNull } from "../../os/disk.ts";
 import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
+import type { RevocationList } from "../../protocol/revocations.ts";
 import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
@@ -345,6 +346,11 @@ export class OfflineLog {
    */
   stateMachines(): readonly StateMachineRow[] {
     return this.#replay().summary.stateMachines.rows;
+  }
+
+  /** Returns the revoked certificates at the end of the log. Throws as `stateMachines` does. */
+  revocations(): RevocationList {
+    return this.#replay().summary.revocations;
   }
 
   /** Returns the members at the end of the log. Throws as `stateMachines` does. */

@@ -5,6 +5,7 @@
  *
  * A node's log has no placeholders. If the source has user entries before its complete part, a
  * restore therefore appends that first record itself, followed by a cleaning with those entries.
+ * It does the same to repeat the revocations of certificates that `--to` would leave out.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -31,7 +32,7 @@ import {
   pieceBytesFor,
   RangeCleaner,
 } from "../../protocol/cleaning.ts";
-import { encodeCleaning } from "../../protocol/control-command.ts";
+import { encodeCleaning, encodeRevocation } from "../../protocol/control-command.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -40,6 +41,7 @@ import {
   type RecordKind,
   startsSuccessorCluster,
 } from "../../protocol/record.ts";
+import { changesBetween } from "../../protocol/revocations.ts";
 import { MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
 import {
   applyStateMachineChange,
@@ -125,10 +127,16 @@ export function* restore(
   // Start at the last term of the whole source log, even if only a part was copied. Clients may
   // have seen that term, and terms must not go backward.
   const { term } = log.headerAt(log.lastIndex);
-  if (source.firstRetainedIndex < source.firstIndex) {
+  const hasCleanedRange = source.firstRetainedIndex < source.firstIndex;
+  // Going back to earlier data must not let a revoked certificate in again.
+  const changes =
+    lastIndex < log.lastIndex ? changesBetween(copy.revocations, log.revocations()) : [];
+  if (hasCleanedRange || changes.length > 0) {
     const { timeMs } = source.headerAt(lastIndex);
     const successor = encodeSuccessorRecord(bootstrapRecord, term, timeMs);
-    for (const _ of appendCleaning(source, copy, successor)) yield lastIndex;
+    const append = startSuccessorLog(copy, successor);
+    if (hasCleanedRange) for (const _ of appendCleaning(source, append)) yield lastIndex;
+    for (const change of changes) append(RECORD_KIND.revocation, encodeRevocation(change));
   }
   copy.close();
   createHardState(disk, { term, votedFor: null });
@@ -138,27 +146,30 @@ export function* restore(
   return identity;
 }
 
-/**
- * Appends the first record of the new cluster, and then the copies and the cleaning record for the
- * user entries that `source` has before its complete part.
- */
-function* appendCleaning(
-  source: OfflineLog,
-  copy: BackupWriter,
-  successor: Uint8Array,
-): Steps<void> {
+/** Appends an internal entry to the restored log, and returns its index. */
+type AppendEntry = (kind: RecordKind, payload: Uint8Array) => LogIndex;
+
+/** Appends the first record of the new cluster, and returns a function that appends others. */
+function startSuccessorLog(copy: BackupWriter, successor: Uint8Array): AppendEntry {
   let last = recordHeadersOf(successor)[0]!;
   const add = (bytes: Uint8Array): void => {
     last = recordHeadersOf(bytes)[0]!;
     const problem = copy.add({ ...last, bytes, prevChecksum: 0 });
     assert(problem === null, () => `cannot append to the restored log: ${problem}`);
   };
-  const append = (kind: RecordKind, payload: Uint8Array): LogIndex => {
+  add(successor);
+  return (kind, payload) => {
     const fields = { ...last, firstIndex: last.lastIndex + 1, kind, firstSequence: 0 };
     add(encodeRecord(fields, encodePayloads([payload]), last.checksum));
     return last.firstIndex;
   };
-  add(successor);
+}
+
+/**
+ * Appends the copies and the cleaning record for the user entries that `source` has before its
+ * complete part.
+ */
+function* appendCleaning(source: OfflineLog, append: AppendEntry): Steps<void> {
   const { firstRetainedIndex: firstEntry, firstIndex: before } = source;
   const start = source.read(firstEntry, 0);
   const storedBytes = source.segments.reduce((sum, { header }) => sum + header.segmentBytes, 0);

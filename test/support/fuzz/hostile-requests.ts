@@ -87,6 +87,19 @@ export class HostileRequests {
     readIndex: () => ({}),
     sessions: () => ({}),
     reportBackup: () => ({ lastIndex: this.#index() || 1 }),
+    revocations: () => ({
+      known: this.#pick([null, { term: this.#unsigned(), index: this.#index() }]),
+      consistency: this.#pick(["linearizable", "stale"] as const),
+    }),
+    changeRevocations: () => ({
+      change: this.#pick([
+        { type: "undo", index: this.#index() },
+        {
+          type: "revoke",
+          certificate: { serial: "AA", issuer: null, name: null, expiresMs: null },
+        },
+      ] as const),
+    }),
     leases: () => ({ operation: this.#generate<LeaseRequest>(this.#leaseRequests) }),
     status: () => ({ targetId: this.#pick([null, 0, 1, 2, MAX]) }),
     leader: () => ({}),

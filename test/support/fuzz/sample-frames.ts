@@ -283,7 +283,22 @@ export const requests: readonly Request[] = [
   },
   { type: "trace", bootId: null, fromSequence: 0 },
   { type: "trace", bootId: hex16(0xbb), fromSequence: index },
+  { type: "revocations", known: { term: 4, index }, consistency: "stale" },
+  { type: "changeRevocations", change: { type: "undo", index } },
 ];
+
+/** A certificate that is to be revoked. */
+export const certificate = {
+  serial: "4A1B",
+  issuer: "0123456789ABCDEF",
+  name: "app",
+  expiresMs: 2e12,
+};
+/** A list in which {@link certificate} is revoked. */
+export const revocations = {
+  version: { term: 3, index: 630 },
+  rows: [{ ...certificate, index: 630, timeMs: 1_699_999_500_000 }],
+};
 
 /**
  * At least one sample of every response type except `status` and `trace`. The first sample
@@ -352,6 +367,7 @@ export const responses: readonly Response[] = [
     commitIndex: 5,
     results,
   })),
+  { type: "revocations", logEnd: { term: 4, index }, isFromLeader: true, list: revocations },
 ];
 
 /** The beacon of a follower in a cluster that has a key. */

@@ -26,7 +26,7 @@ export async function tryHandshake(
 ): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   const tls = await TlsTerminator.start(fileCredentials(files), systemClock, (event) => {
-    if (event.type !== "loaded") resolve(event.message);
+    if ("message" in event) resolve(event.message);
   });
   if (tls.problem !== null) {
     tls.close();

@@ -550,6 +550,7 @@ function summaryOf(
     format,
     stateMachines,
     lastBackup,
+    revocations: initialStateOf(BOOTSTRAP_RECORD).summary.revocations,
   };
 }
 

@@ -196,6 +196,7 @@ describe("the status of a cluster with wrong clocks or certificates", () => {
   const own = (dateRejection: TlsReport["dateRejection"] = null) => ({
     certificates: [],
     dateRejection,
+    revocationsAt: undefined,
   });
   const dated = (from: number, to: number, isRequired = true, tls: TlsReport = own()) => {
     const [validFromMs, validToMs] = [NOW_MS + from * DAY_MS, NOW_MS + to * DAY_MS];

@@ -21,6 +21,7 @@ import {
   encodeCleaning,
   encodeFormat,
   encodeRetention,
+  encodeRevocation,
   encodeMembers,
   encodeTrim,
 } from "../../../src/protocol/control-command.ts";
@@ -51,6 +52,7 @@ import {
 } from "../../../src/protocol/request-codec.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
+import { NO_REVOCATIONS } from "../../../src/protocol/revocations.ts";
 import {
   encodePrefixed,
   type StateMachineChange,
@@ -88,6 +90,8 @@ import {
   REPORT,
   requests,
   responses,
+  revocations,
+  certificate,
   stateMachineRows,
 } from "../../support/fuzz/sample-frames.ts";
 import { TRACE_REPORT } from "../../support/fuzz/sample-trace.ts";
@@ -204,6 +208,7 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
       format: FIRST_FORMAT,
       stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
       lastBackup: { index: 610, timeMs: 1_699_999_000_000 },
+      revocations: NO_REVOCATIONS,
     },
     termRuns: [{ firstIndex: 650, term: 3 }],
     configurations: [configuration],
@@ -374,6 +379,21 @@ const samples: readonly Sample[] = [
     { type: "events", kvs, from: 4, skip: 3 },
     { type: "quota", quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
   ]),
+  ...(
+    [
+      { type: "revoke", certificate },
+      { type: "undo", index },
+    ] as const
+  ).map((change) =>
+    recordSample(["revocation", [encodeRevocation(change)], { revocationChange: change }]),
+  ),
+  segmentHeaderSample({
+    ...segmentHeader,
+    snapshot: {
+      ...segmentHeader.snapshot!,
+      summary: { ...segmentHeader.snapshot!.summary, revocations },
+    },
+  }),
 ];
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {

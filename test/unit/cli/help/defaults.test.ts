@@ -21,6 +21,7 @@ const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   simulate: ["--ui"],
   http: ["8080"],
   kv: ["get", "key"],
+  key: ["revoke"],
   trim: ["--before", "5"],
   backup: ["/backup"],
   restore: ["/backup", "--id", "1"],
