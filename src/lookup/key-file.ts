@@ -4,13 +4,13 @@ import { dirname } from "node:path";
 import { isClusterName } from "../base/limits.ts";
 import { messageOf } from "../base/text.ts";
 import {
-  canChangeMode,
   isDirectory,
   listDirectories,
   readSmallFile,
   realPath,
   untrustedOwnerOf,
 } from "../os/file-system.ts";
+import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../os/key-file-access.ts";
 import { parseKeyFile } from "../transport/key-file.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import { LookupError } from "./lookup-error.ts";
@@ -28,9 +28,6 @@ export const KEY_FILE_NAME = "raft.key";
 
 /** The maximum size of a key file. A larger file is rejected. */
 export const MAX_KEY_FILE_BYTES = 4_096;
-
-/** The permission bits that let every user of the machine read or write a file. */
-const WORLD_ACCESS_MODE = 0o006;
 
 /** A cluster key and the path of the file that it was read from. */
 export interface FoundKey {
@@ -128,13 +125,16 @@ function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null 
     throw new LookupError(`cannot read the key file: ${messageOf(error)}`);
   }
   if (file === null) return null;
-  const isWorldAccessible = machine.platform !== "win32" && (file.mode & WORLD_ACCESS_MODE) !== 0;
-  // Accept the file if its mode cannot be changed, as on a USB stick with a FAT file system.
-  if (isWorldAccessible && canChangeMode(path))
+  const fileSystemType = fileSystemTypeOf(path);
+  if (machine.platform !== "win32" && isExposed({ ...file, fileSystemType })) {
+    const origin = isOnReadOnlyMount(path)
+      ? "\nThe file is mounted read-only, so change its mode outside the service or container. For a Kubernetes Secret, set defaultMode to 0440, and set an fsGroup."
+      : "";
     throw new LookupError(
-      `refusing to use the key file ${path}: every user of this machine has access to it`,
+      `refusing to use the key file ${path}: every user of this machine has access to it${origin}`,
       { type: "exposed key file", path },
     );
+  }
   const parsed = parseKeyFile(new TextDecoder().decode(file.bytes));
   if (!parsed.ok) throw new LookupError(`invalid key file ${path}: ${parsed.reason}`);
   return parsed.key;

@@ -364,22 +364,6 @@ export function openAppend(path: string): number {
 export const closeDescriptor = fs.closeSync;
 
 /**
- * Tests whether `chmod` has an effect on a file, and then restores the file's permissions. It has
- * none on FAT, on many network shares and on another user's file.
- */
-export function canChangeMode(path: string): boolean {
-  const { mode } = fs.statSync(path);
-  try {
-    fs.chmodSync(path, FILE_MODE);
-    if (fs.statSync(path).mode === mode) return false;
-    fs.chmodSync(path, mode);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/**
  * Makes the regular file behind a descriptor readable only by its owner.
  *
  * @returns "unchanged" if the file is already private, or is a terminal, a pipe or on Windows.

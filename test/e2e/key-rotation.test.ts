@@ -1,5 +1,5 @@
 /** A key rotation preserves the key file's attributes and keeps long-running clients working. */
-import { execSync } from "node:child_process";
+import { execSync, spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -11,6 +11,8 @@ import { until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const isRoot = process.getuid?.() === 0;
 if (!isRoot) console.warn("skipped: files of another user (needs root)");
+const canMount = spawnSync("unshare", ["-m", "true"]).status === 0;
+if (!canMount) console.warn("skipped: a read-only mount (needs root and unshare)");
 
 const OTHER_UID = 4_242;
 const OTHER_GID = 4_343;
@@ -84,6 +86,21 @@ describe("key rotation", () => {
     holder.end();
     expect((await holder.exited).code).toBe(0);
     await fixture.mustRun(["lock", "--no-wait", "service", "--", "true"]);
+  });
+});
+
+describe.skipIf(!canMount)("a key file on a read-only mount", () => {
+  it("is refused if every user has access to it", async () => {
+    const fixture = createFixture();
+    const path = join(fixture.directory, "raft.key");
+    await fixture.mustRun(["key", "new", "--key-file", path]);
+    const script = `mount --bind -o ro '${path}' '${path}' && exec "$0" "$@"`;
+    const options = { wrapper: ["unshare", "-m", "sh", "-c", script] };
+    await fixture.mustRun(["key", "show", "--key-file", path], options);
+    fs.chmodSync(path, 0o644);
+    const { code, stderr } = await fixture.run(["up", "--id", "1", "--key-file", path], options);
+    expect(stderr).toMatch(/every user of this machine[^]*mounted read-only[^]*chmod 600/);
+    expect(code).toBe(8);
   });
 });
 

@@ -15,6 +15,7 @@ import { CommandError } from "../../../src/cli/exit-codes.ts";
 import { withLookupErrors } from "../../../src/cli/host/lookup-failure.ts";
 import { findKey, defaultKeyPaths } from "../../../src/lookup/key-file.ts";
 import { openAppend } from "../../../src/os/file-system.ts";
+import { isExposed } from "../../../src/os/key-file-access.ts";
 import { formatKeyFile } from "../../../src/transport/key-file.ts";
 import { generateKey } from "../../../src/transport/key.ts";
 import { fakeHost } from "../../support/cli/fake-command-context.ts";
@@ -83,4 +84,22 @@ describe("findKey", () => {
       expectRejected();
     },
   );
+});
+
+describe("isExposed", () => {
+  const TYPES = { ext4: 0xef53, tmpfs: 0x01021994, FAT: 0x4d44, FUSE: 0x65735546, unknown: null };
+
+  it.each([
+    ["ext4", "640", false],
+    ["ext4", "602", true],
+    ["ext4", "777", true],
+    ["tmpfs", "444", true],
+    ["FAT", "644", false],
+    ["FUSE", "644", true],
+    ["FUSE", "777", false],
+    ["unknown", "644", true],
+    ["unknown", "777", false],
+  ] as const)("excuses only a file system without modes (%s, mode %s)", (type, mode, expected) => {
+    expect(isExposed({ mode: parseInt(mode, 8), fileSystemType: TYPES[type] })).toBe(expected);
+  });
 });
