@@ -1,7 +1,7 @@
 /** Builds the commands that messages suggest, so that the user can paste them unchanged. */
 
 import type { NodeId } from "../base/types.ts";
-import { type PeerName, shellQuote } from "./format.ts";
+import { advice, type PeerName, shellQuote } from "./format.ts";
 
 /** The settings with which the nodes were started, which a suggested command must repeat. */
 export interface StartupSettings {
@@ -73,6 +73,20 @@ export function serviceName(cluster: string, id: NodeId): string {
 /** Returns a sentence that says where a machine needs its copy of the cluster key. */
 export function formatKeyLocation(cluster: string): string {
   return `The file belongs next to the raft executable, or in /etc/raft/${cluster} if that directory exists.`;
+}
+
+/**
+ * Returns the advice for a machine without a key file. Copying comes first, because a new key would
+ * keep this machine out of a cluster that already has one.
+ *
+ * @param createCommand - The command line of `raft key new`.
+ */
+export function formatMissingKeyAdvice(cluster: string, createCommand: string): string {
+  return advice(
+    `If another node of the cluster has a key, copy its raft.key to this machine, or name a copy with --key-file FILE. ${formatKeyLocation(cluster)}\n` +
+      "Only if no node has a key, create one (if the cluster is running, use 'key rotate' instead):",
+    createCommand,
+  );
 }
 
 /**

@@ -128,7 +128,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
       fixture,
       ["up", "--id", "1", "--etcd", address],
       2,
-      /has no key[^]*--etcd-insecure/,
+      /has no key[^]*copy its raft.key[^]*Only if no node has a key[^]*--etcd-insecure/,
     );
     const node = up("--etcd", address, "--etcd-insecure");
     await waitForText(node, /anyone who can reach port[^]*has loaded the store/);

@@ -1,6 +1,7 @@
 /** `raft key`: creates, rotates and shows the cluster key, and derives client credentials. */
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
+import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import {
   defaultCluster,
@@ -317,10 +318,7 @@ async function createClientKey(
 ): Promise<ExitCode> {
   if (found === null)
     throw new UsageError(
-      advice(
-        "cannot create a client key because no cluster key was found\nTo create a cluster key:",
-        `${executable} key new`,
-      ),
+      `cannot create a client key because no cluster key was found\n${formatMissingKeyAdvice("CLUSTER", `${executable} key new`)}`,
     );
   if (found.key.node === null)
     throw new CommandError(
@@ -403,10 +401,7 @@ async function showKey(
       `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
     );
     terminal.printMessage(
-      advice(
-        "Without a cluster key, a cluster has no authentication: anyone on this network can read, write and falsify its data. To create one:",
-        `${executable} key new`,
-      ),
+      `Without a cluster key, a cluster has no authentication: anyone on this network can read, write and falsify its data.\n${formatMissingKeyAdvice("CLUSTER", `${executable} key new`)}`,
     );
     return 0;
   }

@@ -5,6 +5,7 @@ import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseFailure } from "../../base/parse.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
+import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { FoundKey } from "../../lookup/key-file.ts";
@@ -121,10 +122,7 @@ export async function createClientCertificate(
     const reason =
       found?.key.node === null
         ? `${found.path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`
-        : advice(
-            "no cluster key was found\nIf the cluster has a key, add --key-file FILE. To create one (if the cluster is running, use 'key rotate' instead):",
-            `${executable} key new`,
-          );
+        : `no cluster key was found\n${formatMissingKeyAdvice("CLUSTER", `${executable} key new`)}`;
     throw new CommandError(`cannot issue a certificate, because ${reason}`, EXIT.rejected);
   }
   const { Authority } = await import("../../service/tls/authority.ts");

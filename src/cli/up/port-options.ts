@@ -1,6 +1,7 @@
 /** Reads the options that say how the etcd port and the HTTP port are reached and protected. */
 
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
+import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { PORT_OPTIONS, type PortSetting, RELATED_OPTIONS } from "../../protocol/ports.ts";
@@ -134,10 +135,7 @@ export function checkCredentials(
   const lines = [
     key.node === null
       ? `${failure}, because ${suggestions.keyFile} is a client key\nOnly the key file of the nodes can issue certificates. Give it with --key-file FILE.\nTo use your own certificates, add --tls-cert FILE --tls-key FILE --tls-ca FILE.`
-      : advice(
-          `${failure}, because the cluster has no key from which to issue certificates\nTo create a key (if the cluster is running, use 'key rotate' instead):`,
-          suggestions.command("key new"),
-        ),
+      : `${failure}, because this machine has no key from which to issue certificates\n${formatMissingKeyAdvice(key.cluster, suggestions.command("key new"))}`,
   ];
   if (port.name === "etcd")
     lines.push("To let anyone on the network read and write all keys, add --etcd-insecure.");

@@ -76,7 +76,9 @@ describe("raft key client", () => {
     const context = fakeCommandContext(machine, ["key", "client"], []);
     const run = (flags: Record<string, unknown> = {}) =>
       runCommand(keyCommand, { _: ["client"], ...flags }, context).catch((error) => String(error));
-    expect(await run()).toContain("no cluster key was found");
+    expect(await run()).toMatch(
+      /no cluster key was found\n.* copy its raft.key.*\nOnly if no node/,
+    );
     const clusterKey = generateKey("g4", (count) => new Uint8Array(count).fill(7));
     writeFileSync(join(root, "raft.key"), formatKeyFile(clusterKey), { mode: 0o600 });
     expect(await run()).toBe(0);
