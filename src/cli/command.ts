@@ -25,8 +25,8 @@ export interface CommandContext {
   readonly selfCommand: readonly string[];
   readonly version: string;
   readonly machine: HostEnvironment;
-  /** In a service of `raft up`, the cluster key of its parent, or null if the parent has none. */
-  readonly parentKey?: ClusterKey | null;
+  /** In a service of `raft up`, returns the parent's current cluster key, if it has one. */
+  readonly parentKey?: () => ClusterKey | null;
   readonly terminal: Terminal;
   readonly clock: Clock;
   /** An `AbortSignal` that is aborted by the first Ctrl-C, SIGTERM or SIGHUP. */

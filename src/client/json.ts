@@ -16,6 +16,7 @@ import {
   type StateMachineStatus,
 } from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
+import { listMemberKeys } from "./status-keys.ts";
 import { memberReports } from "./status-reports.ts";
 import { clusterStoreUsage, listServices } from "./status-services.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
@@ -174,6 +175,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
         certificates: tls?.certificates ?? [],
       }),
     ),
+    keys: listMemberKeys(status).nodes,
     store: storeJson(status),
     lastBackup: status.lastBackup,
   };

@@ -12,6 +12,7 @@ import {
 } from "../discovery/discovery.ts";
 import type { Clock } from "../os/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
+import type { ClusterKey } from "../transport/key.ts";
 import { isNode, type UdpSocket } from "../transport/types.ts";
 import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
 import { EndpointDriver } from "./endpoint-driver.ts";
@@ -83,17 +84,21 @@ async function openNetwork(
     onDuplicateId: () => undefined,
   });
   const driver = new EndpointDriver(endpoint, clock);
+  const keyReloader = new KeyReloader(options, clock.monotonicMs());
+  const maybeSetKey = (key: ClusterKey | null): void => {
+    if (key === null) return;
+    endpoint.setKey(key, clock.monotonicMs());
+    driver.scheduleFlush();
+    listener.onKeyChanged(key);
+  };
   receive = (datagram, from) => {
-    endpoint.receive(datagram, from, clock.monotonicMs());
+    const nowMs = clock.monotonicMs();
+    endpoint.receive(datagram, from, nowMs);
+    maybeSetKey(keyReloader.handleDatagram(nowMs));
     driver.scheduleFlushAfterInput();
   };
-  const keyReloader = new KeyReloader(options, clock.monotonicMs());
   const onDiscovered = (node: DiscoveredNode): void => {
-    const key = keyReloader.handleBeacon(node.beacon, node.receivedMs);
-    if (key !== null) {
-      endpoint.setKey(key);
-      listener.onKeyChanged(key);
-    }
+    maybeSetKey(keyReloader.handleBeacon(node.beacon, node.receivedMs));
     listener.onDiscovered(node);
   };
   const discoveryOptions: DiscoveryOptions = {

@@ -50,10 +50,10 @@ export interface ClientOptions {
   readonly ownLogIds?: () => readonly ClusterId[];
   /**
    * Returns the current key, typically by reading the key file again, or null if there is none.
-   * A long-running client needs this to follow a key rotation. The client switches to the returned
-   * key once a node of its cluster announces that key. The function is called at most five times a
-   * second, and must not throw. If `connect` finds the key file itself, the default reads that
-   * file.
+   * A long-running client needs this to follow a key rotation. The client starts to use the
+   * returned key within seconds, and retains its old key while the nodes may need it. The function
+   * is called at most five times a second, and must not throw. If `connect` finds the key file
+   * itself, the default reads that file.
    */
   readonly reloadKey?: () => ClusterKey | null;
   /**

@@ -11,6 +11,7 @@ import { FIRST_FORMAT, supportsFormat } from "../protocol/format.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
+import { diagnoseKeyRotation } from "./status-keys.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
 import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
@@ -29,6 +30,7 @@ export function diagnoseCluster(
   suspended: ReadonlyMap<NodeId, string> = new Map(),
 ): readonly Diagnostic[] {
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
+  const rotation = [diagnoseKeyRotation(status) ?? []].flat();
   if (!isBootstrapped) {
     const nonMemberIds = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !nonMemberIds.includes(id));
@@ -40,6 +42,7 @@ export function diagnoseCluster(
         ? []
         : [{ type: "not bootstrapped", ids: waitingFor, initialVoters } as const]),
       ...nonMemberIds.map((id): Diagnostic => ({ type: "not initial member", id, initialVoters })),
+      ...rotation,
       ...nodeWarnings(status),
     ];
   }
@@ -61,7 +64,7 @@ export function diagnoseCluster(
   const intended = intendedVoterCount(status.voters, status.reports);
   if (intended > status.voters)
     diagnostics.push({ type: "too few voters", voters: status.voters, intendedVoters: intended });
-  return [...diagnostics, ...nodeWarnings(status)];
+  return [...diagnostics, ...rotation, ...nodeWarnings(status)];
 }
 
 /** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */

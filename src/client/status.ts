@@ -11,6 +11,7 @@ import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import { findLastBackup } from "./status-backup.ts";
+import { acceptsDroppedKey } from "./status-keys.ts";
 import { mayVote, isDependable, countConnected, intendedVoterCount } from "./status-quorum.ts";
 import {
   type ReceivedReport,
@@ -83,6 +84,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
       dependable === voters.length &&
       !isJoining &&
       findServiceFailure(reports) === undefined &&
+      !acceptsDroppedKey({ bootstrapped: true, nodes: rows, reports }) &&
       findTimeFailure({ nodes: rows, reports }) === undefined &&
       intendedVoterCount(voters.length, reports) === voters.length,
     voters: voters.length,

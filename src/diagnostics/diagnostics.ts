@@ -8,6 +8,7 @@ import { formatNodes } from "../base/lists.ts";
 import type { MessageTable, MessageContext } from "./message-context.ts";
 import { AVAILABILITY_MESSAGES, type AvailabilityDiagnostic } from "./messages/availability.ts";
 import { BOOTSTRAP_MESSAGES, type BootstrapDiagnostic } from "./messages/bootstrap.ts";
+import { KEY_MESSAGES, type KeyDiagnostic } from "./messages/keys.ts";
 import { MEMBERSHIP_MESSAGES, type MembershipDiagnostic } from "./messages/membership.ts";
 import { NETWORK_MESSAGES, type NetworkDiagnostic } from "./messages/network.ts";
 import { SERVICE_MESSAGES, type ServiceDiagnostic } from "./messages/services.ts";
@@ -28,6 +29,7 @@ export type Diagnostic =
   | NetworkDiagnostic
   | BootstrapDiagnostic
   | AvailabilityDiagnostic
+  | KeyDiagnostic
   | MembershipDiagnostic
   | ServiceDiagnostic
   | StorageDiagnostic
@@ -39,6 +41,7 @@ export const MESSAGES: MessageTable<Diagnostic> = {
   ...NETWORK_MESSAGES,
   ...BOOTSTRAP_MESSAGES,
   ...AVAILABILITY_MESSAGES,
+  ...KEY_MESSAGES,
   ...MEMBERSHIP_MESSAGES,
   ...SERVICE_MESSAGES,
   ...STORAGE_MESSAGES,
@@ -81,6 +84,7 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "version mismatch",
   "member too old",
   "key mismatch",
+  "key file rejected",
   "multicast blocked",
   "discovery failed",
   "peer blocked",

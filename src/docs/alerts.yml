@@ -173,6 +173,26 @@ groups:
             days, or has expired.
           description: Run 'raft status' to see which one, and replace it in that file.
 
+      - alert: RaftKeyRotationUneven
+        expr: >
+          max by (job) (raft_key_rotation_in_progress)
+          > min by (job) (raft_key_rotation_in_progress)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A step of a key rotation has reached only some nodes.
+          description: A node may still accept the previous key. Run 'raft status' for the remedy.
+
+      - alert: RaftKeyFileRejected
+        expr: raft_key_file_rejected == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} ignores its key file, and may fail at its next start."
+          description: Run 'raft status' to see why, and what to do.
+
       - alert: RaftClockWrong
         expr: abs(raft_clock_timestamp_seconds - timestamp(raft_clock_timestamp_seconds)) > 300
         for: 5m

@@ -114,6 +114,7 @@ export async function formatMetrics(
   addLogMetrics(builder, node);
   addStateMachineMetrics(builder, node.report);
   addServiceMetrics(builder, node.report);
+  addKeyMetrics(builder, node.report);
   addStoreMetrics(builder, node);
   if (node.metrics !== undefined) {
     addConsumerMetrics(builder, node.report, node.metrics);
@@ -252,6 +253,19 @@ function addServiceMetrics(builder: MetricsBuilder, { services = [] }: NodeRepor
     {
       service: services.map(({ kind, restarts }) => [kind, restarts]),
     },
+  );
+}
+
+function addKeyMetrics(builder: MetricsBuilder, { keys }: NodeReport): void {
+  builder.gauge(
+    "key_rotation_in_progress",
+    "1 if this node accepts a previous cluster key as well as the new one, otherwise 0.",
+    Number(keys !== undefined && keys.previous !== null),
+  );
+  builder.gauge(
+    "key_file_rejected",
+    "1 if this node ignores the present content of its key file, otherwise 0.",
+    Number(keys?.isFileRejected === true),
   );
 }
 

@@ -3,13 +3,7 @@
 import { orNull } from "../os/disk.ts";
 import { checkAccess, isReadable } from "../os/file-system.ts";
 import { type ClusterKey, unauthenticatedKey } from "../transport/key.ts";
-import {
-  findKey,
-  type FoundKey,
-  installedClusters,
-  KEY_FILE_NAME,
-  serviceKeyPath,
-} from "./key-file.ts";
+import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
 import { DEFAULT_CLUSTER } from "./variables.ts";
@@ -31,23 +25,18 @@ export interface ChosenCluster {
  * Determines the cluster and the key for a client. If there is no key file, the cluster is
  * unauthenticated.
  *
- * @param loadedKey - The result of an earlier search for the specified cluster, which is null if
- *   there was no key file. If it is given, only `reloadKey` reads files.
+ * @param parentKey - Returns the current key of the process that has started this one, or null if
+ *   it has none. If it is given together with a cluster name, no file is read.
  * @throws In the same cases as {@link findClusterKey}.
  */
 export function chooseCluster(
   search: KeySearch,
   machine: HostEnvironment,
-  loadedKey?: ClusterKey | null,
+  parentKey?: () => ClusterKey | null,
 ): ChosenCluster {
-  const { specifiedCluster, specifiedPath } = search;
-  const { cluster, found } =
-    loadedKey === undefined || specifiedCluster === null
-      ? findClusterKey(search, machine)
-      : {
-          cluster: specifiedCluster,
-          found: loadedKey && { key: loadedKey, path: specifiedPath ?? KEY_FILE_NAME },
-        };
+  if (parentKey !== undefined && search.specifiedCluster !== null)
+    return followParent(search.specifiedCluster, search.specifiedPath, parentKey);
+  const { cluster, found } = findClusterKey(search, machine);
   const key = found === null ? unauthenticatedKey(cluster) : { ...found.key, cluster };
   const reloadKey = (): ClusterKey | null => {
     // A missing or half-written key file must not downgrade a client to no authentication.
@@ -56,6 +45,22 @@ export function chooseCluster(
     return latest === undefined ? null : { ...latest, cluster };
   };
   return { cluster, key, found, reloadKey };
+}
+
+/**
+ * Returns the cluster of a child process, whose key follows that of its parent.
+ *
+ * @param path - The key file with which the parent has started, or null if it had none then.
+ */
+function followParent(
+  cluster: string,
+  path: string | null,
+  parentKey: () => ClusterKey | null,
+): ChosenCluster {
+  const unauthenticated = unauthenticatedKey(cluster);
+  const reloadKey = (): ClusterKey => ({ ...(parentKey() ?? unauthenticated), cluster });
+  const key = reloadKey();
+  return { cluster, key, found: path === null ? null : { key, path }, reloadKey };
 }
 
 /** The inputs from which {@link findClusterKey} determines the cluster and key. */

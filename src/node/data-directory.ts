@@ -291,6 +291,11 @@ export class DataDirectory {
     return opened;
   }
 
+  /** Records that the node has gained a cluster key, so that it does not start without one. */
+  requireKey(): void {
+    if (!this.#identity.requiresKey) this.#saveOrDefer({ requiresKey: true });
+  }
+
   /** Stores the list of known successor clusters and syncs it to disk. */
   writeSuccessorClusters(successorClusters: Identity["successors"]): void {
     this.#save({ successors: successorClusters });

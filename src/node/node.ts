@@ -17,6 +17,7 @@ import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import { formatNodeEvent } from "../trace/format.ts";
+import type { ClusterKey } from "../transport/key.ts";
 import { type Components, createComponents, type NodeResources } from "./components.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import type { EventLoop } from "./event-loop.ts";
@@ -35,7 +36,8 @@ export class RaftNode implements RunningNode {
   readonly dispatcher: Dispatcher;
   /** The loop that acts on the input and drives the replica. */
   readonly loop: EventLoop;
-  readonly #options: NodeOptions;
+  /** The options that all components share. They must read `key` on each use, as it can change. */
+  readonly #options: NodeOptions & { key: ClusterKey };
   readonly #resources: NodeResources;
   readonly #components: Components;
   #discovery: Discovery | null = null;
@@ -44,9 +46,9 @@ export class RaftNode implements RunningNode {
   #leaderChanges = 0;
 
   constructor(options: NodeOptions, resources: NodeResources) {
-    this.#options = options;
+    this.#options = { ...options };
     this.#resources = resources;
-    this.#components = createComponents(options, resources, {
+    this.#components = createComponents(this.#options, resources, {
       replica: () => this.#replica,
       core: () => this.#replica?.core,
       log: () => this.#replica?.log,
@@ -109,6 +111,20 @@ export class RaftNode implements RunningNode {
   beacon(): Beacon {
     const { description, shutdown } = this.#components;
     return description.beacon(shutdown.isShuttingDown || shutdown.isClosed);
+  }
+
+  /** Switches to another cluster key, and ends the sessions of any key that it drops. */
+  setKey(key: ClusterKey): void {
+    const { endpoint, maintenance, scheduler, shutdown } = this.#components;
+    const { directory, env } = this.#resources;
+    if (shutdown.isClosed) return;
+    this.enter(() => {
+      directory.requireKey();
+      this.#options.key = key;
+      endpoint.setKey(key, env.clock.monotonicMs());
+      maintenance.checkSoon();
+      scheduler.schedule();
+    });
   }
 
   /** Returns the current status of this node. */

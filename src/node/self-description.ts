@@ -25,6 +25,8 @@ import type { Beacon } from "../discovery/beacon.ts";
 import type { Clock } from "../os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import {
+  type KeyReport,
+  MAX_NAMED_CLIENTS,
   NO_RETENTION_POLICY,
   type NodeReport,
   MAX_TEXT_CHARACTERS,
@@ -33,7 +35,7 @@ import {
 import { votersOf } from "../raft/membership.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
-import { keyTagOf } from "../transport/key.ts";
+import { fingerprintOf, keyTagOf } from "../transport/key.ts";
 import type { UdpSocket } from "../transport/types.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { awaitedSuccessorOf } from "./bootstrap/successors.ts";
@@ -52,6 +54,9 @@ import {
 } from "./replica/state-machine-space.ts";
 import { commandSuggestionsFor, advertisedDataDir, type NodeOptions } from "./types.ts";
 
+/** The time without contact after which a client counts as gone. An idle one polls every 20 s. */
+const RECENT_CLIENT_MS = 25_000;
+
 /** The dependencies of `SelfDescription`. */
 export interface SelfDescriptionDependencies {
   readonly options: NodeOptions;
@@ -62,7 +67,7 @@ export interface SelfDescriptionDependencies {
   readonly receiveWindowBytes: number;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly socket: Pick<UdpSocket, "address">;
-  readonly endpoint: Pick<Endpoint, "nodes">;
+  readonly endpoint: Pick<Endpoint, "nodes" | "connectionsWithPreviousKey">;
   readonly peers: Peers;
   readonly directory: DataDirectory;
   readonly bootstrapState: BootstrapState;
@@ -207,6 +212,7 @@ export class SelfDescription {
       clock: replica?.clusterClock.report(),
       lastBackup: replica?.lastBackup,
       ports: this.#ports(),
+      keys: this.#keys(nowMs),
       services: options.services?.reports(),
     };
   }
@@ -217,6 +223,7 @@ export class SelfDescription {
     const peer = peers.nameOf(self.id);
     const services = options.services?.reports();
     return [
+      ...[options.keyFile?.().problem ?? []].flat(),
       ...(this.#entrySpaceBytes() > 0 ? [] : diagnoseFullDisks([{ ...this.#diskUsage(), peer }])),
       ...diagnoseServices({ ...peer, services, leaderSinceMs: this.#leaderSinceMs() }),
       ...diagnoseServiceWarnings({ ...peer, services }),
@@ -228,6 +235,23 @@ export class SelfDescription {
       ...diagnoseStoreSize(storeUsageOf([{ services }]), [this.#diskUsage()]),
       ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
     ];
+  }
+
+  #keys(nowMs: MonotonicMs): KeyReport {
+    const { options, endpoint } = this.#deps;
+    const { key } = options;
+    const { path = null, problem = null } = options.keyFile?.() ?? {};
+    const hosts = (key.previous === null ? [] : endpoint.connectionsWithPreviousKey())
+      .filter(({ remote }) => remote.kind === "client")
+      .filter(({ lastContactMs }) => nowMs - lastContactMs < RECENT_CLIENT_MS)
+      .map(({ remote }) => remote.address.host);
+    return {
+      current: fingerprintOf(key),
+      previous: key.previous && fingerprintOf(key.previous),
+      file: path,
+      isFileRejected: problem !== null,
+      previousKeyHosts: [...new Set(hosts)].slice(0, MAX_NAMED_CLIENTS),
+    };
   }
 
   #ports(): NodeReport["ports"] {

@@ -4,6 +4,7 @@ import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId, LogIndex } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
+import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
 import type { PortSetting } from "../protocol/ports.ts";
 import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
@@ -28,6 +29,12 @@ export interface NodeOptions {
   readonly hasExplicitVoters: boolean;
   /** The name of the cluster, and its secret key if it has one. */
   readonly key: ClusterKey;
+  /**
+   * Returns the state of the key file that the node's process watches. Must not access the file.
+   *
+   * @internal
+   */
+  readonly keyFile?: () => KeyFileState;
   /** Addresses to contact in addition to discovery, as HOST, HOST:PORT or ID=HOST:PORT. */
   readonly peers: readonly string[];
   /** The directory for the log, the term, the vote and the identity. It is created if necessary. */
@@ -80,6 +87,14 @@ export interface NodeOptions {
    * @internal
    */
   readonly ports?: readonly PortSetting[] | undefined;
+}
+
+/** The last known state of a node's key file. */
+export interface KeyFileState {
+  /** The path of the file, which may not exist yet. Null if the machine has no place for one. */
+  readonly path: string | null;
+  /** The reason why the node does not use the file's content, or null. */
+  readonly problem: KeyFileDiagnostic | null;
 }
 
 /** A node's access to its services, which are separate processes. */
@@ -144,6 +159,12 @@ export interface RunningNode {
    * peers.
    */
   kill(): void;
+  /**
+   * Switches to a key that `checkKeyChange` allows, and ends the sessions of any dropped key.
+   *
+   * @internal
+   */
+  setKey(key: ClusterKey): void;
   /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
   /**

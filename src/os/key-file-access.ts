@@ -1,7 +1,7 @@
 /** Examines the file that holds the cluster key. Unlike key-file.ts, it also runs on Node.js. */
 
 import * as fs from "node:fs";
-import { orNull, toDiskError } from "./disk.ts";
+import { DiskFailure, orNull, toDiskError } from "./disk.ts";
 
 /** The permission bits that let every user of the machine read or write a file. */
 const WORLD_ACCESS_MODE = 0o006;
@@ -25,6 +25,31 @@ export interface KeyFileContent {
 /** Returns the {@link KeyFileContent.fileSystemType} of an existing file. */
 export function fileSystemTypeOf(path: string): number | null {
   return process.platform === "linux" ? orNull(() => fs.statfsSync(path).type >>> 0) : null;
+}
+
+/**
+ * Reads a key file without blocking the event loop. Resolves with null if it does not exist. Each
+ * call resolves the path again, and so follows a rename or a changed symbolic link.
+ *
+ * @throws {DiskFailure} If the file is unreadable, not a regular file, or larger than `maxBytes`.
+ */
+export async function readKeyFileAsync(
+  path: string,
+  maxBytes: number,
+): Promise<KeyFileContent | null> {
+  try {
+    const stat = await fs.promises.stat(path);
+    if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
+    if (stat.size > maxBytes)
+      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);
+    const bytes = await fs.promises.readFile(path);
+    const fileSystem = process.platform === "linux" ? await fs.promises.statfs(path) : null;
+    return { bytes, mode: stat.mode & 0o777, fileSystemType: fileSystem && fileSystem.type >>> 0 };
+  } catch (thrown) {
+    const failure = toDiskError(thrown, path);
+    if (failure.code === "ENOENT" || failure.code === "ENOTDIR") return null;
+    throw failure;
+  }
 }
 
 /**

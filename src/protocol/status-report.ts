@@ -36,6 +36,10 @@ const MAX_LABEL_VALUES = 64;
 export const MAX_WARNINGS = 8;
 /** The maximum number of certificates in the report of one service. */
 export const MAX_CERTIFICATES = 8;
+/** The maximum number of clients with the previous key that a node or a service names. */
+export const MAX_NAMED_CLIENTS = 8;
+/** The fingerprint that stands for the lack of a cluster key. */
+export const NO_KEY_FINGERPRINT = "none";
 /** The maximum length of a text field in a request, a response or a status report. */
 export const MAX_TEXT_CHARACTERS = 4_096;
 /** The schema for one line of text that is safe to print on a terminal. */
@@ -192,6 +196,8 @@ const tlsReport = struct({
   dateRejection: nullable(choice("expired", "premature")),
   /** The end of the log whose revocations the port enforces. Undefined until it has a list. */
   revocationsAt: optional(logPoint),
+  /** During a key rotation, the names of connected clients with a certificate of the old key. */
+  previousKeyClients: optional(list(messageText, MAX_NAMED_CLIENTS)),
 });
 /** The part of a service's report that describes its TLS port. */
 export type TlsReport = ValueOf<typeof tlsReport>;
@@ -255,6 +261,21 @@ export const storeRequestStats = struct({
 });
 /** The requests of one method that a store service has completed. Only the metrics show them. */
 export type StoreRequestStats = ValueOf<typeof storeRequestStats>;
+
+const keyReport = struct({
+  /** The fingerprint of the node's newest key. */
+  current: messageText,
+  /** The fingerprint of the key that the node also accepts during a rotation, or null. */
+  previous: nullable(messageText),
+  /** The key file that the node watches, which may not exist yet. Null inside a program. */
+  file: nullable(messageText),
+  /** True if the node does not use the present content of that file. */
+  isFileRejected: bool,
+  /** The IP addresses of the clients that have recently used the previous key. */
+  previousKeyHosts: list(messageText, MAX_NAMED_CLIENTS),
+});
+/** The part of a status report that describes the cluster keys that a node accepts. */
+export type KeyReport = ValueOf<typeof keyReport>;
 
 /**
  * The schema of a status report. The decoder ignores unknown keys, so it can read the report of a
@@ -377,6 +398,8 @@ export const nodeReport = struct({
   lastBackup: optional(lastBackup),
   /** The open TCP ports of a node of `raft up --id`, and its records of all members' ports. */
   ports: optional(struct({ open: list(portOption, PORT_OPTIONS.length), records: portRecords })),
+  /** The cluster keys that the node accepts. */
+  keys: optional(keyReport),
   /** The node's services. Undefined for a node inside a program. */
   services: optional(list(serviceReport, MAX_SERVICES)),
 });

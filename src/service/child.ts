@@ -6,6 +6,8 @@ import type { ClusterId, Incarnation, NodeId } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import { dieWithParent } from "../os/posix/process-tree.ts";
 import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
+import { parseKeyFile } from "../transport/key-file.ts";
+import type { ClusterKey } from "../transport/key.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import type { Service, StorePipe } from "./service.ts";
@@ -59,6 +61,7 @@ export class ParentLink implements ParentInfo {
   readonly #earlyMessages: Uint8Array[] = [];
   #service: Service | null = null;
   #lastProgressMs = -Infinity;
+  #keyText: string | null = null;
 
   constructor({ nodeId, incarnation, clusterId }: ParentInfo, clock: Clock) {
     // A suspended process would not notice that its pipe was closed.
@@ -74,6 +77,7 @@ export class ParentLink implements ParentInfo {
       {
         probe: () => this.#service?.status() ?? null,
         stop: () => stop.resolve(),
+        setKey: (text) => void (this.#keyText = text),
       },
       (reason) => assert(false, `the parent has sent an invalid message: ${reason}`),
     );
@@ -114,9 +118,19 @@ export class ParentLink implements ParentInfo {
     void this.#pipe.request("progress");
   }
 
-  /** See {@link ParentMethods.clusterKey}. Resolves with null if the parent is stopping. */
-  clusterKey(): Promise<string | null> {
-    return this.#pipe.request("clusterKey");
+  /**
+   * Resolves with a function that returns the parent's current cluster key, which is null if the
+   * cluster has none. Resolves with null if the parent is stopping.
+   */
+  async followKey(): Promise<(() => ClusterKey | null) | null> {
+    const first = await this.#pipe.request("clusterKey");
+    if (first === null) return null;
+    let last = { text: first, parsed: parseKeyFile(first) };
+    return () => {
+      const text = this.#keyText ?? first;
+      if (text !== last.text) last = { text, parsed: parseKeyFile(text) };
+      return last.parsed.ok ? last.parsed.key : null;
+    };
   }
 
   /** See {@link ParentMethods.revocations}. Stays pending while the node is frozen. */

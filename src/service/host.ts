@@ -90,6 +90,11 @@ export class ServiceHost {
     return this.#process?.status?.requests ?? [];
   }
 
+  /** Tells the running process, if any, that the result of `clusterKey` has changed. */
+  handleKeyChange(): void {
+    this.#process?.handleKeyChange();
+  }
+
   /** Lets the service respond to its pending requests, and resolves when it has exited. */
   async stop(): Promise<void> {
     this.#isStopped = true;

@@ -32,6 +32,8 @@ export type ServiceMethods = {
   readonly probe: () => ServiceStatus | null;
   /** Asks the service to finish its pending requests and exit. The pipe stays open for them. */
   readonly stop: () => void;
+  /** Announces a new result of {@link ParentMethods.clusterKey}. */
+  readonly setKey: (text: string) => void;
 };
 
 /** The requests with which the page of `raft up --local` controls the nodes. */

@@ -115,6 +115,11 @@ export class ServiceProcess {
     return this.#detector.isUnresponsive;
   }
 
+  /** Sends the current cluster key to the service. */
+  handleKeyChange(): void {
+    void this.#pipe.request("setKey", this.#listener.clusterKey());
+  }
+
   /** Lets the service respond to its pending requests, and resolves when the process has exited. */
   async stop(): Promise<void> {
     void this.#pipe.request("stop");

@@ -104,6 +104,7 @@ export class Endpoint {
       ...context,
       selfId: self.kind === "node" ? self.identity.id : null,
       maxDatagramBytes: (address) => this.maxDatagramBytes(address),
+      hasPreviousKey: (session) => this.#handshake.hasPreviousKey(session),
       transmitBatch: (batch, address, plaintext) => this.#transmitBatch(batch, address, plaintext),
       flowControls: {
         node: new FlowControl({ ...common, pendingRequestBytes: null }),
@@ -150,11 +151,27 @@ export class Endpoint {
   }
 
   /**
-   * Uses `key` for new sessions. Existing sessions continue until they are rekeyed. Only clients
-   * may call this method.
+   * Switches to `key`. A connection that uses a key which is no longer accepted is closed, and its
+   * node is dialed again. The other connections move to the newest key that both ends have.
    */
-  setKey(key: ClusterKey): void {
+  setKey(key: ClusterKey, nowMs: MonotonicMs): void {
+    this.#nowMs = nowMs;
     this.#handshake.setKey(key);
+    for (const peer of this.#table.peers.values()) {
+      if (this.#handshake.acceptsKeyOf(peer.current)) {
+        peer.handleKeyChange(nowMs);
+        this.#trackTimers(peer);
+        continue;
+      }
+      this.#close(peer);
+      if (peer.remote.kind === "node") this.#handshake.initiate(peer.remote.address, nowMs);
+    }
+  }
+
+  /** Returns the connections that use the previous key of a rotation. */
+  connectionsWithPreviousKey(): readonly Connection[] {
+    const peers = [...this.#table.peers.values()];
+    return peers.filter(({ current }) => this.#handshake.hasPreviousKey(current));
   }
 
   /**

@@ -44,7 +44,7 @@ import {
 } from "./datagram.ts";
 import { FragmentAssembler } from "./fragments.ts";
 import { releaseBuffer } from "./buffer-pool.ts";
-import { type ClusterKey, acceptedKeys } from "./key.ts";
+import { type ClusterKey, acceptedKeys, hasSameSecret } from "./key.ts";
 import type { Peer } from "./peer.ts";
 import { SecureSession } from "./secure-session.ts";
 import type { EndpointContext } from "./types.ts";
@@ -179,11 +179,26 @@ export class Handshake {
     this.#keys = acceptedKeys(options.key);
   }
 
-  /** Uses `key` for all future handshakes, and abandons the handshakes in progress. */
+  /**
+   * Uses `key` for all future handshakes, abandons the handshakes in progress, and discards the
+   * sessions whose key is no longer accepted.
+   */
   setKey(key: ClusterKey): void {
     this.#keys = acceptedKeys(key);
     this.#epochs = [];
     this.#pending.clear();
+    for (const session of this.#sessions.values())
+      if (!this.acceptsKeyOf(session)) this.discard(session);
+  }
+
+  /** Reports whether this process still accepts the key with which `session` was made. */
+  acceptsKeyOf({ parameters }: SecureSession<Peer>): boolean {
+    return this.#keys.some((key) => hasSameSecret(key, parameters.key));
+  }
+
+  /** Reports whether `session` was made with another key than this process's newest. */
+  hasPreviousKey({ parameters }: SecureSession<Peer>): boolean {
+    return !hasSameSecret(this.#keys[0]!, parameters.key);
   }
 
   /**
@@ -384,7 +399,7 @@ export class Handshake {
     const { address } = handshake;
     const indexes = { localIndex: handshake.localIndex, remoteIndex: readUint32(cookie), address };
     const session = new SecureSession<Peer>(
-      { isInitiator: true, ...indexes, hasNodeKey: key.node !== null, createdMs: nowMs },
+      { isInitiator: true, ...indexes, hasNodeKey: key.node !== null, key, createdMs: nowMs },
       deriveSessionKeys(
         roleKey,
         [shared, epoch.staticSecrets.get(key)!],
@@ -422,14 +437,10 @@ export class Handshake {
     );
     if (epoch === undefined) return countDrop("invalid cookie");
     const cookie = computeCookie(epoch, from, remoteIndex);
-    const roles = this.#keys.flatMap(({ client, node }) =>
-      node === null
-        ? []
-        : [
-            { node, role: node.key },
-            { node, role: client },
-          ],
-    );
+    const roles = this.#keys.flatMap((accepted) => {
+      const { client, node } = accepted;
+      return node === null ? [] : [node.key, client].map((role) => ({ accepted, node, role }));
+    });
     const found = roles.find(({ role }) => verifyInitiationMac(role, cookie, datagram));
     if (found === undefined) return countDrop("wrong cluster or key");
     const { node, role: roleKey } = found;
@@ -453,6 +464,7 @@ export class Handshake {
         remoteIndex,
         address: from,
         hasNodeKey,
+        key: found.accepted,
         createdMs: nowMs,
       },
       keys,

@@ -3,6 +3,7 @@
 import { fromHex, toHex } from "./bytes.ts";
 import {
   type ClusterKey,
+  fingerprintOf,
   validateClusterName,
   keyFromSecret,
   unauthenticatedKey,
@@ -10,23 +11,26 @@ import {
 } from "./key.ts";
 
 const KEY_FILE_HEADER = "raft key 1";
-const NO_BYTES = new Uint8Array(0);
 
-/** Formats a key as the text of a key file. */
-export function formatKeyFile({
-  cluster,
-  client,
-  staticPublicKey,
-  node,
-  previous,
-}: ClusterKey): string {
-  const secrets =
+/**
+ * Formats a key as the text of a key file. The secret comes last, so that a file that has lost its
+ * end is invalid. Otherwise it could look like the file of a finished rotation.
+ */
+export function formatKeyFile(key: ClusterKey): string {
+  const { cluster, client, staticPublicKey, node, previous } = key;
+  const lines =
     node === null
-      ? `client ${toHex(client)}\nnodes ${toHex(staticPublicKey)}`
-      : `secret ${toHex(node.secret)}`;
-  const secret = previous?.auth === "none" ? "none" : toHex(previous?.node?.secret ?? NO_BYTES);
-  const previousLine = previous === null ? "" : `\nprevious ${secret}`;
-  return `${KEY_FILE_HEADER}\ncluster ${cluster}\n${secrets}${previousLine}\n`;
+      ? [`client ${toHex(client)}`, `nodes ${toHex(staticPublicKey)}`]
+      : [`secret ${formatSecret(key)}`];
+  if (previous !== null)
+    lines.unshift(`previous ${previous.auth === "none" ? "none" : formatSecret(previous)}`);
+  return [KEY_FILE_HEADER, `cluster ${cluster}`, ...lines, ""].join("\n");
+}
+
+/** Formats a secret together with its fingerprint, which serves as a checksum. */
+function formatSecret(key: ClusterKey): string {
+  const fingerprint = fingerprintOf({ ...key, auth: "key" });
+  return `${toHex(key.node?.secret ?? new Uint8Array(0))} ${fingerprint}`;
 }
 
 /**
@@ -66,25 +70,30 @@ export function parseKeyFile(
       key: { cluster, auth: "key", client, staticPublicKey, node: null, previous: null },
     };
   }
-  const secret = /^secret ([0-9a-f]{64})$/i.exec(rest[0] ?? "")?.[1];
-  if (secret === undefined)
-    return failure('the third line must be "secret" followed by 64 hexadecimal digits');
+  if (/^secret .*\n(former|previous)\s/i.test(rest.join("\n")))
+    return failure(
+      "an earlier version of raft wrote the file in a key rotation (UNSUPPORTED_FORMAT)\n" +
+        "Finish the rotation with that version.",
+    );
+  const previousLine = /^previous\b/i.test(rest[0] ?? "") ? rest.shift()! : null;
+  const key = parseSecret("secret", rest[0] ?? "", cluster);
+  if (typeof key === "string") return failure(key);
+  if (rest.length > 1) return failure('no line may follow the line "secret"');
+  if (previousLine === null) return { ok: true, key };
+  const previous = /^previous none$/i.test(previousLine)
+    ? unauthenticatedKey(cluster)
+    : parseSecret("previous", previousLine, cluster);
+  if (typeof previous === "string") return failure(previous);
+  return { ok: true, key: withPreviousKey(key, previous) };
+}
+
+/** Returns the key in a line that starts with `name`, or the reason why the line is invalid. */
+function parseSecret(name: string, line: string, cluster: string): ClusterKey | string {
+  const match = RegExp(`^${name} ([0-9a-f]{64})(?: ([0-9a-f]{8}))?$`).exec(line.toLowerCase());
+  if (match === null)
+    return `the line "${name}" is missing or incomplete, so the file may be copied only in part`;
+  const [, secret = "", fingerprint] = match;
   const key = keyFromSecret(cluster, "key", fromHex(secret));
-  if (rest.length === 1) return { ok: true, key };
-  if (/^former\s/i.test(rest[1] ?? ""))
-    return failure(
-      'an earlier version of raft wrote the line "former" in a rotation (UNSUPPORTED_FORMAT)\n' +
-        "Finish the rotation with that version. Or use a copy of the file in which you have " +
-        'replaced "former" with "previous", or "former open" with "previous none".',
-    );
-  const previousSecret = /^previous (none|[0-9a-f]{64})$/i.exec(rest[1] ?? "")?.[1];
-  if (previousSecret === undefined || rest.length > 2)
-    return failure(
-      'only one line may follow the secret: "previous" followed by the previous key (64 hexadecimal digits, or "none")',
-    );
-  const previousKey =
-    previousSecret.toLowerCase() === "none"
-      ? unauthenticatedKey(cluster)
-      : keyFromSecret(cluster, "key", fromHex(previousSecret));
-  return { ok: true, key: withPreviousKey(key, previousKey) };
+  if (fingerprint === undefined || fingerprint === fingerprintOf(key)) return key;
+  return `the line "${name}" does not match the fingerprint at its end, so the file is damaged`;
 }

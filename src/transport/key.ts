@@ -3,6 +3,7 @@
 import { isClusterName } from "../base/limits.ts";
 import { printableJson } from "../base/text.ts";
 import type { Entropy } from "../os/entropy.ts";
+import { NO_KEY_FINGERPRINT } from "../protocol/status-report.ts";
 import { readUint32 } from "./bytes.ts";
 import { hkdf, KEY_BYTES, type KeyPair, keyPairFrom } from "./crypto.ts";
 
@@ -78,6 +79,32 @@ export function toClientKey(key: ClusterKey): ClusterKey {
  */
 export function withPreviousKey(key: ClusterKey, previous: ClusterKey): ClusterKey {
   return { ...key, auth: previous.auth, previous };
+}
+
+/** Returns the key with which a rotation ends, which no longer accepts the previous key. */
+export function withoutPreviousKey(key: ClusterKey): ClusterKey {
+  return key.previous === null ? key : { ...key, auth: "key", previous: null };
+}
+
+/** Reports whether two keys stem from the same secret. It ignores their previous keys. */
+export function hasSameSecret(a: ClusterKey, b: ClusterKey | null): boolean {
+  return b !== null && a.client.every((byte, index) => byte === b.client[index]);
+}
+
+/** Reports whether two keys give the same rights, and have the same previous key or none. */
+export function isSameKey(a: ClusterKey | null, b: ClusterKey | null): boolean {
+  if (a === null || b === null) return a === b;
+  const isSameRole = (a.node === null) === (b.node === null);
+  return isSameRole && hasSameSecret(a, b) && isSameKey(a.previous, b.previous);
+}
+
+/**
+ * Returns the eight hexadecimal digits by which users tell keys apart, or "none" for the key of an
+ * unauthenticated cluster. It ignores the previous key, and reveals nothing that a beacon does not.
+ */
+export function fingerprintOf(key: ClusterKey): string {
+  if (key.auth === "none" && key.previous === null) return NO_KEY_FINGERPRINT;
+  return tagOf(key.client).toString(16).padStart(8, "0");
 }
 
 /** Returns the keys that a process accepts in a handshake, in the order in which it tries them. */

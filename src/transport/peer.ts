@@ -94,6 +94,11 @@ const REKEY_JITTER_MS = 30_000;
  * hello. The age is low because such a session may pass through an attacker's relay.
  */
 const UNADVERTISED_REKEY_AFTER_MS = 30_000;
+/**
+ * The age at which a session is rekeyed if it was made with the previous key of a rotation. The
+ * connection then moves to the new key soon after the node at its other end has that key.
+ */
+const PREVIOUS_KEY_REKEY_AFTER_MS = 5_000;
 const NO_ADDRESSES: readonly Address[] = [];
 const MIN_PEER_INFO_BACKOFF_MS = 50;
 const MAX_PEER_INFO_BACKOFF_MS = 1_000;
@@ -105,6 +110,8 @@ export interface PeerOptions extends EndpointContext {
   /** The ID of the local node, or null if the local process is a client. */
   readonly selfId: NodeId | null;
   readonly maxDatagramBytes: (address: Address) => number;
+  /** Reports whether a session was made with the previous key of a rotation. */
+  readonly hasPreviousKey: (session: SecureSession<Peer>) => boolean;
   /** Sends the fragments of the data message whose body is `plaintext`. */
   readonly transmitBatch: (batch: DatagramBatch, to: Address, plaintext: Uint8Array) => void;
   /** The flow control for streams from nodes, and the flow control for streams from clients. */
@@ -310,12 +317,19 @@ export class Peer implements Connection {
     return nowMs < this.#rekeyAtMs ? this.current : null;
   }
 
+  /** Rekeys the connection immediately if the local process now has a newer cluster key. */
+  handleKeyChange(nowMs: MonotonicMs): void {
+    this.#spare = null;
+    if (this.#options.hasPreviousKey(this.current)) this.#rekeyAtMs = nowMs;
+  }
+
   /**
    * Returns the time at which `session` must be replaced. The random session index supplies the
    * jitter.
    */
   #rekeyTimeOf(session: SecureSession<Peer>): MonotonicMs {
     const { createdMs, localIndex } = session.parameters;
+    if (this.#options.hasPreviousKey(session)) return createdMs + PREVIOUS_KEY_REKEY_AFTER_MS;
     return (
       createdMs +
       (this.#isAdvertised(session)

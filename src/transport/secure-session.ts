@@ -10,6 +10,7 @@ import {
   type InitiationFields,
   encryptDatagram,
 } from "./datagram.ts";
+import type { ClusterKey } from "./key.ts";
 import { ReplayWindow } from "./replay-window.ts";
 
 /**
@@ -31,6 +32,8 @@ interface SessionParameters {
   readonly address: Address;
   /** Whether the initiator authenticated with the node key rather than the client key. */
   readonly hasNodeKey: boolean;
+  /** The cluster key of the handshake. The session ends when the process drops that key. */
+  readonly key: ClusterKey;
   readonly createdMs: MonotonicMs;
 }
 

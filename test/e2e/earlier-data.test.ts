@@ -114,7 +114,7 @@ describe("the key file of an earlier build", () => {
     await fixture.mustRun(["key", "show", "--key-file", join(directory, "plain")]);
     for (const command of ["key show", "key rotate", "up --id 1", "status"]) {
       const args = [...command.split(" "), "--key-file", join(directory, "rotating")];
-      await expectFailure(fixture, args, 2, /\(UNSUPPORTED_FORMAT\)\n.*"previous none"/);
+      await expectFailure(fixture, args, 2, /\(UNSUPPORTED_FORMAT\)\n.*Finish the rotation/);
     }
     expect(stateOf(directory)).toEqual(before);
   });

@@ -1,7 +1,6 @@
 /** Tests the life cycle of a store service that has an etcd port. */
 
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -100,10 +99,8 @@ describe("the etcd port of a node", () => {
     await watch.waitForLine(/blue/);
 
     await fixture.mustRun(["key", "rotate"]);
-    writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/^previous .*\n/m, ""));
-    await fixture.node(1).stop();
-    await fixture.restart(1).ready();
-    await server.ready();
+    await fixture.mustRun(["key", "rotate", "--finish"]);
+    await server.owner.waitForLine(/finished the key rotation/);
     await server.post("kv/put", { ...COLOR, value: btoa("red") });
     await watch.waitForLine(/\tred$/);
 

@@ -1,51 +1,140 @@
-/** Tests `raft key rotate` on a running cluster, which gets its first key and then a second one. */
-import { readFileSync, writeFileSync } from "node:fs";
+/** Tests `raft key rotate` on running clusters whose machines each have their own key file. */
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
-import { startCluster } from "../support/e2e/cluster-fixture.ts";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { RaftClient } from "../../src/client/client.ts";
+import type { CredentialPaths } from "../../src/service/tls/files.ts";
+import { freePorts } from "../bench/free-ports.ts";
+import { createFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { ETCDCTL } from "../support/etcd/real-etcd.ts";
+import { checkInstalled } from "../support/programs.ts";
 
-const PREVIOUS_KEY_LINE = /^previous .*\n/m;
+const skipReason = checkInstalled(ETCDCTL, "etcd-client");
+if (skipReason !== null) console.warn(`skipped: a key rotation under load (${skipReason})`);
+
+const IDS = [1, 2, 3];
+
+/** Creates three machines, which differ in the default location of the key file. */
+function createMachines() {
+  const fixture = createFixture();
+  const home = (id: number): string => join(fixture.directory, `machine-${id}`);
+  const keyFile = (id: number): string => join(home(id), "raft", "raft.key");
+  for (const id of IDS) mkdirSync(join(home(id), "raft"), { recursive: true });
+  const on = (id: number) => ({ env: { XDG_CONFIG_HOME: home(id) } });
+  return {
+    ...{ fixture, keyFile, on },
+    up: (id: number, ...flags: string[]) =>
+      fixture.start(["up", "--id", String(id), ...flags], on(id)),
+    copyTo: (id: number) => copyFileSync(keyFile(1), keyFile(id)),
+    /** Waits until `raft status --check` on machine 1 has the exit code and the text. */
+    expectStatus: (code: number, text: RegExp) => {
+      let last = "";
+      const isExpected = async (): Promise<boolean> => {
+        const result = await fixture.run(["status", "--check"], on(1));
+        last = result.stdout + result.stderr;
+        return result.code === code && text.test(last);
+      };
+      return until(() => `exit code ${code} and ${text} in:\n${last}`, isExpected);
+    },
+  };
+}
 
 describe("raft key rotate", () => {
-  it("changes the cluster key through rolling restarts without failing any append", async () => {
-    const fixture = await startCluster(3);
-    const path = join(fixture.directory, "raft.key");
-    const env: Record<string, string> = {};
-    let sent = 0;
-    const send = () => fixture.mustRun(["send", `entry ${++sent}`], { env });
-    const restartAll = async (): Promise<void> => {
-      for (const id of fixture.ids) {
-        await fixture.node(id).stop();
-        await fixture.start(["up", "--id", String(id)], { env }).ready();
-        await send();
-      }
+  it.skipIf(skipReason !== null)("needs eight commands, and fails no request", async () => {
+    const { fixture, keyFile, on, up, copyTo, expectStatus } = createMachines();
+    const issue = async (out: string): Promise<CredentialPaths> =>
+      JSON.parse(await fixture.mustRun(["key", "cert", "app", "--json", "--out", out], on(1)));
+    await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
+    for (const id of [2, 3]) copyTo(id);
+    const ports = await freePorts(3);
+    for (const id of IDS) up(id, "--etcd", `0.0.0.0:${ports[id - 1]}`);
+    for (const node of fixture.nodes) await waitForText(node, /has loaded the store/);
+    const oldFiles = await issue("old");
+    const etcdctl = ({ ca, cert, key }: CredentialPaths, id: number, ...args: string[]) => [
+      ...[`--endpoints=127.0.0.1:${ports[id - 1]}`, "--dial-timeout=20s", "--command-timeout=20s"],
+      ...["--cacert", ca, "--cert", cert, "--key", key, ...args],
+    ];
+    const options = { keyFile: keyFile(2), multicastPort: fixture.multicastPort };
+    const client = await RaftClient.connect({ ...options, loopbackOnly: true, timeoutMs: 20_000 });
+    onTestFinished(() => client.close());
+    const load = { files: oldFiles, isRunning: true, puts: 0, sends: 0, failures: [] as unknown[] };
+    const repeat = async (request: () => Promise<unknown>): Promise<void> => {
+      while (load.isRunning) await request().catch((error) => load.failures.push(error));
     };
-    // The steps are the same for adding the first key and for replacing an existing key.
-    for (let changes = 0; changes < 2; changes++) {
-      const rotate = ["key", "rotate", "--key-file", path];
-      const { code, stdout, stderr } = await fixture.run(rotate);
-      expect([code, stdout]).toEqual([0, `${path}\n`]);
-      expect(stderr).toContain(
-        changes === 0 ? "clients without a cluster key" : "previous key remains valid",
-      );
-      expect(stderr).toMatch(
-        /\n1\. Copy [^]*\n2\. Restart [^]*\n3\. Copy [^]*\n4\. Delete .*"previous"/,
-      );
-      expect(await fixture.mustRun(["key", "show", "--key-file", path])).toContain(
-        "rotation in progress",
-      );
-      // The health check that `raft key rotate` suggests must work before any node has the new key.
-      const [, check = ""] = /^ +\S+ (status --check.*)$/m.exec(stderr) ?? [];
-      await fixture.runUntil(check.split(" "), 0);
-      env["RAFT_KEY_FILE"] = path;
-      await send();
-      await restartAll();
-      expect((await fixture.run(rotate)).code).toBe(8);
-      writeFileSync(path, readFileSync(path, "utf8").replace(PREVIOUS_KEY_LINE, ""));
-      await restartAll();
-    }
-    expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).not.toBe(0);
-    const log = await fixture.mustRun(["log", "--raw"], { env });
-    expect(log).toBe(Array.from({ length: sent }, (_, i) => `entry ${i + 1}\n`).join(""));
+    const put = async (): Promise<void> => {
+      const args = etcdctl(load.files, (load.puts % 3) + 1, "put", "a", "1");
+      await fixture.mustRun(args, { program: ETCDCTL }).finally(() => load.puts++);
+    };
+    const morePuts = (count: number, from = load.puts) =>
+      until("etcdctl has written", () => load.puts >= from + count);
+    const loops = [repeat(put), repeat(() => client.send(String(load.sends++)))];
+    onTestFinished(() => void (load.isRunning = false));
+    const watch = fixture.start(etcdctl(oldFiles, 3, "watch", "a"), { program: ETCDCTL });
+    await watch.waitForLine(/PUT/);
+
+    // The operator's commands are numbered. Everything else only observes.
+    await fixture.mustRun(["key", "rotate"], on(1)); // 1
+    copyTo(2); // 2
+    copyTo(3); // 3
+    await expectStatus(0, /Nodes 1, 2 and 3 accept the new key[^]*"app"[^]*key rotate --finish/);
+    load.files = await issue("new"); // 4
+    await morePuts(4);
+    const { stderr } = await fixture.run(["key", "rotate", "--finish"], on(1)); // 5
+    expect(stderr).toMatch(/now contains only that key[^]*warning: .*the certificate "app"/);
+    copyTo(2); // 6
+    await expectStatus(6, /not finished on node 3[^]*copy \S+ of node 1 to \S+ of node 3\./);
+    copyTo(3); // 7
+    await expectStatus(0, /^(?![^]*rotation)/); // 8
+
+    await waitForText(fixture.node(3), /no longer trusted: [1-9]/);
+    await morePuts(3);
+    load.isRunning = false;
+    await Promise.all(loops);
+    expect(load.failures).toEqual([]);
+    const log = await fixture.mustRun(["log", "--raw"], on(3));
+    expect(log).toBe(Array.from({ length: load.sends }, (_, at) => `${at}\n`).join(""));
+    const stale = etcdctl(
+      { ...oldFiles, ca: load.files.ca },
+      3,
+      "--command-timeout=1s",
+      "get",
+      "a",
+    );
+    expect((await fixture.run(stale, { program: ETCDCTL })).code).toBe(1);
+  });
+
+  it("adds a first key, and locks no node out if the user makes mistakes", async () => {
+    const { fixture, keyFile, on, up, copyTo, expectStatus } = createMachines();
+    const expectRefusal = async (args: string[], text: RegExp): Promise<void> => {
+      const { code, stderr } = await fixture.run(["key", "rotate", ...args], on(1));
+      expect([code, stderr]).toEqual([8, expect.stringMatching(text)]);
+    };
+    for (const id of IDS) up(id);
+    await fixture.ready();
+    await expectRefusal(["--finish"], /no key file was found/);
+    await fixture.mustRun(["key", "rotate", "--key-file", keyFile(1)]);
+    await expectRefusal([], /already in progress/);
+    const text = readFileSync(keyFile(1), "utf8");
+    copyTo(2);
+    writeFileSync(keyFile(3), text.slice(0, text.indexOf("secret")), { mode: 0o600 });
+    await expectRefusal(["--finish"], /because node 3 does not have the new key/);
+    await waitForText(fixture.node(3), /key\.file_rejected.*copied only in part/);
+    await expectStatus(
+      0,
+      /Node 3 accepts only clients without a key[^]*3 reports: ignoring the key/,
+    );
+    await fixture.node(3).stop();
+    await expectRefusal(["--finish"], /node 3 does not respond[^]*members remove 3/);
+    expect(readFileSync(keyFile(1), "utf8")).toBe(text);
+
+    await fixture.mustRun(["members", "remove", "3"], on(1));
+    await fixture.mustRun(["key", "rotate", "--finish"], on(1));
+    await expectRefusal(["--finish"], /contains no previous key/);
+    copyTo(2);
+    await expectStatus(0, /^(?![^]*rotation)[^]*Authentication: cluster key/);
+    expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).toBe(3);
+    await fixture.node(2).stop();
+    rmSync(keyFile(2));
+    expect((await fixture.run(["up", "--id", "2"], on(2))).stderr).toContain("CLUSTER_KEY_MISSING");
   });
 });

@@ -33,7 +33,7 @@ describe("key rotation", () => {
     const before = attributesOf(path);
     await fixture.mustRun(["key", "rotate", "--key-file", `${path}.symbolic`]);
     expect(fs.lstatSync(`${path}.symbolic`).isSymbolicLink()).toBe(true);
-    expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nprevious \w{64}\n$/);
+    expect(fs.readFileSync(`${path}.hard`, "utf8")).toMatch(/\nprevious \w{64} /);
     expect(attributesOf(path)).toBe(before);
   });
 
@@ -67,19 +67,15 @@ describe("key rotation", () => {
       for (const reader of [consumer, follower])
         for (const via of ["send", "http"]) await reader.waitForLine(RegExp(`${phase} by ${via}`));
     };
-    const restart = async (): Promise<void> => {
-      await fixture.node(1).stop();
-      await fixture.restart(1).ready();
-    };
     await expectWorking("no key");
     for (const phase of ["first key", "second key"]) {
       const path = join(nodeConfigDir, "raft.key");
       await fixture.mustRun(["key", "rotate", "--key-file", path]);
-      await restart();
       await fixture.mustRun(["key", "client"]);
       fs.copyFileSync(join(nodeConfigDir, "client.key"), join(clientConfigDir, "raft.key"));
-      fs.writeFileSync(path, fs.readFileSync(path, "utf8").replace(/^previous .*\n/m, ""));
-      await restart();
+      await fixture.mustRun(["key", "rotate", "--finish"]);
+      const [fingerprint] = /\w{8}$/m.exec(await fixture.mustRun(["key", "show"]))!;
+      await fixture.node(1).waitForLine(RegExp(`accepts only the cluster key ${fingerprint}`));
       await expectWorking(phase);
     }
     // The lock holder can release its lock only if it has loaded the new keys.

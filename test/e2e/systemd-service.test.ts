@@ -41,7 +41,8 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
 
     // The service's key file takes precedence over the original raft.key next to the executable.
     expect(await host.mustRun("sudo ./raft key rotate")).toContain("/etc/raft/lab/raft.key");
-    await host.mustRun("rm raft.key; sudo sed -i /^previous/d /etc/raft/lab/raft.key");
+    // This succeeds only if the node has seen the new file from inside its sandbox.
+    await host.mustRun("rm raft.key; sudo raft key rotate --finish");
     await host.mustRun("sudo systemctl restart raft-lab-1; sudo raft status --timeout 30s");
     for (const command of ["status", "wipe 1 --yes", "verify", "recover", "key show"]) {
       const { code, output } = await host.run(`raft ${command}`);
@@ -71,7 +72,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
     await host.mustRun("sudo raft send second");
     expect(await host.mustRun("sudo raft log --raw")).toBe("first\nsecond\n");
 
-    await host.mustRun("sudo raft key rotate; sudo sed -i /^previous/d /etc/raft/raft/raft.key");
+    await host.mustRun("sudo raft key rotate; sudo raft key rotate --finish");
     await host.mustRun("sudo systemctl restart raft-raft-1; sudo raft leader --wait --timeout 30s");
     expect(await host.mustRun("sudo raft status")).toContain("Authentication: cluster key");
     await host.mustRun("sudo raft stop; sudo raft wipe --yes");

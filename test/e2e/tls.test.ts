@@ -62,8 +62,7 @@ async function createMachine(env: Record<string, string> = {}) {
     url: `https://127.0.0.1:${port}`,
     up: (...flags: string[]) => fixture.up(1, "--size", "1", ...flags),
     key: (...args: string[]) => fixture.mustRun(["key", ...args, "--key-file", keyFile]),
-    finishRotation: () =>
-      writeFileSync(keyFile, readFileSync(keyFile, "utf8").replace(/previous.*\n/, "")),
+    finishRotation: () => fixture.mustRun(["key", "rotate", "--finish"]),
     issue: async (name: string): Promise<CredentialPaths> => {
       return JSON.parse(
         await fixture.mustRun(["key", "cert", name, "--json", "--out", join(directory, name)]),
@@ -112,7 +111,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
       expect(await fixture.mustRun(args, { program: "python3" })).toBe("200\n");
     }
 
-    finishRotation();
+    await finishRotation();
     await waitForText(node, /no longer trusted: [1-9]/);
     await watch.kill();
     await node.stop();
@@ -148,7 +147,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     await once(socket.resume(), "data");
 
     await key("rotate");
-    finishRotation();
+    await finishRotation();
     await until("the plain connection is closed", () => socket.destroyed);
     expect(await curl(...plain)).toBe(400);
     await node.stop();

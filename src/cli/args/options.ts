@@ -330,6 +330,9 @@ export const FLAGS = {
     "Copy the node's existing data to this new or empty directory before deleting it",
     "no copy",
   ),
+  finish: booleanFlag(
+    "For `key rotate`: check that every member has the new key, and remove the previous key from the key file",
+  ),
   out: valueFlag("DIR", "For `key cert`: directory for the three files", "the working directory"),
   "read-only": booleanFlag("For `key cert`: allow reading and watching, but no change"),
   lifetime: valueFlag(

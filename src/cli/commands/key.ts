@@ -27,11 +27,10 @@ import {
   untrustedOwnerOf,
   writeNewFile,
 } from "../../os/file-system.ts";
-import { rewriteKeyFile } from "../../os/key-file.ts";
-import { parseKeyFile, formatKeyFile } from "../../transport/key-file.ts";
+import { formatKeyFile } from "../../transport/key-file.ts";
 import {
   toClientKey,
-  keyTagOf,
+  fingerprintOf,
   generateKey,
   unauthenticatedKey,
   withPreviousKey,
@@ -44,8 +43,13 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
 import { createClientCertificate, readCertificateRequest } from "../host/client-certificate.ts";
+import {
+  finishRotation,
+  formatRotationSteps,
+  formatServiceKeyAdvice,
+  replaceKeyFile,
+} from "../host/key-rotation.ts";
 import { findLocalNodes, readOwnNodes } from "../host/local-nodes.ts";
-import { SERVICE_USER } from "../host/paths.ts";
 import { readUserFile } from "../host/user-file.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
@@ -59,7 +63,7 @@ export const keyCommand: RaftCommand = {
   notes: [
     "Without a cluster key, anyone on the network can read, write and falsify the cluster's data. Every machine needs a copy of the key file, which also contains the cluster name.",
     "`key new` creates the file raft.key. Run it before you start the nodes.",
-    "`key rotate` changes the key of a running cluster without downtime, or gives it its first key. It adds a new key to the key file, and prints the remaining steps.",
+    "`key rotate` changes the key of a running cluster without a restart, or gives it its first key. It adds a new key to the key file, and prints the remaining steps. `key rotate --finish` removes the previous key from the file, but only if every member has the new one.",
     "`key client` creates client.key next to the cluster key, or updates it during a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
     "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. No file is overwritten. Without --prefix and --read-only, the certificate gives full access to the data. With either, the client can use only its keys in the store, and only the leases that were granted under its NAME. Give each program a NAME of its own.",
     "`key revoke FILE` or `key revoke SERIAL` revokes one certificate on all servers, and closes its connections. Without an argument, it lists the revoked certificates. It exits with code 6 if a node has not confirmed the list within a few seconds. Only this action uses --peers and --timeout.",
@@ -77,6 +81,7 @@ export const keyCommand: RaftCommand = {
       "yes",
       "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one. For `key revoke`: accept a certificate that seems foreign, expired or mistyped",
     ),
+    ...pickFlags("finish"),
     prefix: CERTIFICATE_PREFIX_FLAG,
     ...pickFlags("read-only", "lifetime", "out", "undo"),
     json: customFlag(
@@ -125,10 +130,14 @@ export const keyCommand: RaftCommand = {
     const specifiedCluster = args.read("cluster", parseClusterName, null);
     const [action] = args.positionals;
     const certificate = readCertificateRequest(args);
+    const isFinish = args.isEnabled("finish");
+    if (isFinish && action !== "rotate")
+      args.problems.push("--finish applies only to 'key rotate'");
     if (action === "revoke")
       return (await import("../cluster/revocation.ts")).runRevoke(args, context);
     if (args.isSpecified("undo")) args.problems.push("--undo applies only to 'key revoke'");
     args.throwIfInvalid();
+    if (isFinish) return finishRotation(args, context);
     const specifiedPath = args.text("key-file");
     const findActiveKey = (): FoundKey | null =>
       findClusterKey({ specifiedCluster, specifiedPath, listCandidates: () => [] }, machine).found;
@@ -187,14 +196,6 @@ export const keyCommand: RaftCommand = {
   },
 };
 
-/** Tells the user how to install the service's key file at `path` on the other machines. */
-function formatServiceKeyAdvice(path: string): string {
-  return advice(
-    `Copy ${path} to every machine that runs a node, and install the copy (FILE) there:`,
-    `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 FILE ${path}`,
-  );
-}
-
 /** Returns the path for a new key file: the path that the user specified, or else the default. */
 function chooseNewKeyPath(
   specifiedPath: string | null,
@@ -227,6 +228,8 @@ async function rotateKey(
     : findClusterKey(search, machine);
   const previousKey = found?.key ?? unauthenticatedKey(cluster);
   const path = found?.path ?? chooseNewKeyPath(specifiedPath, cluster, machine);
+  const flags = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
+  const command = (subcommand: string): string => `${executable} ${subcommand}${flags}`;
   if (previousKey.node === null)
     throw new CommandError(
       `cannot rotate the cluster key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
@@ -234,7 +237,7 @@ async function rotateKey(
     );
   if (previousKey.previous !== null)
     throw new CommandError(
-      `a key rotation is already in progress: ${path} contains both a new key and the previous key\nFinish that rotation first. When all nodes and clients use the new key, delete the line that starts with "previous" from every copy of the file, and restart the nodes one at a time.`,
+      `a key rotation is already in progress: ${path} contains both a new key and the previous key\n${advice("Finish that rotation first. To see its next step:", command("status"))}`,
       8,
     );
   const key = generateKey(previousKey.cluster, systemEntropy);
@@ -248,64 +251,8 @@ async function rotateKey(
   const isService = path === serviceKeyPath(machine, cluster);
   if (isService && !isReusable) allowGroupToRead(path);
   await terminal.writeOutput(`${path}\n`);
-  const flags = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
-  const command = (subcommand: string): string => `${executable} ${subcommand}${flags}`;
   terminal.printMessage(formatRotationSteps(rotatingKey, path, isService, command));
   return 0;
-}
-
-/**
- * Formats the steps that complete a key rotation.
- *
- * @param path - The key file that contains the new key.
- * @param isService - Whether the nodes run as systemd services.
- * @param command - Returns the full command line for a raft subcommand.
- */
-function formatRotationSteps(
-  key: ClusterKey,
-  path: string,
-  isService: boolean,
-  command: (subcommand: string) => string,
-): string {
-  const isFirstKey = key.auth === "none";
-  const copy = isService
-    ? formatServiceKeyAdvice(path)
-    : `Copy ${path} to every machine that runs a node. Save it as the node's key file, which by default is raft.key in the same directory as the raft executable.`;
-  const restart = isService
-    ? advice("Restart the nodes one at a time:", `sudo systemctl restart raft-${key.cluster}-ID`)
-    : advice(
-        "Restart the nodes one at a time. Stop a node with this command, then start it again with the new key file:",
-        command("stop ID"),
-      );
-  const check = advice(
-    "Before you restart the next node, wait until this command succeeds:",
-    command("status --check"),
-  );
-  const certificates = advice(
-    isFirstKey
-      ? "A restarted node forgets --etcd-insecure. If you use it, give it again, or give each etcd client a certificate first:"
-      : "Give each client that has a certificate from the previous key three new files:",
-    command("key cert NAME --out DIR"),
-  );
-  const steps = [
-    copy,
-    `${restart}\n${check}${isFirstKey ? `\n${certificates}` : ""}`,
-    advice(
-      `Copy ${path} to every client machine. If a client should not administer the cluster, give it a client key instead. To create one:`,
-      command("key client"),
-    ) + (isFirstKey ? "" : `\n${certificates}`),
-    `Delete the line that starts with "previous" from every copy of the key file, so that ${isFirstKey ? "clients without a cluster key are" : "the previous key is"} no longer accepted. Then restart the nodes again, one at a time.`,
-  ];
-  return [
-    `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (${formatFingerprint(key)}).`,
-    isFirstKey
-      ? "The cluster continues to accept clients without a cluster key until you complete these steps:"
-      : "The previous key remains valid until you complete these steps:",
-    "",
-    ...steps.map((step, index) => `${index + 1}. ${step.replaceAll("\n", "\n   ")}`),
-    "",
-    "You do not need to restart long-running client commands such as 'raft lock', 'raft consume' and 'raft http', because they reload their key file automatically.",
-  ].join("\n");
 }
 
 /**
@@ -359,11 +306,6 @@ async function createClientKey(
   return 0;
 }
 
-/** Replaces the contents of an existing key file in place. */
-function replaceKeyFile(path: string, key: ClusterKey): void {
-  rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok);
-}
-
 /**
  * Writes `key` to a new file.
  *
@@ -415,7 +357,5 @@ async function showKey(
 /** Formats a short fingerprint that identifies a key without revealing its secret. */
 function formatFingerprint(key: ClusterKey): string {
   const scope = key.node === null ? ", client key (no administration)" : "";
-  return `fingerprint ${keyTagOf({ ...key, previous: null })
-    .toString(16)
-    .padStart(8, "0")}${scope}`;
+  return `fingerprint ${fingerprintOf(key)}${scope}`;
 }

@@ -24,7 +24,7 @@ export const statusCommand: RaftCommand = {
   name: "status",
   notes: [
     `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it.`,
-    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, a node lacks a port that it or its predecessor had, a clock or a certificate makes a port reject its clients, or the store is full or unavailable.",
+    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, a node lacks a port that it or its predecessor had, a clock or a certificate makes a port reject its clients, a node accepts a cluster key that another has dropped, or the store is full or unavailable.",
     "LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since its last message, RTT is the network round-trip time, and FSYNC is the duration of its recent disk syncs. A narrow terminal omits some columns.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -39,7 +39,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -69,6 +69,10 @@ export const statusCommand: RaftCommand = {
       [
         "certificates",
         "The most urgent ones in --tls-cert and --tls-ca, each as {file, subject, validFromMs, validToMs, isRequired}",
+      ],
+      [
+        "keys",
+        "For each member that responds, its key file and the fingerprints of the cluster keys that it accepts, or none; previous is null except during a rotation",
       ],
       ["store", "The key-value store; null unless a node has loaded it"],
       ["nearlyFull", "True if the store holds at least 80% of its quota"],

@@ -59,6 +59,7 @@ import {
   shortenPlainLine,
 } from "../output/logger.ts";
 import { protectOutput } from "../ui/secret-output.ts";
+import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withManagerDefaults, withVariables } from "../up/option-variables.ts";
@@ -300,8 +301,9 @@ async function runNode(
   const beforeStop = (): Promise<void> => services.stop();
   // The ports of `--local` belong to the whole cluster.
   const ports = isChild ? undefined : describePorts(resolved.args, resolved.turnedOff);
+  const keys = new KeyWatcher(options.key, settings.keyPath, context);
   const node = await startNodeOrThrow(
-    { ...options, onEvent, beforeStop, services, ports },
+    { ...options, onEvent, beforeStop, services, ports, keyFile: () => keys.state() },
     context,
   );
   saveOptions(resolved, log, context);
@@ -309,14 +311,20 @@ async function runNode(
     recordCustomDirectory(context.machine, options.dataDir);
   const { peers, listen, loopbackOnly } = options;
   const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
-  const key = settings.keyPath === null ? null : options.key;
-  const inherited = { key, peers: [ownAddress, ...peers], loopbackOnly, logLevel };
+  const inherited = { keys, peers: [ownAddress, ...peers], loopbackOnly, logLevel };
   starting = services.start(settings.services, inherited, node).then(() => (starting = null));
+  const watching = new AbortController();
+  void keys.watch(watching.signal, (key) => {
+    node.setKey(key);
+    services.handleKeyChange();
+    log(describeKeyChange(key));
+  });
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });
   if (isChild) followParent(services, stop);
   const end = await node.ended;
+  watching.abort();
   if (end.type !== "killed") await services.stop();
   if (!signal.aborted && settings.services.some(({ kind }) => kind === "ui"))
     logPageEnd(log, suggestions);

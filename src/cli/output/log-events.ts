@@ -141,6 +141,9 @@ export const EVENT_LEVELS = {
   "kv.failed": "error",
   "kv.restarting": "warn",
 
+  "key.changed": "info",
+  "key.file_rejected": "warn",
+
   "tls.loaded": "info",
   "tls.load_failed": "error",
   "tls.rejected": "warn",
@@ -188,6 +191,8 @@ export const DIAGNOSTIC_EVENTS: Readonly<
 > = {
   "version mismatch": ["peer.version_mismatch", "diagnostic.cleared"],
   "key mismatch": ["peer.key_mismatch", "diagnostic.cleared"],
+  "key file rejected": ["key.file_rejected", "diagnostic.cleared"],
+  "key rotation": ["key.changed", null],
   "multicast blocked": ["network.multicast_blocked", "diagnostic.cleared"],
   "discovery failed": ["network.discovery_failed", "diagnostic.cleared"],
   "peer blocked": ["network.peer_blocked", "diagnostic.cleared"],

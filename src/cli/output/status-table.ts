@@ -9,6 +9,7 @@
 import { formatAddress, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnostics.ts";
+import { acceptsDroppedKey } from "../../client/status-keys.ts";
 import { canStore } from "../../client/status-quorum.ts";
 import {
   clusterStoreUsage,
@@ -383,6 +384,7 @@ function formatTolerance(status: ClusterStatus): string {
   const timeFailure = findTimeFailure(status);
   if (timeFailure?.type === "clock offset") return "but a wrong clock keeps clients out";
   if (timeFailure !== undefined) return "but a certificate is not valid";
+  if (acceptsDroppedKey(status)) return "but a node still accepts the previous key";
   if (failureTolerance === 0) return "and cannot tolerate a failure";
   return `and can tolerate ${formatCount(failureTolerance, "failure")}`;
 }

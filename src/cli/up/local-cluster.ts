@@ -18,6 +18,7 @@ import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters } from "../host/local-nodes.ts";
 import type { Logger } from "../output/logger.ts";
+import { KeyWatcher } from "./key-watcher.ts";
 import { chooseFreePort, readChosenPort } from "./local-etcd-port.ts";
 import type { UpSettings } from "./node-options.ts";
 import { NodeProcesses } from "./node-processes.ts";
@@ -67,13 +68,12 @@ export async function runLocalCluster(
     if (!isInUse || readChosenPort(directory) === null)
       await chooseFreePort(directory, settings.etcd.host);
   }
-  const inherited = {
-    key: settings.keyPath === null ? null : key,
-    peers: [],
-    loopbackOnly: true,
-    logLevel,
-  };
+  const keys = new KeyWatcher(key, settings.keyPath, context);
+  const inherited = { keys, peers: [], loopbackOnly: true, logLevel };
   const services = new Services(context, log);
+  const watching = new AbortController();
+  // Each node watches the file too, and logs what it finds.
+  void keys.watch(watching.signal, () => services.handleKeyChange());
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
   // In the background, the web UI exits with the last node. If there is only one node, the UI could
   // never restart it, so do not offer that.
@@ -85,6 +85,7 @@ export async function runLocalCluster(
   const exits = Promise.all(missing.map(({ id }) => processes.start(id).exit));
   if (settings.services.length > 0) void shareReports(services, processes, clock);
   const stop = async (): Promise<void> => {
+    watching.abort();
     await services.stop();
     await processes.close();
   };

@@ -2,7 +2,6 @@
 
 import { checkParentBuild } from "../../os/same-build.ts";
 import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/child.ts";
-import { parseKeyFile } from "../../transport/key-file.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
@@ -43,10 +42,9 @@ export async function prepareService(
     return openLogger(options, context);
   };
   if (parent === null) return { parent, context, openLog };
-  const keyText = await parent.clusterKey();
-  if (keyText === null) throw new CommandError("", EXIT.success);
-  const parsed = parseKeyFile(keyText);
-  return { parent, context: { ...context, parentKey: parsed.ok ? parsed.key : null }, openLog };
+  const parentKey = await parent.followKey();
+  if (parentKey === null) throw new CommandError("", EXIT.success);
+  return { parent, context: { ...context, parentKey }, openLog };
 }
 
 /**

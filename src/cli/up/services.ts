@@ -17,11 +17,11 @@ import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
 import type { LocalClusterControl } from "../../service/pipe.ts";
 import { formatKeyFile } from "../../transport/key-file.ts";
-import type { ClusterKey } from "../../transport/key.ts";
 import { FLAG_VARIABLES } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import { type Logger, type LogMessage, parseChildLine } from "../output/logger.ts";
+import type { KeyWatcher } from "./key-watcher.ts";
 
 /**
  * The settings with which the runtime collects the garbage of the store's service once its heap has
@@ -85,8 +85,8 @@ export interface ServiceSettings {
 
 /** The settings that `raft up` passes on to each of its services. */
 interface InheritedSettings {
-  /** The cluster key that `raft up` has read from its key file, or null if it has none. */
-  readonly key: ClusterKey | null;
+  /** The holder of the cluster key that `raft up` uses now. */
+  readonly keys: Pick<KeyWatcher, "key">;
   /** The nodes to contact directly. */
   readonly peers: readonly string[];
   readonly loopbackOnly: boolean;
@@ -125,7 +125,7 @@ export class Services implements NodeServices {
         address,
         spawn: () => spawnService(service, inherited, node, this.#context),
         isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
-        clusterKey: () => (inherited.key === null ? "" : formatKeyFile(inherited.key)),
+        clusterKey: () => (inherited.keys.key === null ? "" : formatKeyFile(inherited.keys.key)),
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
         revocations: (known) => node && node.revocations(known),
         connectStore: kind === "store" ? (send) => node!.connectStore(send) : undefined,
@@ -140,6 +140,11 @@ export class Services implements NodeServices {
   reports(): readonly ServiceReport[] {
     const own = [...this.#hosts.values()].flatMap((host) => host.report() ?? []);
     return [...own, ...this.shared];
+  }
+
+  /** Passes the current cluster key to the services. */
+  handleKeyChange(): void {
+    for (const host of this.#hosts.values()) host.handleKeyChange();
   }
 
   handleStoreChange(): void {

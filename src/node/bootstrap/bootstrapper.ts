@@ -348,9 +348,13 @@ export class Bootstrapper {
       key: options.key,
       localHost: hosts.every(isLoopback) && !options.loopbackOnly ? null : hosts.join(","),
       cluster: this.#observedCluster(discovery),
-      unconnected: discovery.discovered.filter(({ beacon: { clusterId, id, bootId } }) => {
-        const wasConnected = peers.known.get(id)?.hello.bootId === bootId;
-        return clusterId === directory.clusterId && !wasConnected;
+      unconnected: discovery.discovered.filter(({ beacon, receivedMs }) => {
+        const known = peers.known.get(beacon.id);
+        // A process that was connected, and has since sent only beacons, may have changed its key.
+        const isConnected =
+          known?.hello.bootId === beacon.bootId &&
+          receivedMs - known.lastContactMs < 2 * KEEP_ALIVE_INTERVAL_MS;
+        return beacon.clusterId === directory.clusterId && !isConnected;
       }),
     });
     const diagnostics = [...timings, ...problems];

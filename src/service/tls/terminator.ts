@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { messageOf } from "../../base/text.ts";
 import type { WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
-import type { TlsReport } from "../../protocol/status-report.ts";
+import { MAX_NAMED_CLIENTS, type TlsReport } from "../../protocol/status-report.ts";
 import { type Finding, FINDING_MEMORY_MS } from "../service.ts";
 import { CallLog, type CallReport, type CertifiedClient } from "./clients.ts";
 import {
@@ -163,7 +163,18 @@ export class TlsTerminator {
       certificates: this.#dates?.report(this.#clock.wallMs()) ?? [],
       dateRejection: this.#recentDateRejection?.reason ?? null,
       revocationsAt: this.#revocations?.logEnd,
+      previousKeyClients: this.#listPreviousKeyClients(),
     };
+  }
+
+  /** Returns the names of some connected clients, or undefined unless a key rotation is running. */
+  #listPreviousKeyClients(): readonly string[] | undefined {
+    const previous = this.#dates === null ? this.#loaded?.authorities[1] : undefined;
+    if (previous === undefined) return undefined;
+    const names = [...this.#connections.values()].flatMap((certificate) =>
+      certificate?.issuer === previous.subject ? certificate.subject.replace(/^CN=/, "") : [],
+    );
+    return [...new Set(names)].slice(0, MAX_NAMED_CLIENTS);
   }
 
   /**

@@ -415,6 +415,7 @@ export const REPORT: NodeReport = {
   predecessor: null,
   predecessorVoters: 0,
   health: undefined,
+  keys: undefined,
   id: 1,
   incarnation: hex16(1),
   bootId: hex16(1),

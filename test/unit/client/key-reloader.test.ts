@@ -17,12 +17,21 @@ const NEW_KEY_WITH_PREVIOUS = withPreviousKey(NEW_KEY, OLD_KEY);
 const beaconOf = (key: ClusterKey) => ({ cluster: key.cluster, keyTag: keyTagOf(key) });
 
 describe("KeyReloader", () => {
-  it("switches to a new key from the key file only after a node starts using that key", () => {
-    const key = toClientKey(NEW_KEY);
-    const reloader = new KeyReloader({ key: toClientKey(OLD_KEY), reloadKey: () => key }, 0);
-    expect(reloader.handleBeacon(beaconOf(OLD_KEY), 1_000)).toBeNull();
+  it("offers the old and the new key until a node uses only the new one", () => {
+    const [old, key] = [toClientKey(OLD_KEY), toClientKey(NEW_KEY)];
+    const reloader = new KeyReloader({ key: old, reloadKey: () => key }, 0);
+    expect(reloader.handleBeacon(beaconOf(OLD_KEY), 1_000)).toEqual(withPreviousKey(key, old));
     expect(reloader.handleBeacon(beaconOf(NEW_KEY), 1_001)).toBe(key);
     expect(reloader.handleBeacon(beaconOf(NEW_KEY), 2_000)).toBeNull();
+  });
+
+  it("follows a rotation without beacons, and does not go back", () => {
+    let key = NEW_KEY_WITH_PREVIOUS;
+    const reloader = new KeyReloader({ key: OLD_KEY, reloadKey: () => key }, 0);
+    expect(reloader.handleDatagram(1_999)).toBeNull();
+    expect(reloader.handleDatagram(2_000)).toBe(key);
+    key = OLD_KEY;
+    expect(reloader.handleDatagram(4_000)).toBeNull();
   });
 
   it("stops trusting the previous key when the key file no longer contains that key", () => {

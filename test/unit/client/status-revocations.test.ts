@@ -11,7 +11,7 @@ const LOG_END = { term: 3, index: 10 };
 function port(kind: ServiceReport["kind"], revocationsAt: LogPoint | undefined): ServiceReport {
   return stub<ServiceReport>({
     kind,
-    tls: { certificates: [], dateRejection: null, revocationsAt },
+    tls: { certificates: [], dateRejection: null, revocationsAt, previousKeyClients: undefined },
   });
 }
 

@@ -197,6 +197,7 @@ describe("the status of a cluster with wrong clocks or certificates", () => {
     certificates: [],
     dateRejection,
     revocationsAt: undefined,
+    previousKeyClients: undefined,
   });
   const dated = (from: number, to: number, isRequired = true, tls: TlsReport = own()) => {
     const [validFromMs, validToMs] = [NOW_MS + from * DAY_MS, NOW_MS + to * DAY_MS];

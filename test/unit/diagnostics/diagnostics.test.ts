@@ -20,7 +20,18 @@ import {
 } from "../../../src/diagnostics/directory-errors.ts";
 import { formatDirectoryLocked } from "../../../src/diagnostics/lock-errors.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
+import type { KeyRotationDiagnostic } from "../../../src/diagnostics/messages/keys.ts";
 import { localTime, suggestions, LAB_NODES } from "../../support/cli/sample-data.ts";
+
+/** Returns a key rotation in which node 1 has the first pair of fingerprints, and so on. */
+function rotation(
+  step: KeyRotationDiagnostic["step"],
+  ...keys: [string, string | null][]
+): KeyRotationDiagnostic {
+  const file = "/etc/raft/raft/raft.key";
+  const nodes = keys.map(([current, previous], at) => ({ id: at + 1, current, previous, file }));
+  return { type: "key rotation", step, nodes, source: nodes[0]!, unknown: [], clients: [] };
+}
 
 const host = "10.0.0.9";
 const unreachable = {
@@ -201,6 +212,20 @@ const EXAMPLES: readonly Diagnostic[] = [
     state,
     isFailure: false,
   })),
+  ...(["exposed", "unrelated", "other cluster", "unusable"] as const).map((cause) => ({
+    type: "key file rejected" as const,
+    path: "/etc/raft/raft/raft.key",
+    cause,
+    reason: `it is ${cause}`,
+  })),
+  rotation("distribute", ["0000000b", "none"], ["none", null]),
+  rotation("conflict", ["0000000b", "0000000a"], ["0000000c", "0000000a"]),
+  { ...rotation("wait", ["0000000b", "0000000a"], ["0000000b", "0000000a"]), unknown: [3] },
+  {
+    ...rotation("finish", ["0000000b", "0000000a"], ["0000000b", "0000000a"]),
+    clients: ['the certificate "app"', "a client at 10.0.0.9"],
+  },
+  rotation("drop", ["0000000b", null], ["0000000b", "0000000a"]),
   { type: "store loading", peer: LAB_NODES[3] },
   { type: "store unavailable", cause: "loading" },
   { type: "store unavailable", cause: "down" },

@@ -137,3 +137,17 @@ tests:
             exp_annotations:
               summary: There has been no complete backup for 365d 0h 0m 0s.
               description: Run the scheduled 'raft backup' by hand to see why it fails.
+  - interval: 1m
+    input_series:
+      - { series: 'raft_key_rotation_in_progress{job="missed",instance="1"}', values: 0x15 }
+      - { series: 'raft_key_rotation_in_progress{job="missed",instance="2"}', values: 1x15 }
+      - { series: 'raft_key_rotation_in_progress{job="even",instance="1"}', values: 1x15 }
+      - { series: 'raft_key_rotation_in_progress{job="even",instance="2"}', values: 1x15 }
+      - { series: 'raft_key_file_rejected{job="damaged"}', values: 1x15 }
+      - { series: 'raft_key_file_rejected{job="even"}', values: 0x15 }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="RaftKeyRotationUneven",job="missed"}', value: 1 }
+          - { labels: '{alertname="RaftKeyFileRejected",job="damaged"}', value: 1 }

@@ -93,6 +93,7 @@ describe("the identity file", () => {
 const REPORT: NodeReport = {
   cluster: "test",
   auth: "none",
+  keys: undefined,
   clusterId: id("c"),
   createdAtMs: 1_700_000_000_000,
   predecessor: {

@@ -130,7 +130,9 @@ describe("the certificate authority", () => {
   it.each(["none", "NONE", toHex(OPEN_KEY.node!.secret)])(
     "is not derived from a previous secret that anyone can compute (previous %s)",
     (previous) => {
-      const parsed = parseKeyFile(`${formatKeyFile(KEY_A)}previous ${previous}\n`);
+      const parsed = parseKeyFile(
+        formatKeyFile(KEY_A).replace("secret", `previous ${previous}\n$&`),
+      );
       expect(parsed.ok && authoritySecrets(parsed.key).map(toHex)).toEqual([
         toHex(KEY_A.node!.secret),
       ]);

@@ -18,7 +18,7 @@ const text = formatKeyFile(key);
 
 describe("key file", () => {
   it("has three lines of text that parse back to the same key", () => {
-    expect(text).toMatch(/^raft key 1\ncluster lab\nsecret [0-9a-f]{64}\n$/);
+    expect(text).toMatch(/^raft key 1\ncluster lab\nsecret [0-9a-f]{64} [0-9a-f]{8}\n$/);
     expect(parseKeyFile(text)).toEqual({ ok: true, key });
   });
 
@@ -50,6 +50,17 @@ describe("key file", () => {
     }
   });
 
+  it("never gives other keys if it is truncated or a digit of a secret changes", () => {
+    const both = withPreviousKey(key, generateKey("lab", seededEntropy(2)));
+    const whole = formatKeyFile(both);
+    for (let at = 0; at < whole.length; at++) {
+      const changed = whole.slice(0, at) + (whole[at] === "0" ? "1" : "0") + whole.slice(at + 1);
+      if (at >= whole.indexOf("previous")) expect(parseKeyFile(changed).ok, changed).toBe(false);
+      const truncated = parseKeyFile(whole.slice(0, at));
+      expect(truncated.ok ? truncated.key : both).toEqual(both);
+    }
+  });
+
   it("may contain comments, blank lines and Windows line endings", () => {
     const edited = `# made by ana\n\n${text}`.replaceAll("\n", "\r\n");
     expect(parseKeyFile(edited)).toEqual({ ok: true, key });
@@ -67,11 +78,11 @@ describe("key file", () => {
       text.replace("lab", "a b"),
       '"a b" is not a valid cluster name; use 1 to 32 letters, digits, ".", "_" or "-", and start with a letter or digit',
     ],
-    [text.slice(0, -2), 'the third line must be "secret" followed by 64 hexadecimal digits'],
     [
-      `${text}more\n`,
-      'only one line may follow the secret: "previous" followed by the previous key (64 hexadecimal digits, or "none")',
+      text.slice(0, -2),
+      'the line "secret" is missing or incomplete, so the file may be copied only in part',
     ],
+    [`${text}more\n`, 'no line may follow the line "secret"'],
     ["x".repeat(5_000), "the file is longer than 4096 characters, so it is not a key file"],
   ])("is rejected with an explanation if it is malformed (content: %j)", (wrong, reason) => {
     expect(parseKeyFile(wrong)).toEqual({ ok: false, reason });

@@ -91,6 +91,11 @@ describe("the options of a port on the network", () => {
   const urlOf = async (machine: Machine, line: string) =>
     (await machine.resolve(line)).settings.services[0]!.address;
 
+  const writeKey = (machine: Machine, previousLine: string): void => {
+    const path = machine.writeKey("raft.key", "raft");
+    writeFileSync(path, readFileSync(path, "utf8").replace("secret", `${previousLine}$&`));
+  };
+
   it.each(["", "previous none\n"])(
     "keep --etcd-insecure only without a key (%j)",
     async (previous) => {
@@ -98,7 +103,7 @@ describe("the options of a port on the network", () => {
       await machine.start(`--id 1 ${INSECURE}`);
       expect(await machine.recall("--id 1")).toBe(INSECURE);
       await expect(machine.resolve("--id 1 --etcd 10.0.0.1:2379")).rejects.toThrow(/has no key/);
-      writeFileSync(machine.writeKey("raft.key", "raft"), previous, { flag: "a" });
+      writeKey(machine, previous);
       expect(await urlOf(machine, "--id 1")).toBe("https://etcd:2379");
       expect(await urlOf(machine, "--id 1 --etcd-insecure")).toBe("http://etcd:2379");
       const directory = await machine.start("--id 1 --etcd-insecure");
@@ -122,7 +127,7 @@ describe("the options of a port on the network", () => {
     await expect(machine.resolve(`--id 1 ${FILES}`)).rejects.toThrow(
       /--tls-cert without a cluster key[^]*copy their raft.key[^]*key new[^]*key rotate/,
     );
-    writeFileSync(machine.writeKey("raft.key", "raft"), "previous none\n", { flag: "a" });
+    writeKey(machine, "previous none\n");
     await machine.start(`--id 1 ${FILES} --http 8443 --http-tls`);
     await machine.start("--id 1 --etcd off --http off");
     expect(await machine.recall("--id 1 --http 8443")).toBe(

@@ -1,0 +1,190 @@
+/** Explains the steps of a key rotation, and implements `raft key rotate --finish`. */
+
+import { diagnoseKeyRotation, listMemberKeys } from "../../client/status-keys.ts";
+import type { ClusterStatus } from "../../client/types.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
+import { advice, labeled, lines } from "../../diagnostics/format.ts";
+import { findKey, serviceKeyPath } from "../../lookup/key-file.ts";
+import { sleep } from "../../os/clock.ts";
+import { rewriteKeyFile } from "../../os/key-file.ts";
+import { formatKeyFile, parseKeyFile } from "../../transport/key-file.ts";
+import {
+  type ClusterKey,
+  fingerprintOf,
+  isSameKey,
+  withoutPreviousKey,
+} from "../../transport/key.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { fetchStatus } from "../cluster/fetch-status.ts";
+import { readTarget } from "../cluster/target.ts";
+import { type CommandClient, withClient } from "../cluster/with-client.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { SERVICE_USER } from "./paths.ts";
+
+/** The time for which `--finish` waits for the members to load a file that was just copied. */
+const LOAD_TIMEOUT_MS = 3_000;
+const RETRY_DELAY_MS = 250;
+
+/** Replaces the contents of an existing key file in place. */
+export function replaceKeyFile(path: string, key: ClusterKey): void {
+  rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok);
+}
+
+/** Tells the user how to install the service's key file at `path` on the other machines. */
+export function formatServiceKeyAdvice(path: string): string {
+  return advice(
+    `Copy ${path} to every machine that runs a node, and install the copy (FILE) there:`,
+    `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 FILE ${path}`,
+  );
+}
+
+/**
+ * Formats the steps that complete a key rotation.
+ *
+ * @param path - The key file that contains the new key.
+ * @param isService - Whether the nodes run as systemd services.
+ * @param command - Returns the full command line for a raft subcommand.
+ */
+export function formatRotationSteps(
+  key: ClusterKey,
+  path: string,
+  isService: boolean,
+  command: (subcommand: string) => string,
+): string {
+  const isFirstKey = key.auth === "none";
+  const steps = [
+    isService
+      ? formatServiceKeyAdvice(path)
+      : isFirstKey
+        ? `Copy ${path} to every machine that runs a node. Name the copy raft.key, and put it in the same directory as the raft executable. For any other place, restart the node with --key-file FILE.`
+        : `Copy ${path} over the key file of every other node.`,
+    lines(
+      advice(
+        `Copy ${path} to every client machine. If a client should not administer the cluster, give it a client key instead. To create one:`,
+        command("key client"),
+      ),
+      advice(
+        isFirstKey
+          ? "Step 3 ends --etcd-insecure. If you use that option, give each etcd client a certificate:"
+          : "Give each client that has a certificate from the previous key three new files:",
+        command("key cert NAME --out DIR"),
+      ),
+    ),
+    advice("Finish the rotation:", command("key rotate --finish")),
+    advice(
+      "Copy the file to the other nodes again, and check the result:",
+      command("status --check"),
+    ),
+  ];
+  return [
+    `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (fingerprint ${fingerprintOf(key)}).`,
+    isFirstKey
+      ? "The cluster continues to accept clients without a cluster key until you complete these steps:"
+      : "The previous key remains valid until you complete these steps:",
+    "",
+    ...steps.map((step, index) => `${index + 1}. ${step.replaceAll("\n", "\n   ")}`),
+    "",
+    "Nodes and long-running clients reload their key file, so they need no restart. 'raft status' shows the next step.",
+  ].join("\n");
+}
+
+/**
+ * Removes the previous key from the key file, if every member has the new key.
+ *
+ * @throws {CommandError} If the file is in no rotation, or a member lacks the new key or does not
+ *   respond (exit code 8). The file is then unchanged.
+ */
+export async function finishRotation(
+  args: ArgumentReader,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { machine, terminal } = context;
+  const { key, keyPath: path, suggestions } = readTarget(args, context);
+  if (path === null || key.previous === null) {
+    const reason =
+      path === null
+        ? "no key file was found"
+        : `${path} ${key.node === null ? "is a client key" : "contains no previous key"}`;
+    const message = `cannot finish a key rotation, because ${reason}\nTo see whether a rotation is in progress, and its next step:`;
+    throw new CommandError(advice(message, suggestions.command("status")), EXIT.rejected);
+  }
+  const clients: string[] = [];
+  await withClient(args, context, async (commandClient) => {
+    const status = await waitForMembers(commandClient, key, path, context);
+    clients.push(...(diagnoseKeyRotation(status)?.clients ?? []));
+    return EXIT.success;
+  });
+  // Read the file again, because its cluster name may differ from the one that --cluster gives.
+  const stored = findKey(path, machine)!.key;
+  if (!isSameKey(stored, key))
+    throw new CommandError(
+      `cannot finish the key rotation, because ${path} has changed meanwhile\nRun this command again.`,
+      EXIT.rejected,
+    );
+  replaceKeyFile(path, withoutPreviousKey(stored));
+  await terminal.writeOutput(`${path}\n`);
+  const isService = path === serviceKeyPath(machine, key.cluster);
+  terminal.printMessage(
+    lines(
+      `Every member has the new key (fingerprint ${fingerprintOf(key)}), and ${path} now contains only that key.`,
+      `A node accepts ${key.auth === "none" ? "clients without a key" : "the previous key"} until it has this file.`,
+      isService
+        ? formatServiceKeyAdvice(path)
+        : `Copy ${path} over the key file of every other node.`,
+      advice("Then check that no node was missed:", suggestions.command("status --check")),
+    ),
+  );
+  if (clients.length > 0)
+    terminal.printMessage(
+      labeled(
+        "warning",
+        `these clients have recently used the previous key: ${formatList(clients)}\nIf they are yours and still running, give them the new key or a new certificate now.`,
+      ),
+    );
+  return EXIT.success;
+}
+
+/**
+ * Resolves with a status in which every member has `key`.
+ *
+ * @throws {CommandError} If that is not the case within a few seconds.
+ */
+async function waitForMembers(
+  commandClient: CommandClient,
+  key: ClusterKey,
+  path: string,
+  { clock, signal }: CommandContext,
+): Promise<ClusterStatus> {
+  const { suggestions } = commandClient;
+  const deadlineMs = clock.monotonicMs() + LOAD_TIMEOUT_MS;
+  for (;;) {
+    const status = await fetchStatus(commandClient);
+    const { nodes, unknown } = listMemberKeys(status);
+    const lacking = nodes.flatMap(({ id, current }) => (current === fingerprintOf(key) ? [] : id));
+    if (lacking.length + unknown.length === 0) return status;
+    await sleep(clock, RETRY_DELAY_MS, signal);
+    if (clock.monotonicMs() < deadlineMs && !signal.aborted) continue;
+    const verb = (ids: readonly number[]) =>
+      `${formatNodes(ids)} ${ids.length === 1 ? "does" : "do"}`;
+    const reasons = [
+      ...(lacking.length > 0 ? [`${verb(lacking)} not have the new key`] : []),
+      ...(unknown.length > 0 ? [`${verb(unknown)} not respond`] : []),
+    ];
+    const message = lines(
+      `cannot finish the key rotation yet, because ${formatList(reasons)}`,
+      "Nothing was changed. A node without the new key would be cut off from the cluster.",
+      lacking.length > 0 &&
+        advice(
+          `Copy ${path} to ${formatNodes(lacking)}. To see which file a node reads, and why it ignores one:`,
+          suggestions.command("status"),
+        ),
+      unknown.length > 0 &&
+        advice(
+          `Start ${formatNodes(unknown)} with a copy of ${path}. If a member is permanently lost, remove it instead:`,
+          suggestions.command(`members remove ${unknown[0]}`),
+        ),
+    );
+    throw new CommandError(message, EXIT.rejected);
+  }
+}

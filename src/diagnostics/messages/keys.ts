@@ -1,0 +1,141 @@
+/** Diagnostics for key rotations and for key files that a node does not use. */
+
+import { formatList, formatNodes, groupBy } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
+import type { NodeId } from "../../base/types.ts";
+import { NO_KEY_FINGERPRINT } from "../../protocol/status-report.ts";
+import type { KeyRefusal } from "../../transport/key-change.ts";
+import { advice, lines, shellQuote } from "../format.ts";
+import type { MessageContext, MessageTable } from "../message-context.ts";
+
+/** Any of the diagnostics that this file describes. */
+export type KeyDiagnostic = KeyRotationDiagnostic | KeyFileDiagnostic;
+
+/** The cluster keys that one node accepts. */
+export interface NodeKeys {
+  readonly id: NodeId;
+  /** The fingerprint of the node's newest key, or "none". */
+  readonly current: string;
+  /** The fingerprint of the key that the node also accepts, or "none", or null. */
+  readonly previous: string | null;
+  /** The key file that the node watches, or null if the node runs inside a program. */
+  readonly file: string | null;
+}
+
+/** Reports a key rotation that is not complete on all members, and its next step. */
+export interface KeyRotationDiagnostic {
+  readonly type: "key rotation";
+  /**
+   * - "distribute": some members lack the new key.
+   * - "conflict": the members have different new keys.
+   * - "wait": the members that respond have the new key, but others do not respond.
+   * - "finish": all members have the new key.
+   * - "drop": some members accept a key that others have dropped.
+   */
+  readonly step: "distribute" | "conflict" | "wait" | "finish" | "drop";
+  /** The members that have responded. */
+  readonly nodes: readonly NodeKeys[];
+  /** The member whose key file is the furthest ahead. */
+  readonly source: NodeKeys;
+  /** The members that have not responded. */
+  readonly unknown: readonly NodeId[];
+  /** Descriptions of some clients that have recently used the previous key. */
+  readonly clients: readonly string[];
+}
+
+/** Reports that a running node does not use the present content of its key file. */
+export interface KeyFileDiagnostic {
+  readonly type: "key file rejected";
+  readonly path: string;
+  /** The cause "unusable" covers a missing, unreadable or damaged file. */
+  readonly cause: KeyRefusal | "exposed" | "other cluster" | "unusable";
+  /** The details, as a clause in lowercase. */
+  readonly reason: string;
+}
+
+/** The function that formats the message of each diagnostic in this file. */
+export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
+  "key rotation": (diagnostic, context) =>
+    lines(
+      formatRotationState(diagnostic),
+      ...formatKeysOfNodes(diagnostic),
+      diagnostic.clients.length > 0 &&
+        `These clients have recently used the previous key: ${formatList(diagnostic.clients)}.`,
+      formatNextStep(diagnostic, context),
+    ),
+
+  "key file rejected": ({ path, cause, reason }, { self, machine }) => {
+    const copy = "Copy the current key file of another node over it. No restart is needed.";
+    const remedies = {
+      exposed: advice("To restrict it, run this on that machine:", `chmod o= ${shellQuote(path)}`),
+      unrelated: `If the other nodes already use the key in that file, restart node ${self}. Otherwise, undo the change to that file, and change the key only with 'key rotate'.`,
+      "other cluster":
+        "Copy the key file of another node over it, or move it away if this cluster has no key.",
+      outdated: copy,
+      "client key": copy,
+      unusable: copy,
+    };
+    return lines(
+      `ignoring the key file ${path} on ${machine}, because ${reason}`,
+      "The node continues as before, but it depends on that file at its next start.",
+      remedies[cause],
+    );
+  },
+};
+
+function formatRotationState({ step, nodes, source }: KeyRotationDiagnostic): string {
+  if (step === "conflict") return "several key rotations were started, with different new keys";
+  if (step !== "drop") return "a key rotation is in progress";
+  const ids = nodesBehind(nodes, source).map(({ id }) => id);
+  return `the key rotation is not finished on ${formatNodes(ids)}, where the previous key and its certificates still work`;
+}
+
+function formatKeysOfNodes({ nodes, unknown }: KeyRotationDiagnostic): readonly string[] {
+  const format = (fingerprint: string): string =>
+    fingerprint === NO_KEY_FINGERPRINT ? "clients without a key" : `key ${fingerprint}`;
+  const groups = groupBy(nodes, ({ current, previous }) =>
+    previous === null
+      ? `only ${format(current)}`
+      : `the new ${format(current)} and ${previous === NO_KEY_FINGERPRINT ? "" : "the previous "}${format(previous)}`,
+  );
+  const subject = (ids: readonly NodeId[]): string => capitalize(formatNodes(ids));
+  return [
+    ...[...groups].map(
+      ([keys, group]) =>
+        `${subject(group.map(({ id }) => id))} ${group.length === 1 ? "accepts" : "accept"} ${keys}.`,
+    ),
+    ...(unknown.length > 0 ? [`The keys of ${formatNodes(unknown)} are unknown.`] : []),
+  ];
+}
+
+function formatNextStep(
+  { step, nodes, source, unknown }: KeyRotationDiagnostic,
+  { suggestions }: MessageContext,
+): string {
+  if (step === "finish")
+    return advice(
+      `Next, make sure that every client has the new key or a certificate from it. Then run this on the machine of node ${source.id}:`,
+      suggestions.command("key rotate --finish"),
+    );
+  if (step === "wait")
+    return advice(
+      `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If a member is permanently lost, remove it instead:`,
+      suggestions.command(`members remove ${unknown[0]}`),
+    );
+  const targets = [...groupBy(nodesBehind(nodes, source), ({ file }) => file)].map(
+    ([file, group]) => {
+      const names = formatNodes(group.map(({ id }) => id));
+      return file === null
+        ? `the program that runs ${names} (and restart it)`
+        : `${file} of ${names}`;
+    },
+  );
+  return `Next, copy ${source.file ?? "the key"} of node ${source.id} to ${formatList(targets)}.`;
+}
+
+/** Returns the nodes whose keys differ from those of `source`. */
+function nodesBehind(nodes: readonly NodeKeys[], source: NodeKeys): readonly NodeKeys[] {
+  return nodes.filter(
+    ({ current, previous }) => current !== source.current || previous !== source.previous,
+  );
+}

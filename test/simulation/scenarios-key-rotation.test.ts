@@ -1,0 +1,102 @@
+/** Tests a cluster whose nodes change their keys while they run. */
+
+import { describe, expect, it } from "vitest";
+import { diagnoseKeyRotation } from "../../src/client/status-keys.ts";
+import {
+  type ClusterKey,
+  generateKey,
+  toClientKey,
+  withPreviousKey,
+} from "../../src/transport/key.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
+import { seededEntropy } from "../support/transport/seeded-entropy.ts";
+
+async function start(seed = 1) {
+  const fixture = await ScenarioFixture.bootstrapped({ seed });
+  const old = fixture.cluster.key;
+  const key = generateKey(old.cluster, seededEntropy(seed));
+  const setKey = (next: ClusterKey, ...ids: number[]): void => {
+    for (const id of ids) fixture.machine(id).node!.setKey(next);
+  };
+  const statusWith = async (clientKey: ClusterKey) => {
+    const client = await fixture.connectClient(undefined, { key: clientKey });
+    const status = await fixture.waitFor("the status", client.status());
+    await client.close();
+    return { healthy: status.healthy, ...diagnoseKeyRotation(status) };
+  };
+  return { fixture, old, key, both: withPreviousKey(key, old), setKey, statusWith };
+}
+
+describe("a key rotation", () => {
+  it.each([0, 1, 30])(
+    "causes no election, warning or failed append (%i election timeouts between the steps)",
+    async (pause) => {
+      const { fixture, old, key, both, setKey } = await start(pause + 1);
+      let file = toClientKey(old);
+      const client = await fixture.connectClient(undefined, { key: file, reloadKey: () => file });
+      await fixture.send(client, "first");
+      const { term } = fixture.replica(1).core;
+      const problems: unknown[] = [];
+      fixture.onEvent = (event) => void (event.type === "diagnostic" && problems.push(event));
+      file = toClientKey(key);
+      for (const next of [both, key])
+        for (const id of [1, 2, 3]) {
+          setKey(next, id);
+          await fixture.send(client, `node ${id}`);
+          await fixture.runFor(pause);
+        }
+      await fixture.runFor(100);
+      await fixture.send(client, "last");
+      expect([fixture.replica(1).core.term, problems]).toEqual([term, []]);
+      expect(fixture.entries(fixture.leader()!.id)).toHaveLength(8);
+    },
+  );
+
+  it("names the clients with the previous key, and ends their sessions with that key", async () => {
+    const { fixture, old, key, both, setKey, statusWith } = await start();
+    const stale = await fixture.connectClient("10.0.1.66");
+    let file = toClientKey(old);
+    const updated = await fixture.connectClient(undefined, { key: file, reloadKey: () => file });
+    await fixture.send(updated, "with the previous key");
+    setKey(both, 1, 2, 3);
+    file = toClientKey(key);
+    for (let round = 0; round < 3; round++) {
+      await fixture.runFor(30);
+      for (const client of [stale, updated]) await fixture.send(client, "during the rotation");
+    }
+    expect(await statusWith(key)).toMatchObject({ clients: ["a client at 10.0.1.66"] });
+    setKey(key, 1, 2, 3);
+    await expect(fixture.send(stale, "too late")).rejects.toThrow();
+    expect(fixture.entries(fixture.leader()!.id)).not.toContain("too late");
+  });
+
+  it("shows the next step, and degrades the cluster while a node accepts a dropped key", async () => {
+    const { fixture, old, key, both, setKey, statusWith } = await start();
+    setKey(both, 2);
+    expect(await statusWith(old)).toMatchObject({
+      healthy: true,
+      step: "distribute",
+      source: { id: 2 },
+    });
+    setKey(withPreviousKey(generateKey(old.cluster, seededEntropy(9)), old), 3);
+    expect(await statusWith(old)).toMatchObject({ step: "conflict" });
+    setKey(both, 1, 3);
+    await fixture.runFor(4);
+    expect(await statusWith(both)).toMatchObject({ healthy: true, step: "finish" });
+    setKey(key, 1, 2);
+    await fixture.runFor(4);
+    for (const clientKey of [old, both, key])
+      expect(await statusWith(clientKey)).toMatchObject({ healthy: false, step: "drop" });
+    setKey(key, 3);
+    expect(await statusWith(key)).toEqual({ healthy: true });
+  });
+
+  it("makes a node that was left out report the different keys", async () => {
+    const { fixture, key, both, setKey } = await start();
+    await fixture.runFor(10);
+    setKey(both, 1, 2);
+    setKey(key, 1, 2);
+    const warnings = () => fixture.machine(3).node!.report().warnings.join();
+    await fixture.runUntil("the warning", () => warnings().includes("requires a cluster key"), 200);
+  });
+});
