@@ -197,17 +197,20 @@ export class TlsTerminator {
       serve(connection, certificate ? this.#calls.identify(certificate, address) : null);
     };
     if (this.#isPlain) return admit(socket);
-    if (this.#loaded === null) return void socket.destroy();
-    this.#loaded.handshakes.accept(socket, (secure) => {
+    const loaded = this.#loaded;
+    if (loaded === null) return void socket.destroy();
+    loaded.handshakes.accept(socket, (secure) => {
       // Without its certificate, a client would count as one of a plain port, which has no limits.
       const certificate = secure.getPeerX509Certificate();
       if (certificate === undefined) return void secure.destroy();
-      const handshakes = this.#loaded?.handshakes;
-      if (this.#revocations === null) return admit(secure, certificate);
-      // If the credentials change while the client waits, its CA may no longer be trusted.
-      this.#revocations.check(secure, certificate, () =>
-        this.#loaded?.handshakes === handshakes ? admit(secure, certificate) : secure.destroy(),
-      );
+      // The trusted CAs may change during the handshake, and while the client waits for the check.
+      const admitIfTrusted = (): void => {
+        const isTrusted = loaded === this.#loaded || this.#isSignedByTrustedCa(certificate);
+        if (isTrusted && !this.#isClosed) admit(secure, certificate);
+        else secure.destroy();
+      };
+      if (this.#revocations === null) admitIfTrusted();
+      else this.#revocations.check(secure, certificate, admitIfTrusted);
     });
   }
 
@@ -294,7 +297,6 @@ export class TlsTerminator {
     this.#loaded = next;
     this.#isPlain = false;
     this.#dateRejection = null;
-    previous?.handshakes.close();
     const authorities = next?.authorities ?? [];
     const isStillTrusted = ({ publicKey }: X509Certificate): boolean =>
       authorities.some((authority) => authority.publicKey.equals(publicKey));
@@ -302,10 +304,15 @@ export class TlsTerminator {
     // Keep only the connections whose certificate is signed directly by a trusted CA. A client with
     // an intermediate CA must reconnect, so that a new handshake verifies its whole chain.
     const revoked = [...this.#connections].filter(
-      ([, certificate]) => !authorities.some(({ publicKey }) => certificate?.verify(publicKey)),
+      ([, certificate]) => !this.#isSignedByTrustedCa(certificate),
     );
     for (const [socket] of revoked) socket.destroy();
     return revoked.length;
+  }
+
+  #isSignedByTrustedCa(certificate: X509Certificate | undefined): boolean {
+    const authorities = this.#loaded?.authorities ?? [];
+    return authorities.some(({ publicKey }) => certificate?.verify(publicKey));
   }
 
   #checkDates({

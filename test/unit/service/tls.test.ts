@@ -186,13 +186,15 @@ describe("TlsTerminator", () => {
       const second = port.connect(oldClient).on("session", (ticket) => (session = ticket));
       const sockets = [first, second, port.connect(newClient)];
       expect(await Promise.all(sockets.map(echoes))).toEqual([true, true, true]);
-      const held = port.connectPlain();
-      await until("the held connection is accepted", () => port.accepted === 4);
+      const [heldByOld, heldByNew] = [port.connectPlain(), port.connectPlain()];
+      await until("the held connections are accepted", () => port.accepted === 5);
 
       port.key = KEY_B;
       await port.advance();
       expect(await Promise.all(sockets.map(echoes))).toEqual([false, false, true]);
-      await until("the unfinished handshake is closed", () => held.destroyed);
+      // These two handshakes have begun while both keys were valid.
+      expect(await port.serves({ ...oldClient, socket: heldByOld })).toBe(false);
+      expect(await port.serves({ ...newClient, socket: heldByNew })).toBe(true);
       expect(await port.serves({ ...oldClient, rejectUnauthorized: false, session })).toBe(false);
       expect(await port.serves(newClient)).toBe(true);
     });
