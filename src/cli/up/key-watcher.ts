@@ -23,10 +23,21 @@ const POLL_INTERVAL_MS = 500;
 /** The duration of a read from which the file system counts as hung. */
 const READ_TIMEOUT_MS = 10_000;
 
+/** The optional settings of a {@link KeyWatcher}. */
+interface KeyWatcherOptions {
+  /**
+   * True to follow a key to which no single step leads. A process without a node needs this,
+   * because a rotation waits only for nodes, and may be finished between two of its reads.
+   */
+  readonly maySkipSteps?: boolean;
+  readonly read?: typeof readKeyFileAsync;
+}
+
 /** Holds the key of a running process, and replaces it when the key file takes a valid step. */
 export class KeyWatcher {
   readonly #context: Pick<CommandContext, "machine" | "clock">;
   readonly #read: typeof readKeyFileAsync;
+  readonly #maySkipSteps: boolean;
   #key: ClusterKey;
   /** The key file. Until there is one, these are the paths at which a restart would find it. */
   #paths: readonly string[];
@@ -44,11 +55,12 @@ export class KeyWatcher {
     key: ClusterKey,
     path: string | null,
     context: Pick<CommandContext, "machine" | "clock">,
-    read = readKeyFileAsync,
+    { maySkipSteps = false, read = readKeyFileAsync }: KeyWatcherOptions = {},
   ) {
     const { machine } = context;
     this.#context = context;
     this.#read = read;
+    this.#maySkipSteps = maySkipSteps;
     this.#key = key;
     this.#hasFile = path !== null;
     this.#paths =
@@ -118,7 +130,7 @@ export class KeyWatcher {
       return rejection(path, "other cluster", `it belongs to cluster "${key.cluster}"`);
     if (isUnchanged) return null;
     const refusal = checkKeyChange(this.#key, key);
-    if (refusal !== null) {
+    if (refusal !== null && !(refusal === "unrelated" && this.#maySkipSteps)) {
       const reasons = {
         "client key": "it is a client key",
         outdated: "it is from an earlier step of a key rotation",

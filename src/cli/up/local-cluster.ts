@@ -68,7 +68,7 @@ export async function runLocalCluster(
     if (!isInUse || readChosenPort(directory) === null)
       await chooseFreePort(directory, settings.etcd.host);
   }
-  const keys = new KeyWatcher(key, settings.keyPath, context);
+  const keys = new KeyWatcher(key, settings.keyPath, context, { maySkipSteps: true });
   const inherited = { keys, peers: [], loopbackOnly: true, logLevel };
   const services = new Services(context, log);
   const watching = new AbortController();

@@ -22,7 +22,7 @@ const [A, B, C, NONE] = [keyOf(1), keyOf(2), keyOf(3), unauthenticatedKey("lab")
 const BA = withPreviousKey(B, A);
 
 /** Starts to watch a file that contains `key`. There is no file yet if `key` is NONE. */
-function watch(key: ClusterKey) {
+function watch(key: ClusterKey, maySkipSteps = false) {
   const directory = temporaryDirectory("key");
   const path = join(directory, "raft.key");
   const write = (content: ClusterKey | string, to = path): void =>
@@ -31,7 +31,11 @@ function watch(key: ClusterKey) {
     });
   if (key !== NONE) write(key);
   const context = { machine: fakeHost({ executableDirectory: directory }), clock: systemClock };
-  return { watcher: new KeyWatcher(key, key === NONE ? null : path, context), path, write };
+  return {
+    watcher: new KeyWatcher(key, key === NONE ? null : path, context, { maySkipSteps }),
+    path,
+    write,
+  };
 }
 
 describe("KeyWatcher", () => {
@@ -63,6 +67,14 @@ describe("KeyWatcher", () => {
     write(content);
     expect([await watcher.check(), watcher.key ?? NONE]).toEqual([null, from]);
     expect(watcher.state().problem?.reason).toMatch(reason);
+  });
+
+  it("may miss a step in a process without a node, but still does not go back", async () => {
+    const { watcher, write } = watch(A, true);
+    write(B);
+    expect(await watcher.check()).toEqual(B);
+    write(BA);
+    expect(await watcher.check()).toBeNull();
   });
 
   it("reports a deleted or exposed file until it is corrected", async () => {
@@ -100,7 +112,9 @@ describe("KeyWatcher", () => {
   it("reports a file system that does not respond", () => {
     let nowMs = 0;
     const context = { machine: fakeHost({}), clock: { ...systemClock, monotonicMs: () => nowMs } };
-    const watcher = new KeyWatcher(A, "/mnt/raft.key", context, () => new Promise(() => {}));
+    const watcher = new KeyWatcher(A, "/mnt/raft.key", context, {
+      read: () => new Promise(() => {}),
+    });
     void watcher.check();
     expect(watcher.state().problem).toBeNull();
     nowMs = 10_000;
