@@ -33,8 +33,11 @@ export class ReportLimiter {
   /**
    * Reports the counts of the events that were held back, for each reason whose last report is at
    * least `REPORT_INTERVAL_MS` old. Call it periodically.
+   *
+   * @param isFinal - True to report all of them now, before the process ends.
    */
-  flush(): void {
+  flush(isFinal = false): void {
+    if (isFinal) this.#reportedMs.clear();
     const nowMs = this.#clock.monotonicMs();
     // The map is in the order of the times, because a reason is added only while it is absent.
     for (const [reason, reportedMs] of this.#reportedMs) {

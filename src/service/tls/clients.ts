@@ -63,8 +63,8 @@ export class CallLog {
     };
   }
 
-  /** Reports the counts that rate limiting has held back, if they are due. Call it periodically. */
-  flush(): void {
-    this.#limiter.flush();
+  /** Reports the counts that rate limiting has held back. See {@link ReportLimiter.flush}. */
+  flush(isFinal = false): void {
+    this.#limiter.flush(isFinal);
   }
 }

@@ -98,6 +98,19 @@ export function diagnoseHandshake(
   return blame(reason === "foreign" ? "key identifier" : reason);
 }
 
+/**
+ * Returns the certificates of an authenticated client from its own up to a trusted CA, or null if
+ * their signatures do not form such a chain.
+ */
+export function readTrustedChain(
+  socket: TLSSocket,
+  authorities: readonly X509Certificate[],
+): readonly X509Certificate[] | null {
+  const sent = readSentCertificates(socket);
+  const result = sent[0] && buildChain(sent[0], sent, authorities);
+  return result?.isTrusted ? result.chain : null;
+}
+
 /** Returns a certificate's subject or issuer in a form that is safe to log. */
 export function quoteName(name: string | undefined): string {
   const text = printable((name ?? "").replaceAll("\n", ", "));

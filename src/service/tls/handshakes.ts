@@ -10,8 +10,9 @@ import type { Clock } from "../../os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
 import { connectionBudget } from "../descriptors.ts";
 import type { Credentials } from "./credentials.ts";
-import { diagnoseHandshake } from "./diagnosis.ts";
+import { diagnoseHandshake, quoteName, readTrustedChain } from "./diagnosis.ts";
 import { parseCertificates } from "./files.ts";
+import { parseLimits } from "./limits.ts";
 import type { RejectionLog, RejectionReason } from "./rejections.ts";
 
 /** The maximum number of connections that have not completed their handshake. */
@@ -31,10 +32,13 @@ export function maxHandshakes(): number {
   return Math.min(MAX_HANDSHAKES, Math.floor(connectionBudget() / 4));
 }
 
+/** Receives a connection and the certificates of its client, from its own up to a trusted CA. */
+type OnAuthenticated = (socket: TLSSocket, chain: readonly X509Certificate[]) => void;
+
 interface Handshake {
   readonly socket: Socket;
   readonly host: string;
-  readonly onAuthenticated: (socket: TLSSocket) => void;
+  readonly onAuthenticated: OnAuthenticated;
   readonly cancelTimeout: () => void;
 }
 
@@ -75,7 +79,7 @@ export class Handshakes {
   }
 
   /** Starts a handshake. Calls `onAuthenticated` if the client shows a valid certificate. */
-  accept(socket: Socket, onAuthenticated: (socket: TLSSocket) => void): void {
+  accept(socket: Socket, onAuthenticated: OnAuthenticated): void {
     const id = connectionId(socket);
     const host = socket.remoteAddress;
     if (host === undefined || this.#pending.has(id)) return void socket.destroy();
@@ -127,9 +131,18 @@ export class Handshakes {
     socket.on("error", () => undefined);
     // A forged certificate has a subject too, so only this flag counts.
     if (!socket.authorized) return this.#handleFailure(socket, String(socket.authorizationError));
+    const chain = readTrustedChain(socket, this.#authorities);
+    // OpenSSL marks a certificate as a CA by default. Its holder could then sign one without
+    // limits.
+    const limitedIssuer = chain?.slice(1).find((each) => parseLimits(each.subjectAltName) !== null);
+    if (chain === null || limitedIssuer !== undefined) {
+      const detail = limitedIssuer && `the certificate ${quoteName(limitedIssuer.subject)}`;
+      this.#reject(connectionId(socket), chain === null ? "foreign" : "limited issuer", detail);
+      return void socket.destroy();
+    }
     const handshake = this.#take(connectionId(socket));
     if (handshake === undefined) socket.destroy();
-    else handshake.onAuthenticated(socket);
+    else handshake.onAuthenticated(socket, chain);
   }
 
   #handleFailure(socket: TLSSocket, error: string): void {

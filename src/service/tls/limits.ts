@@ -16,6 +16,8 @@ export interface AccessLimits {
 
 const URI_START = "raft:limits?";
 const READ_ONLY = "read-only";
+/** Matches an alternative name that is probably meant to be limits, even if it has a mistake. */
+const RESEMBLES_LIMITS = /^URI:"?\s*raft:|raft\W?limits|limits\?|[?&](prefix=|read-?only)/i;
 /** The limits of a certificate whose URI is invalid, for example because of a typing mistake. */
 const NO_ACCESS: AccessLimits = { prefixes: [], isReadOnly: true };
 
@@ -36,9 +38,7 @@ export function formatLimitsUri({ prefixes, isReadOnly }: AccessLimits): string 
  */
 export function parseLimits(alternativeNames = ""): AccessLimits | null {
   // The runtime separates the names with ", ", and puts those with special characters in quotes.
-  const names = alternativeNames
-    .split(", ")
-    .filter((name) => /^URI:"?\s*raft:|raft:limits/i.test(name));
+  const names = alternativeNames.split(", ").filter((name) => RESEMBLES_LIMITS.test(name));
   if (names.length === 0) return null;
   if (names.length > 1 || !names[0]!.startsWith(`URI:${URI_START}`)) return NO_ACCESS;
   const parameters = names[0]!.slice(`URI:${URI_START}`.length).split("&");

@@ -30,6 +30,8 @@ const EXPLANATIONS = {
     "the extended key usage of %s lacks clientAuth\nUse a client's certificate, or issue this one again with extendedKeyUsage=clientAuth. anyExtendedKeyUsage is not enough.",
   "not a CA":
     "%s may not sign certificates\nIssue that CA's certificate again with basicConstraints=CA:TRUE and keyUsage=keyCertSign.",
+  "limited issuer":
+    "its certificate was signed with %s, which has limits and therefore may not sign others\nThe holder of that certificate may be trying to escape its limits. Revoke it, and issue clients' certificates with basicConstraints=CA:FALSE.",
   "key identifier":
     "the authority key identifier of %s, or of an intermediate CA, does not match its issuer's certificate\nThat happens if the issuer's certificate was renewed. Issue the certificate again, with authorityKeyIdentifier=keyid.",
   "path length":

@@ -56,7 +56,8 @@ export interface RevocationEvent {
 interface Connection {
   readonly socket: Socket;
   readonly client: string;
-  readonly certificate: CertificateSummary;
+  /** The client's certificate, and those above it. */
+  readonly chain: readonly CertificateSummary[];
 }
 
 /** Follows the cluster's list, and checks new and open connections against it. */
@@ -91,10 +92,13 @@ export class RevocationFilter {
   /**
    * Calls `admit` if the certificate of an authenticated client is not revoked, and otherwise
    * closes the connection. Until the port has a list, the client has to wait.
+   *
+   * @param chain - The client's certificate, and those above it. They all count, because the holder
+   *   of a revoked certificate that is marked as a CA could otherwise sign a new one.
    */
-  check(socket: Socket, peer: X509Certificate, admit: () => void): void {
+  check(socket: Socket, chain: readonly X509Certificate[], admit: () => void): void {
     const client = socket.remoteAddress ?? "";
-    this.#decide({ socket, client, certificate: summarizeCertificate(peer) }, admit);
+    this.#decide({ socket, client, chain: chain.map(summarizeCertificate) }, admit);
   }
 
   /** Stops polling, and closes the connections that wait. */
@@ -105,19 +109,25 @@ export class RevocationFilter {
   }
 
   #decide(connection: Connection, admit: () => void): void {
-    const { socket, certificate } = connection;
+    const { socket, chain } = connection;
     if (socket.destroyed) return;
     if (this.#current === null) {
       if (this.#held.size >= MAX_HELD_CONNECTIONS) return this.#reject(connection, "unchecked");
       this.#held.set(connection, { admit, untilMs: this.#clock.monotonicMs() + MAX_HOLD_MS });
-    } else if (findRevocation(this.#current.list, certificate) === undefined) {
-      this.#admitted.add(connection);
-      socket.on("close", () => this.#admitted.delete(connection));
-      admit();
-    } else this.#reject(connection, "revoked");
+      return;
+    }
+    const revoked = findRevoked(this.#current.list, chain);
+    if (revoked !== undefined) return this.#reject(connection, "revoked", revoked);
+    this.#admitted.add(connection);
+    socket.on("close", () => this.#admitted.delete(connection));
+    admit();
   }
 
-  #reject({ socket, client, certificate }: Connection, reason: "revoked" | "unchecked"): void {
+  #reject(
+    { socket, client, chain }: Connection,
+    reason: "revoked" | "unchecked",
+    certificate = chain[0]!,
+  ): void {
     socket.destroy();
     // Limit each certificate by itself, so that a busy client cannot keep another out of the log.
     this.#limiter.add(reason === "revoked" ? certificate.serial : reason, (count) =>
@@ -159,13 +169,28 @@ export class RevocationFilter {
   }
 
   #closeRevoked(list: RevocationList): void {
-    const keyOf = ({ certificate }: Connection) => `${certificate.issuer} ${certificate.serial}`;
+    const keyOf = ({ chain }: Connection) =>
+      chain.map(({ issuer, serial }) => `${issuer} ${serial}`).join();
     for (const connections of groupBy(this.#admitted, keyOf).values()) {
-      const { client, certificate } = connections.at(-1)!;
-      if (findRevocation(list, certificate) === undefined) continue;
+      const { client, chain } = connections.at(-1)!;
+      const certificate = findRevoked(list, chain);
+      if (certificate === undefined) continue;
       for (const { socket } of connections) socket.destroy();
       const count = connections.length;
       this.#onEvent({ type: "revocation", reason: "closed", client, certificate, count });
     }
   }
+}
+
+/**
+ * Returns the first revoked certificate of a chain. The trusted CA at its end does not count, so
+ * that a serial number which a CA happens to share cannot lock all clients out.
+ */
+function findRevoked(
+  list: RevocationList,
+  chain: readonly CertificateSummary[],
+): CertificateSummary | undefined {
+  return chain
+    .slice(0, Math.max(1, chain.length - 1))
+    .find((each) => findRevocation(list, each) !== undefined);
 }

@@ -199,10 +199,8 @@ export class TlsTerminator {
     if (this.#isPlain) return admit(socket);
     const loaded = this.#loaded;
     if (loaded === null) return void socket.destroy();
-    loaded.handshakes.accept(socket, (secure) => {
-      // Without its certificate, a client would count as one of a plain port, which has no limits.
-      const certificate = secure.getPeerX509Certificate();
-      if (certificate === undefined) return void secure.destroy();
+    loaded.handshakes.accept(socket, (secure, chain) => {
+      const certificate = chain[0]!;
       // The trusted CAs may change during the handshake, and while the client waits for the check.
       const admitIfTrusted = (): void => {
         const isTrusted = loaded === this.#loaded || this.#isSignedByTrustedCa(certificate);
@@ -210,13 +208,14 @@ export class TlsTerminator {
         else secure.destroy();
       };
       if (this.#revocations === null) admitIfTrusted();
-      else this.#revocations.check(secure, certificate, admitIfTrusted);
+      else this.#revocations.check(secure, chain, admitIfTrusted);
     });
   }
 
   /** Stops refreshing and ends the handshakes. The server closes the admitted connections. */
   close(): void {
     this.#isClosed = true;
+    this.#calls.flush(true);
     this.#revocations?.close();
     this.#loaded?.handshakes.close();
   }
