@@ -1,14 +1,17 @@
 /** Tests `raft key cert` with limits, with the executable and real clients. */
 
-import { existsSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { until, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { mustRun, until, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { GrpcClient } from "../support/etcd/grpc-client.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
 import { type IssuedCertificate, SecureNode } from "../support/etcd/secure-node.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { freePort } from "../support/sockets.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const skipReason =
   checkInstalled(ETCDCTL, "etcd-client") ??
@@ -39,6 +42,14 @@ function clientOf({ fixture, port }: SecureNode, { ca, cert, key }: IssuedCertif
         program: "curl",
       }),
   };
+}
+
+/** Puts the key "a" with OpenSSL's client, and returns all that it prints. */
+async function putWithOpenssl({ fixture, port }: SecureNode, ca: string, ...flags: string[]) {
+  const body = '{"key":"YQ=="}';
+  const stdin = `POST /v3/kv/put HTTP/1.1\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+  const args = ["s_client", "-ign_eof", "-CAfile", ca, "-connect", `127.0.0.1:${port}`, ...flags];
+  return (await fixture.run(args, { program: "openssl", stdin })).stdout;
 }
 
 describe.skipIf(skipReason !== null)("a limited certificate", () => {
@@ -139,20 +150,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       const node = await SecureNode.start();
       const { ca, cert, key } = await node.issue("monitor", "--read-only");
       const session = join(node.directory, "session");
-      const body = '{"key":"YQ=="}';
-      const stdin = `POST /v3/kv/put HTTP/1.1\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
-      const put = async (...flags: string[]) => {
-        const args = [
-          "s_client",
-          version,
-          "-ign_eof",
-          "-CAfile",
-          ca,
-          "-connect",
-          `127.0.0.1:${node.port}`,
-        ];
-        return (await node.fixture.run([...args, ...flags], { program: "openssl", stdin })).stdout;
-      };
+      const put = (...flags: string[]) => putWithOpenssl(node, ca, version, ...flags);
       expect(await put("-cert", cert, "-key", key, "-sess_out", session)).toMatch(DENIED);
       // A server that resumes no session is safe too.
       if (existsSync(session)) expect(await put("-sess_in", session)).not.toContain("200 OK");
@@ -171,6 +169,71 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     await root.ctl("put", "a", "after");
     expect(watch.stdoutLines).not.toContain("after");
     await watch.kill();
+  });
+
+  it("cannot take all calls of a server, which others need to renew their leases", async () => {
+    const node = await SecureNode.start();
+    const { credentials } = await node.issue("monitor", "--read-only");
+    const flood = new GrpcClient(node.port, credentials);
+    onTestFinished(() => flood.close());
+    for (let count = 0; count < 5_000; count++) flood.stream("Watch/Watch");
+    await expect(flood.call("Maintenance/Status", {})).rejects.toThrow(/too many requests/);
+    await waitForText(node.process, /"monitor" .* its name already has 5000 open calls/);
+    await clientOf(node, await node.issue("shop", "--prefix", "/shop/")).grant();
+  });
+
+  it("from an operator's CA cannot sign a certificate without limits, or after its revocation", async () => {
+    const directory = temporaryDirectory("issuer");
+    const pathOf = (file: string) => join(directory, file);
+    // This command of OpenSSL 3 marks every certificate as a CA.
+    const sign = (name: string, issuer: string | null, alternativeName = `DNS:${name}`) =>
+      mustRun("openssl", [
+        ...["req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"],
+        ...["-subj", `/CN=${name}`, "-addext", `subjectAltName=${alternativeName}`],
+        ...["-keyout", pathOf(`${name}.key`), "-out", pathOf(`${name}.crt`)],
+        ...(issuer === null
+          ? []
+          : ["-CA", pathOf(`${issuer}.crt`), "-CAkey", pathOf(`${issuer}.key`)]),
+      ]);
+    sign("ca", null);
+    sign("server", "ca", "IP:127.0.0.1");
+    sign("shop", "ca", "URI:raft:limits?prefix=/shop/");
+    sign("team", "ca");
+    sign("escaped", "shop");
+    sign("member", "team");
+    const node = await SecureNode.start(
+      "--tls-cert",
+      pathOf("server.crt"),
+      "--tls-key",
+      pathOf("server.key"),
+      "--tls-ca",
+      pathOf("ca.crt"),
+    );
+    const put = (name: string, issuer: string, ...flags: string[]) =>
+      putWithOpenssl(
+        node,
+        pathOf("ca.crt"),
+        "-cert",
+        pathOf(`${name}.crt`),
+        "-key",
+        pathOf(`${name}.key`),
+        "-cert_chain",
+        pathOf(`${issuer}.crt`),
+        ...flags,
+      );
+
+    expect(await put("shop", "ca")).toMatch(DENIED);
+    expect(await put("escaped", "shop")).not.toContain("HTTP/1.1");
+    await waitForText(node.process, /signed with the certificate "CN=shop", which has limits/);
+    for (const version of ["-tls1_2", "-tls1_3"]) {
+      const session = pathOf(`session${version}`);
+      expect(await put("member", "team", version, "-sess_out", session)).toContain("200 OK");
+      if (existsSync(session))
+        expect(await put("member", "team", version, "-sess_in", session)).toContain("200 OK");
+    }
+    const { serialNumber } = new X509Certificate(readFileSync(pathOf("team.crt")));
+    await node.fixture.mustRun(["key", "revoke", serialNumber]);
+    expect(await put("member", "team")).not.toContain("HTTP/1.1");
   });
 
   it("is not issued for bad input", async () => {

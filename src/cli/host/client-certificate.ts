@@ -154,7 +154,7 @@ export async function createClientCertificate(
     `Keep ${name}.key secret. The certificate has the serial number ${serial}, and expires on ${expires.slice(0, 10)} at ${expires.slice(11, 16)} UTC.`,
     advice(
       "Copy the three files to the client, and use them like this:",
-      `etcdctl --endpoints ${url} ${flags} endpoint health`,
+      `etcdctl --endpoints ${url} ${flags} endpoint status`,
       `curl ${flags} ${url}/health`,
     ),
   ];

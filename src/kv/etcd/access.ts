@@ -6,6 +6,7 @@
  * applied, so [the store](../store/lease-access.ts) checks those.
  */
 
+import { formatList } from "../../base/lists.ts";
 import { formatRange } from "../../protocol/command-text/store-command.ts";
 import { contenderRange, isWithinPrefixes, NO_BYTES } from "../../protocol/kv/keys.ts";
 import {
@@ -31,8 +32,19 @@ type Use =
   | { readonly type: "read" | "write" | "delete"; readonly keys: KeyRange }
   /** Grants, renews or revokes a lease. */
   | { readonly type: "change a lease" }
+  /** Grants a lease with an ID that the store may have given to another client before. */
+  | { readonly type: "reuse an ID" }
   /** Concerns all keys, or the server itself. */
   | { readonly type: "administer" };
+
+/**
+ * The lowest ID that the store chooses for a lease, unless its clock shows the year 1970. A limited
+ * client must not choose one, or it could take the place of a lease that has just expired, whose
+ * holder would then go on renewing it.
+ */
+const MIN_STORE_LEASE_ID = 2n ** 53n;
+/** The number of ranges that the log lists for one request. */
+const MAX_LOGGED_RANGES = 8;
 
 const NOTHING = (): readonly Use[] => [];
 const CHANGES_LEASE = (): readonly Use[] => [{ type: "change a lease" }];
@@ -48,16 +60,18 @@ const USES: Readonly<Record<string, (request: never) => readonly Use[]>> = {
   "KV/DeleteRange": (keys: DeleteRangeRequest) => [{ type: "delete", keys }],
   "KV/Txn": usesOfTxn,
   "Watch/Watch": ({ createRequest: keys }: WatchRequest) => (keys ? [{ type: "read", keys }] : []),
-  "Lease/LeaseGrant": CHANGES_LEASE,
+  "Lease/LeaseGrant": ({ id }: LeaseIdRequest) => [
+    { type: id < MIN_STORE_LEASE_ID ? "change a lease" : "reuse an ID" },
+  ],
   "Lease/LeaseRevoke": CHANGES_LEASE,
   "Lease/LeaseKeepAlive": CHANGES_LEASE,
   "Lease/LeaseTimeToLive": NOTHING,
   "Lease/LeaseLeases": NOTHING,
   "Lock/Lock": ({ name }: LockRequest) => [{ type: "write", keys: contenderRange(name) }],
-  "Lock/Unlock": ({ key }: UnlockRequest) => [{ type: "write", keys: oneKey(key) }],
+  "Lock/Unlock": ({ key }: UnlockRequest) => [{ type: "delete", keys: oneKey(key) }],
   "Election/Campaign": ({ name }: LockRequest) => [{ type: "write", keys: contenderRange(name) }],
-  "Election/Proclaim": usesOfLeaderKey,
-  "Election/Resign": usesOfLeaderKey,
+  "Election/Proclaim": (request: ResignRequest) => [{ type: "write", keys: leaderKey(request) }],
+  "Election/Resign": (request: ResignRequest) => [{ type: "delete", keys: leaderKey(request) }],
   "Election/Leader": ({ name }: LockRequest) => [{ type: "read", keys: contenderRange(name) }],
   "Election/Observe": ({ name }: LockRequest) => [{ type: "read", keys: contenderRange(name) }],
   "Cluster/MemberList": NOTHING,
@@ -95,12 +109,11 @@ export function authorize(client: CertifiedClient, method: string, request: obje
   const describe = DESTRUCTIVE_CALLS[method];
   if (describe !== undefined)
     client.report("destructive", method, () => describe(request as never));
-  for (const use of uses) {
-    if (use.type !== "delete") continue;
-    // Count the two kinds separately, so that routine deletions do not hide that of a range.
-    const kind = use.keys.rangeEnd.length === 0 ? "key" : "range";
-    client.report("destructive", kind, () => `asked to delete ${formatRange(use.keys)}`);
-  }
+  const deletions = uses.flatMap((use) => (use.type === "delete" ? use.keys : []));
+  if (deletions.length === 0) return true;
+  // Count the two kinds separately, so that routine deletions do not hide that of a range.
+  const kind = deletions.every(({ rangeEnd }) => rangeEnd.length === 0) ? "key" : "range";
+  client.report("destructive", kind, () => describeDeletions(deletions));
   return true;
 }
 
@@ -115,10 +128,17 @@ function findRefusal({ prefixes, isReadOnly }: AccessLimits, uses: readonly Use[
     if (prefixes.length === 0) return "the URI with its limits is invalid";
     if (use.type === "administer") return "the method needs a certificate without limits";
     if (isReadOnly && use.type !== "read") return "it is read-only";
+    if (use.type === "reuse an ID") return "it may choose only lease IDs below 2^53";
     if ("keys" in use && !isWithinPrefixes(use.keys, prefixes))
       return `it may not ${use.type} ${formatRange(use.keys)}`;
   }
   return null;
+}
+
+function describeDeletions(ranges: readonly KeyRange[]): string {
+  const texts = ranges.slice(0, MAX_LOGGED_RANGES).map(formatRange);
+  const more = ranges.length > texts.length ? [`${ranges.length - texts.length} more`] : [];
+  return `asked to delete ${formatList([...texts, ...more])}`;
 }
 
 /** Lists the uses of all conditions and both branches, because either branch may run. */
@@ -137,8 +157,8 @@ function usesOfTxn({ compare, success, failure }: TxnRequest): readonly Use[] {
 }
 
 /** The server uses only the key of a leader, and not the name that comes with it. */
-function usesOfLeaderKey({ leader }: ResignRequest): readonly Use[] {
-  return [{ type: "write", keys: oneKey(leader?.key ?? NO_BYTES) }];
+function leaderKey({ leader }: ResignRequest): KeyRange {
+  return oneKey(leader?.key ?? NO_BYTES);
 }
 
 function oneKey(key: Uint8Array): KeyRange {

@@ -55,6 +55,11 @@ const STALL_TIMEOUT_MS = 5_000;
 /** The time after which a large unary response is dropped unread, because it retains old values. */
 const UNREAD_TIMEOUT_MS = 60_000;
 
+/**
+ * The share of the open calls that one limited name may have. With all of them, it could keep the
+ * other clients from renewing their leases.
+ */
+const LIMITED_CALL_SHARE = 1 / 4;
 /** The only reason for which the server itself denies a call. */
 const LEASE_REFUSAL = "the lease belongs to another name, or has keys outside its prefixes";
 
@@ -117,6 +122,8 @@ export class CallRegistry {
   readonly waitingResponses = new PinnedBuffers();
   readonly meter: RequestMeter;
   readonly #limits: Limits;
+  /** The number of open calls of each limited client, by its name. */
+  readonly #limitedCalls = new Map<string, number>();
   readonly #onInternalError: (error: unknown) => void;
   /** True if a message has been refused for lack of memory since the last `expireCalls`. */
   #hasRefused = false;
@@ -144,15 +151,20 @@ export class CallRegistry {
   start(method: Method, channel: Channel, options: EtcdCall): void {
     const record = method.kind === "unary" ? this.meter.start("etcd", method.name) : null;
     const client = this.clients.get(channel.connection);
-    const isFull = this.calls.size >= this.#limits.maxCalls;
-    if (client !== undefined && !this.#isStopping && !isFull)
-      return new Call(this, method, channel, options, client, record).start();
-    const refusal = etcdError(
-      this.#isStopping ? "stopped" : isFull ? "tooManyRequests" : "permissionDenied",
-    );
-    if (isFull && !this.#isStopping) this.reportOverload("calls", channel.client);
+    const refusal = this.#findRefusal(method, channel, client);
+    if (refusal === null) return new Call(this, method, channel, options, client!, record).start();
     record?.(refusal.status);
     channel.fail(refusal);
+  }
+
+  /** Counts a call that begins (1) or has ended (-1). */
+  countCall(call: Call, client: CertifiedClient | null, change: 1 | -1): void {
+    if (change === 1) this.calls.add(call);
+    else if (!this.calls.delete(call)) return;
+    if (!client?.limits) return;
+    const count = (this.#limitedCalls.get(client.name) ?? 0) + change;
+    if (count === 0) this.#limitedCalls.delete(client.name);
+    else this.#limitedCalls.set(client.name, count);
   }
 
   /**
@@ -192,6 +204,25 @@ export class CallRegistry {
     if (error instanceof EtcdError) return error;
     this.#onInternalError(error);
     return new EtcdError(GRPC_STATUS.internal, `internal error: ${String(error)}`);
+  }
+
+  /**
+   * Returns the error for a call that must not start, and logs its cause. Otherwise returns null.
+   */
+  #findRefusal(
+    method: Method,
+    channel: Channel,
+    client: CertifiedClient | null | undefined,
+  ): EtcdError | null {
+    const { maxCalls } = this.#limits;
+    if (this.#isStopping) return etcdError("stopped");
+    if (client === undefined) return etcdError("permissionDenied");
+    const ownCalls = client?.limits ? (this.#limitedCalls.get(client.name) ?? 0) : 0;
+    if (ownCalls >= maxCalls * LIMITED_CALL_SHARE)
+      reportRefusal(client!, method.qualifiedName, `its name already has ${ownCalls} open calls`);
+    else if (this.calls.size >= maxCalls) this.reportOverload("calls", channel.client);
+    else return null;
+    return etcdError("tooManyRequests");
   }
 }
 
@@ -260,8 +291,8 @@ class Call implements ResponseStream<object> {
 
   start(): void {
     const { input, output } = this.#channel;
-    const { api, calls, clock } = this.#registry;
-    calls.add(this);
+    const { api, clock } = this.#registry;
+    this.#registry.countCall(this, this.#client, 1);
     output.on("close", () => this.#handleClose());
     input.on("data", (chunk: Buffer) => this.#handleData(chunk));
     input.on("end", () => {
@@ -452,7 +483,7 @@ class Call implements ResponseStream<object> {
   #handleClose(): void {
     this.#markEnded(GRPC_STATUS.canceled);
     this.#writer.close();
-    this.#registry.calls.delete(this);
+    this.#registry.countCall(this, this.#client, -1);
   }
 
   /** Stops all work for the call. Returns false if the call had already ended. */

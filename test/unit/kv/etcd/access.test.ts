@@ -6,7 +6,14 @@ import { decodeJson } from "../../../../src/kv/etcd/transport/codecs.ts";
 import { type Method, METHODS } from "../../../../src/kv/etcd/transport/methods.ts";
 import type { CertifiedClient } from "../../../../src/service/tls/clients.ts";
 import type { AccessLimits } from "../../../../src/service/tls/limits.ts";
-import { bytes, op, rangeRequest, txnRequest } from "../../../support/etcd/store-fixture.ts";
+import {
+  bytes,
+  op,
+  rangeRequest,
+  StoreFixture,
+  succeeded,
+  txnRequest,
+} from "../../../support/etcd/store-fixture.ts";
 
 function clientWith(limits: AccessLimits | null): CertifiedClient & { lines: string[] } {
   const lines: string[] = [];
@@ -74,9 +81,17 @@ describe("authorize", () => {
       "KV/Txn",
       txnRequest([op.put("k", "secret"), op.delete("a")], [op.txn([op.delete("b", "c")])]),
     );
+    authorize(client, "Lock/Unlock", { key: bytes("d") });
     expect(client.lines).toEqual([
-      "destructive key: asked to delete a",
-      "destructive range: asked to delete prefix b",
+      "destructive range: asked to delete a and prefix b",
+      "destructive key: asked to delete d",
     ]);
+  });
+
+  it("keeps a limited client from choosing the ID of a lease that the store has granted", () => {
+    const { id } = succeeded(new StoreFixture().apply({ type: "grant", id: 0n, ttl: 5 }));
+    const client = clientWith({ prefixes: ["a"], isReadOnly: false });
+    const mayChoose = (each: bigint) => authorize(client, "Lease/LeaseGrant", { id: each });
+    expect([0n, 7n, id].map(mayChoose)).toEqual([true, true, false]);
   });
 });
