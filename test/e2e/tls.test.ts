@@ -305,7 +305,7 @@ describe("raft key cert", () => {
     for (const name of ["../app", "ca", "raft", "a,CN=root"])
       await expectFailure(fixture, cert(name), 2, /invalid argument/);
     const { stderr } = await fixture.run(cert("app"));
-    expect(stderr).toMatch(/ten years.* Only a key rotation revokes it[^]*etcdctl .* --cacert/);
+    expect(stderr).toMatch(/full access[^]* serial number [^]*etcdctl .* --cacert/);
     expect(statSync(join(directory, "app.key")).mode & 0o777).toBe(0o600);
     expect(readFileSync(join(directory, "app.key"), "utf8")).toMatch(/^-----BEGIN PRIVATE KEY/);
     await fixture.mustRun(cert("second"));

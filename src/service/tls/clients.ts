@@ -45,7 +45,9 @@ export class CallLog {
 
   /** Returns the client that has shown a valid certificate from the IP address `client`. */
   identify(certificate: X509Certificate, client: string): CertifiedClient {
-    const { subject = "", serialNumber: serial, subjectAltName } = certificate;
+    const { serialNumber: serial, subjectAltName } = certificate;
+    // Despite its type, an empty subject is undefined.
+    const subject = (certificate.subject as string | undefined) ?? "";
     const commonNames = subject.split("\n").filter((line) => line.startsWith("CN="));
     const name = commonNames.at(-1)?.slice("CN=".length) || subject || serial;
     return {

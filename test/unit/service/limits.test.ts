@@ -18,7 +18,7 @@ async function issue(name: string, limits: AccessLimits | null): Promise<X509Cer
 describe("the limits in a certificate", () => {
   it("survive for prefixes of any bytes", async () => {
     const byte = fc.oneof(
-      fc.constantFrom(...'&%=,"\\ #?'),
+      fc.constantFrom("&", "%", "=", ",", '"', "\\", " ", "#", "?"),
       fc.nat(255).map((code) => String.fromCharCode(code)),
     );
     const prefixes = fc.array(fc.string({ unit: byte, minLength: 1 }), { minLength: 1 });
