@@ -48,7 +48,7 @@ export const DEFAULT_TTL_MS = 5_000;
 /** The longest time to live that a client can request. */
 export const MAX_TTL_MS = 600_000;
 
-/** The time for which a certificate from `raft key cert` is valid, which is ten years. */
+/** The default and maximum lifetime of a certificate from `raft key cert`, which is ten years. */
 export const CLIENT_CERTIFICATE_LIFETIME_MS = 3_653 * 86_400_000;
 
 /**

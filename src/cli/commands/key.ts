@@ -1,4 +1,4 @@
-/** `raft key`: creates, rotates and shows the cluster key, and derives client credentials. */
+/** `raft key`: manages the cluster key, and the client keys and certificates derived from it. */
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
 import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
