@@ -47,6 +47,8 @@ export interface CertificateRequest {
   readonly lifetimeMs: number;
   readonly directory: string;
   readonly isJson: boolean;
+  /** True if an option has selected the cluster key, so that other commands need one too. */
+  readonly isKeySpecified: boolean;
 }
 
 /** Returns the request if the action of `raft key` is `cert`, and adds any mistakes to `args`. */
@@ -74,6 +76,7 @@ export function readCertificateRequest(args: ArgumentReader): CertificateRequest
     lifetimeMs: args.read("lifetime", parseLifetime, CLIENT_CERTIFICATE_LIFETIME_MS),
     directory: args.text("out") ?? ".",
     isJson: args.isEnabled("json"),
+    isKeySpecified: args.isSpecified("key-file") || args.isSpecified("cluster"),
   };
 }
 
@@ -148,6 +151,9 @@ export async function createClientCertificate(
   const [ca, cert, key] = Object.values(paths).map((path) => shellQuote(path, machine.platform));
   const flags = `--cacert ${ca} --cert ${cert} --key ${key}`;
   const url = `https://HOST:${DEFAULT_ETCD_PORT}`;
+  const keyFlag = request.isKeySpecified
+    ? ` --key-file ${shellQuote(found.path, machine.platform)}`
+    : "";
   const lines = [
     `Created a client certificate for "${name}" in cluster "${found.key.cluster}" (CA fingerprint ${caFingerprint}).`,
     ...describeAccess(request),
@@ -157,6 +163,7 @@ export async function createClientCertificate(
       `etcdctl --endpoints ${url} ${flags} endpoint status`,
       `curl ${flags} ${url}/health`,
     ),
+    advice("To revoke the certificate later:", `${executable} key revoke ${serial}${keyFlag}`),
   ];
   if (nowMs < EARLIEST_ISSUE_MS)
     lines.push("This machine's clock is in the past, so the lifetime is counted from 2026.");

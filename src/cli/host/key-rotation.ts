@@ -67,7 +67,7 @@ export function formatRotationSteps(
       advice(
         isFirstKey
           ? "Step 3 ends --etcd-insecure. If you use that option, give each etcd client a certificate:"
-          : "Give each client that has a certificate from the previous key three new files:",
+          : "Give each client that has a certificate from the previous key three new files. Repeat its --prefix, --read-only and --lifetime, because a new certificate inherits no limits:",
         command("key cert NAME --out DIR"),
       ),
     ),
