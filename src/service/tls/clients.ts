@@ -33,6 +33,19 @@ export interface CallReport {
   readonly message: string;
 }
 
+/** Returns the last common name (CN) in a certificate's subject, or null if it has none. */
+export function commonNameOf(certificate: X509Certificate): string | null {
+  // Despite its type, an empty subject is undefined.
+  const subject = (certificate.subject as string | undefined) ?? "";
+  const line = subject.split("\n").findLast((each) => each.startsWith("CN="));
+  return line?.slice("CN=".length) || null;
+}
+
+/** Returns the {@link CertifiedClient.name} of the client that has this certificate. */
+export function clientNameOf(certificate: X509Certificate): string {
+  return commonNameOf(certificate) ?? (certificate.subject || certificate.serialNumber);
+}
+
 /** Reports the first call of each kind and certificate immediately, and further ones as a sum. */
 export class CallLog {
   readonly #limiter: ReportLimiter;
@@ -46,10 +59,7 @@ export class CallLog {
   /** Returns the client that has shown a valid certificate from the IP address `client`. */
   identify(certificate: X509Certificate, client: string): CertifiedClient {
     const { serialNumber: serial, subjectAltName } = certificate;
-    // Despite its type, an empty subject is undefined.
-    const subject = (certificate.subject as string | undefined) ?? "";
-    const commonNames = subject.split("\n").filter((line) => line.startsWith("CN="));
-    const name = commonNames.at(-1)?.slice("CN=".length) || subject || serial;
+    const name = clientNameOf(certificate);
     return {
       name,
       limits: parseLimits(subjectAltName),

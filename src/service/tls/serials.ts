@@ -7,6 +7,7 @@ import {
   MAX_NAME_CHARACTERS,
   MAX_SERIAL_DIGITS,
 } from "../../protocol/revocations.ts";
+import { commonNameOf } from "./clients.ts";
 
 /** Our serial numbers have this many digits, followed by the check digits. */
 const RANDOM_DIGITS = 26;
@@ -45,13 +46,12 @@ export function parseSerial(text: string): string | null {
  */
 export function summarizeCertificate(certificate: X509Certificate): CertificateSummary {
   // The runtime returns undefined for an empty name.
-  const { serialNumber, subject = "", issuer = "" } = certificate as Partial<X509Certificate>;
+  const { serialNumber, issuer = "" } = certificate as Partial<X509Certificate>;
   return {
     serial: normalize(serialNumber!.replace("-", "")),
     issuer: hash(issuer, 16),
     name:
-      /^CN=(.+)/m
-        .exec(subject)?.[1]
+      commonNameOf(certificate)
         ?.replace(/[^ -~]/g, "?")
         .slice(0, MAX_NAME_CHARACTERS) ?? null,
     expiresMs: Math.max(0, certificate.validToDate.getTime()) || null,

@@ -7,7 +7,7 @@ import type { WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import { MAX_NAMED_CLIENTS, type TlsReport } from "../../protocol/status-report.ts";
 import { type Finding, FINDING_MEMORY_MS } from "../service.ts";
-import { CallLog, type CallReport, type CertifiedClient } from "./clients.ts";
+import { CallLog, type CallReport, type CertifiedClient, clientNameOf } from "./clients.ts";
 import {
   type Credentials,
   CredentialsError,
@@ -45,7 +45,7 @@ export type TlsEvent =
   | ({ readonly type: "call" } & CallReport);
 
 /** A client's certificate, and the end of its validity, which is slow to read from it. */
-interface Expiry {
+interface ClientCertificate {
   readonly certificate: X509Certificate;
   readonly expiresMs: WallMs;
 }
@@ -69,7 +69,7 @@ export class TlsTerminator {
   readonly #rejections: RejectionLog;
   readonly #calls: CallLog;
   /** The admitted connections with their clients' certificates. A plain one has none. */
-  readonly #connections = new Map<Socket, X509Certificate | undefined>();
+  readonly #connections = new Map<Socket, ClientCertificate | undefined>();
   #revocations: RevocationFilter | null = null;
   #loaded: Loaded | null = null;
   /** The dates of the operator's files that are in use, or else of those that were refused. */
@@ -81,8 +81,6 @@ export class TlsTerminator {
     readonly atMs: number;
     readonly wallMs: number;
   } | null = null;
-  /** The time at which the certificate of each admitted connection expires. */
-  readonly #expiries = new Map<Socket, Expiry>();
   #isPlain = false;
   /** The message of the last refresh if it failed, or else null. */
   #failure: string | null = null;
@@ -171,8 +169,8 @@ export class TlsTerminator {
   #listPreviousKeyClients(): readonly string[] | undefined {
     const previous = this.#dates === null ? this.#loaded?.authorities[1] : undefined;
     if (previous === undefined) return undefined;
-    const names = [...this.#connections.values()].flatMap((certificate) =>
-      certificate?.issuer === previous.subject ? certificate.subject.replace(/^CN=/, "") : [],
+    const names = [...this.#connections.values()].flatMap((client) =>
+      client?.certificate.issuer === previous.subject ? clientNameOf(client.certificate) : [],
     );
     return [...new Set(names)].slice(0, MAX_NAMED_CLIENTS);
   }
@@ -184,14 +182,10 @@ export class TlsTerminator {
   accept(socket: Socket, serve: (socket: Socket, client: CertifiedClient | null) => void): void {
     socket.on("error", () => undefined);
     const admit = (connection: Socket, certificate?: X509Certificate): void => {
+      const client = certificate && { certificate, expiresMs: certificate.validToDate.getTime() };
       // A resumed TLS session has no new check of the dates.
-      if (certificate !== undefined) {
-        const expiry = { certificate, expiresMs: certificate.validToDate.getTime() };
-        if (this.#closeIfExpired(connection, expiry)) return;
-        this.#expiries.set(connection, expiry);
-        connection.on("close", () => this.#expiries.delete(connection));
-      }
-      this.#connections.set(connection, certificate);
+      if (this.#closeIfExpired(connection, client)) return;
+      this.#connections.set(connection, client);
       connection.on("close", () => this.#connections.delete(connection));
       const address = connection.remoteAddress ?? "an unknown address";
       serve(connection, certificate ? this.#calls.identify(certificate, address) : null);
@@ -241,16 +235,16 @@ export class TlsTerminator {
     } catch (error) {
       this.#handleFailure(error);
     }
-    for (const [socket, expiry] of this.#expiries) this.#closeIfExpired(socket, expiry);
+    for (const [socket, client] of this.#connections) this.#closeIfExpired(socket, client);
     this.#rejections.flush();
     this.#calls.flush();
     this.#clock.after(REFRESH_INTERVAL_MS, () => void this.#refresh());
   }
 
   /** Closes a connection that has outlived its certificate, and returns true if it has. */
-  #closeIfExpired(socket: Socket, { certificate, expiresMs }: Expiry): boolean {
-    if (this.#clock.wallMs() <= expiresMs) return false;
-    const detail = `its certificate ${quoteName(certificate.subject)}`;
+  #closeIfExpired(socket: Socket, client: ClientCertificate | undefined): boolean {
+    if (client === undefined || this.#clock.wallMs() <= client.expiresMs) return false;
+    const detail = `its certificate ${quoteName(client.certificate.subject)}`;
     this.#rejections.add("expired", socket.remoteAddress ?? "an unknown address", detail);
     socket.destroy();
     return true;
@@ -302,11 +296,11 @@ export class TlsTerminator {
     if (previous?.authorities.every(isStillTrusted) === true) return 0;
     // Keep only the connections whose certificate is signed directly by a trusted CA. A client with
     // an intermediate CA must reconnect, so that a new handshake verifies its whole chain.
-    const revoked = [...this.#connections].filter(
-      ([, certificate]) => !this.#isSignedByTrustedCa(certificate),
+    const untrusted = [...this.#connections].filter(
+      ([, client]) => !this.#isSignedByTrustedCa(client?.certificate),
     );
-    for (const [socket] of revoked) socket.destroy();
-    return revoked.length;
+    for (const [socket] of untrusted) socket.destroy();
+    return untrusted.length;
   }
 
   #isSignedByTrustedCa(certificate: X509Certificate | undefined): boolean {
