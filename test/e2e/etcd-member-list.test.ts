@@ -51,7 +51,12 @@ describe.skipIf(skipReason !== null)("the member list", () => {
     const install = async (host: LanHost, ...hosts: string[]) =>
       writeCredentials(host.directory, await certify(`host${host.id}`, { issuer, hosts }));
     await install(client);
-    for (const host of lan) host.setHostNames(names, 1);
+    const keyFile = join(first.directory, "raft.key");
+    await first.mustRun(["key", "new", "--key-file", keyFile]);
+    for (const host of lan) {
+      host.setHostNames(names, 1);
+      host.env["RAFT_KEY_FILE"] = keyFile;
+    }
     for (const [host, certified] of [
       [first, Object.keys(names).toReversed()],
       [second, ["*.lab.test"]],

@@ -2,6 +2,7 @@
 
 import { readdirSync } from "node:fs";
 import { connect, type Socket } from "node:net";
+import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { childPids } from "../bench/process-use.ts";
@@ -28,7 +29,12 @@ async function startNode(flags: string) {
   const files = Object.entries(writeCredentials(fixture.directory, server));
   const hasTls = flags.includes("0.0.0.0");
   const args = ["up", "--id", "1", "--size", "1", ...flags.replace("PORT", `${port}`).split(" ")];
-  if (hasTls) args.push(...files.map(([part, path]) => `--tls-${part}=${path}`));
+  if (hasTls) {
+    args.push(...files.map(([part, path]) => `--tls-${part}=${path}`));
+    const keyFile = join(fixture.directory, "raft.key");
+    await fixture.mustRun(["key", "new", "--key-file", keyFile]);
+    fixture.env["RAFT_KEY_FILE"] = keyFile;
+  }
   const node = fixture.start(args, { wrapper: ["prlimit", `--nofile=${LIMIT}`] });
   await node.ready();
   await fixture.mustRun(["send", "first"]);
