@@ -47,6 +47,8 @@ export const COMMAND_GUESSES: Guesses = {
   "key rotate": "rotate, keyring, key add, key change, key renew",
   "key show": "key list, key get, key info",
   "key cert NAME": "cert, certs, certificate, certificates, tls, key certificate, key tls",
+  "key cert NAME --prefix PREFIX": "user, users, role, roles",
+  "key revoke FILE": "revoke, crl",
   retention: "keep, retain, compact, compaction",
   "trim --before INDEX":
     "retention --from, retention --before, compact, compaction, truncate, prune, purge, delete, del, delete-records",

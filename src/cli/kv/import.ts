@@ -163,7 +163,7 @@ function formatRemedy(
       return advice("Start etcd on its data directory, and save a snapshot:", SAVE_COMMAND);
     case "AUTH_ENABLED":
       return advice(
-        "If that is acceptable, disable authentication in etcd, and save a new snapshot:",
+        "Give each of its users a certificate from 'raft key cert NAME --prefix PREFIX' instead. Then disable authentication in etcd, and save a new snapshot:",
         "etcdctl --user root auth disable",
         SAVE_COMMAND,
       );

@@ -144,7 +144,7 @@ export class SnapshotFile {
     if (this.#database.get("auth", "authEnabled")?.[0] === 1)
       throw new ImportError(
         "AUTH_ENABLED",
-        "it has authentication enabled, but this store has no users or roles, so every client would get full access",
+        "it has authentication enabled, but this store has no users or roles, so their restrictions would be lost",
       );
   }
 
