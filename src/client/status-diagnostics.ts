@@ -11,7 +11,7 @@ import { FIRST_FORMAT, supportsFormat } from "../protocol/format.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
-import { diagnoseKeyRotation } from "./status-keys.ts";
+import { diagnoseKeyRotation, diagnoseLaggingPorts } from "./status-keys.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
 import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
@@ -30,7 +30,7 @@ export function diagnoseCluster(
   suspended: ReadonlyMap<NodeId, string> = new Map(),
 ): readonly Diagnostic[] {
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
-  const rotation = [diagnoseKeyRotation(status) ?? []].flat();
+  const rotation = [diagnoseKeyRotation(status) ?? [], diagnoseLaggingPorts(status)].flat();
   if (!isBootstrapped) {
     const nonMemberIds = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !nonMemberIds.includes(id));

@@ -1,5 +1,6 @@
 /** Judges the state of a key rotation from the members' reports. Performs no I/O. */
 
+import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { KeyRotationDiagnostic, NodeKeys } from "../diagnostics/messages/keys.ts";
 import { MAX_NAMED_CLIENTS, type NodeReport } from "../protocol/status-report.ts";
 import { memberReports } from "./status-reports.ts";
@@ -14,11 +15,7 @@ type Membership = Pick<ClusterStatus, "bootstrapped" | "nodes" | "reports">;
  */
 export function listMemberKeys({ bootstrapped, nodes: rows, reports }: Membership) {
   const members = (bootstrapped ? memberReports(reports) : reports).toSorted((a, b) => a.id - b.id);
-  const nodes = members.flatMap(({ id, keys }): NodeKeys | [] =>
-    keys === undefined
-      ? []
-      : { id, current: keys.current, previous: keys.previous, file: keys.file },
-  );
+  const nodes = members.flatMap(keysOf);
   const unknown = rows
     .filter(
       ({ id, member }) =>
@@ -29,20 +26,25 @@ export function listMemberKeys({ bootstrapped, nodes: rows, reports }: Membershi
 }
 
 /**
- * Returns the state of the key rotation, or null if no member that has responded is in one. The
- * result does not depend on the key of the client that has collected the reports.
+ * Returns the state of the key rotation, or null if no member that has responded is in one, and no
+ * other node accepts a key that a member has dropped. The result does not depend on the key of the
+ * client that has collected the reports.
  */
 export function diagnoseKeyRotation(status: Membership): KeyRotationDiagnostic | null {
-  const { nodes, unknown } = listMemberKeys(status);
+  const { nodes: members, unknown } = listMemberKeys(status);
+  // A rotation does not wait for a non-member. But if it keeps the previous key, its gateway admits
+  // that key's certificates, and reaches the members with the new key.
+  const others = status.reports
+    .flatMap(keysOf)
+    .filter(({ id }) => !members.some((member) => member.id === id))
+    .filter((node) => members.some((member) => hasDroppedKeyOf(member, node)));
+  const nodes = [...members, ...others];
   const rotating = nodes.filter(({ previous }) => previous !== null);
   const [first] = rotating;
   if (first === undefined) return null;
   const clients = listPreviousKeyClients(status.reports);
   const common = { type: "key rotation", nodes, unknown, clients } as const;
-  // A node has dropped a key if it has that key's successor, but not the key itself.
-  const ahead = nodes.filter((node) =>
-    rotating.some(({ current, previous }) => accepts(node, current) && !accepts(node, previous)),
-  );
+  const ahead = nodes.filter((node) => rotating.some((other) => hasDroppedKeyOf(node, other)));
   // One of those nodes may already have begun the next rotation.
   const source = ahead.find(({ previous }) => previous !== null) ?? ahead[0];
   if (source !== undefined) return { ...common, step: "drop", source };
@@ -52,9 +54,33 @@ export function diagnoseKeyRotation(status: Membership): KeyRotationDiagnostic |
   return { ...common, step: unknown.length > 0 ? "wait" : "finish", source: first };
 }
 
-/** Reports whether a member accepts a key that another member has dropped. */
+/**
+ * Returns a warning for each TLS port that trusts the CA of a key which its own node has dropped.
+ * A port follows its node, and reports that, with a delay.
+ */
+export function diagnoseLaggingPorts({ reports }: Membership): readonly Diagnostic[] {
+  return reports.flatMap(({ id, keys, services = [] }) =>
+    services.flatMap(({ kind, tls }): Diagnostic | [] => {
+      if (keys?.previous !== null || tls?.previousKeyClients === undefined) return [];
+      const text = `its ${kind === "store" ? "etcd" : "HTTP"} port may still accept the certificates of the previous key\nThis normally ends within a few seconds. If it does not, restart the node.`;
+      return { type: "node warning", id, text };
+    }),
+  );
+}
+
+/** Reports whether a node or one of its ports accepts a key that a member has dropped. */
 export function acceptsDroppedKey(status: Membership): boolean {
-  return diagnoseKeyRotation(status)?.step === "drop";
+  return diagnoseKeyRotation(status)?.step === "drop" || diagnoseLaggingPorts(status).length > 0;
+}
+
+function keysOf({ id, keys }: NodeReport): NodeKeys | [] {
+  if (keys === undefined) return [];
+  return { id, current: keys.current, previous: keys.previous, file: keys.file };
+}
+
+/** Reports whether `node` has the new key of a rotating node, but not that node's previous key. */
+function hasDroppedKeyOf(node: NodeKeys, { current, previous }: NodeKeys): boolean {
+  return previous !== null && accepts(node, current) && !accepts(node, previous);
 }
 
 function accepts({ current, previous }: NodeKeys, fingerprint: string | null): boolean {

@@ -132,6 +132,8 @@ export async function finishRotation(
       isService
         ? formatServiceKeyAdvice(path)
         : `Copy ${path} over the key file of every other node.`,
+      key.auth === "key" &&
+        "If you run 'raft http --http-tls' by itself, copy the file there too. Until then, that gateway accepts the old certificates, and 'raft status' cannot see it.",
       advice("Then check that no node was missed:", suggestions.command("status --check")),
     ),
   );

@@ -30,10 +30,10 @@ export interface KeyRotationDiagnostic {
    * - "conflict": the members have different new keys.
    * - "wait": the members that respond have the new key, but others do not respond.
    * - "finish": all members have the new key.
-   * - "drop": some members accept a key that others have dropped.
+   * - "drop": some nodes accept a key that others have dropped.
    */
   readonly step: "distribute" | "conflict" | "wait" | "finish" | "drop";
-  /** The members that have responded. */
+  /** The members that have responded, and any non-members that accept a dropped key. */
   readonly nodes: readonly NodeKeys[];
   /** The member whose key file is the furthest ahead. */
   readonly source: NodeKeys;
