@@ -1,7 +1,6 @@
 /** Tests `raft key cert` with limits, with the executable and real clients. */
 
-import { X509Certificate } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -231,7 +230,8 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       if (existsSync(session))
         expect(await put("member", "team", version, "-sess_in", session)).toContain("200 OK");
     }
-    const { serialNumber } = new X509Certificate(readFileSync(pathOf("team.crt")));
+    const { stderr } = await node.fixture.run(["key", "revoke", pathOf("team.crt")]);
+    const serialNumber = /give its serial number, (\w+)/.exec(stderr)![1]!;
     await node.fixture.mustRun(["key", "revoke", serialNumber]);
     expect(await put("member", "team")).not.toContain("HTTP/1.1");
   });

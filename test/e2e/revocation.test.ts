@@ -87,7 +87,7 @@ describe.skipIf(skipReason !== null)("raft key revoke", () => {
         `0.0.0.0:${http}`,
         "--http-tls",
       ),
-      fixture.up(3, "--size", "3"),
+      fixture.up(3, "--size", "3", "--etcd", `0.0.0.0:${await freePort()}`, "--etcd-insecure"),
     ] as const;
     const gateway = fixture.start(["http", `0.0.0.0:${standalone}`, "--http-tls"]);
     const [bad, good, late] = [await issue("bad"), await issue("good"), await issue("late")];
@@ -111,8 +111,11 @@ describe.skipIf(skipReason !== null)("raft key revoke", () => {
 
     expect(await revoke(bad.cert)).toMatchObject({
       code: 0,
-      stderr: expect.stringMatching(/Revoked the certificate "bad"[^]*nodes 1, 2 and 3/),
+      stderr: expect.stringMatching(
+        /Revoked the certificate "bad"[^]*nodes 1, 2 and 3[^]*anyone who can reach the etcd port of node 3/,
+      ),
     });
+    await expectFailure(fixture, ["key", "revoke", serialOf(bad)], 8, /"bad" .* already revoked/);
     expect(await admits(bad, first, second, http)).toEqual([false, false, false]);
     await until("the standalone gateway closes the stream", () => !follow.isRunning);
     expect(await admits(bad, standalone)).toEqual([false]);

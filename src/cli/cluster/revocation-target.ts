@@ -39,13 +39,18 @@ export function readRevocationTarget(argument: string, machine: HostEnvironment)
         issuerName: null,
       };
     throw new UsageError(
-      `${quoted(argument)} is neither a file nor a hexadecimal serial number\n${USAGE_ADVICE}`,
+      `${quoted(argument)} is neither a file nor a hexadecimal serial number\n${USAGE_ADVICE} A name is not enough, because several certificates can share it. 'raft key cert' has printed the serial number, and the servers log it with each denied or destructive call.`,
       false,
     );
   }
   const certificate = parseFile(argument, Buffer.from(file.bytes));
   // A certificate without a list of usages is valid for all of them.
   const usages = certificate.keyUsage as readonly string[] | undefined;
+  if (certificate.ca && certificate.subject !== certificate.issuer)
+    throw new CommandError(
+      `${quoted(argument)} is marked as an intermediate CA\nOpenSSL marks a client's certificate in that way by default. To revoke it together with every certificate that it has signed, give its serial number, ${certificate.serialNumber}. If it is in the file of --tls-ca, remove it there instead.`,
+      EXIT.rejected,
+    );
   if (certificate.ca)
     throw new CommandError(
       `${quoted(argument)} is the certificate of a CA, and not of a client\n${USAGE_ADVICE} To shut out all clients of a CA, rotate the cluster key, or remove your own CA from the file of --tls-ca.`,

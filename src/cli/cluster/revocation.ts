@@ -20,6 +20,7 @@ import { hasCheckDigits } from "../../service/tls/serials.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { formatOpenPorts } from "../output/open-ports.ts";
 import { formatCertificate } from "../output/revocations.ts";
 import { findDoubt, readRevocationTarget, type RevocationTarget } from "./revocation-target.ts";
 import { type CommandClient, withClient } from "./with-client.ts";
@@ -33,6 +34,8 @@ interface Enforcement {
   readonly list: RevocationList;
   readonly confirmed: readonly NodeId[];
   readonly unconfirmed: readonly UnconfirmedNode[];
+  /** The warnings about ports that need no certificate at all. */
+  readonly openPorts: readonly string[];
 }
 
 /** Runs `raft key revoke`. Returns exit code 6 if a node has not confirmed the list. */
@@ -85,7 +88,13 @@ async function revoke(
   const { certificate, issuerName } = target;
   const { list } = await client.revocations();
   const listCommand = suggestions.command("key revoke");
-  const existing = findRevocation(list, certificate);
+  // The check digits identify a serial number of our own CA, which no other CA will repeat.
+  const existing =
+    findRevocation(list, certificate) ??
+    list.rows.find(
+      ({ serial }) =>
+        issuerName === null && serial === certificate.serial && hasCheckDigits(serial),
+    );
   if (existing !== undefined)
     throw new CommandError(
       advice(
@@ -156,7 +165,7 @@ async function awaitEnforcement(
     if (unconfirmed.length === 0 || clock.monotonicMs() >= deadlineMs) {
       const ids = new Set(status.nodes.map(({ id }) => id));
       for (const { id } of unconfirmed) ids.delete(id);
-      return { list, confirmed: [...ids], unconfirmed };
+      return { list, confirmed: [...ids], unconfirmed, openPorts: formatOpenPorts(status.reports) };
     }
     await sleep(clock, STATUS_INTERVAL_MS, signal);
     signal.throwIfAborted();
@@ -165,7 +174,7 @@ async function awaitEnforcement(
 }
 
 function formatEnforcement(
-  { confirmed, unconfirmed }: Enforcement,
+  { confirmed, unconfirmed, openPorts }: Enforcement,
   { suggestions }: CommandClient,
 ): string {
   const lines = unconfirmed.map(({ id, reason }) => `Not confirmed by node ${id}: ${reason}.`);
@@ -179,7 +188,7 @@ function formatEnforcement(
       ),
     );
   lines.push("A standalone 'raft http' is not checked. It fetches the list twice a second.");
-  return lines.join("\n");
+  return [...lines, ...openPorts].join("\n");
 }
 
 function formatRows(rows: readonly Revocation[]): string {

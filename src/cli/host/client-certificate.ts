@@ -186,15 +186,19 @@ function describeAccess({ prefixes, isReadOnly }: CertificateRequest): string[] 
     prefixes.length === 0
       ? "all keys"
       : `only the keys that start with ${formatList(prefixes.map(quoted), "or")}`;
-  const open = prefixes.find((prefix) => /[\p{L}\p{N}]$/u.test(prefix));
-  return [
+  const lines = [
     `It allows ${isReadOnly ? "reading and watching" : "reading and writing"} ${keys}.`,
-    ...(open === undefined
-      ? []
-      : [
-          `That includes a key such as ${quoted(`${open}2`)}. To exclude it, end the prefix with a separator such as "/".`,
-        ]),
   ];
+  const open = prefixes.find((prefix) => /[\p{L}\p{N}]$/u.test(prefix));
+  if (open !== undefined)
+    lines.push(
+      `That includes a key such as ${quoted(`${open}2`)}. To exclude it, end the prefix with a separator such as "/".`,
+    );
+  if (prefixes.some((prefix) => /[*,]/.test(prefix)))
+    lines.push(
+      'A "*" or "," in a prefix stands for itself. For several prefixes, repeat --prefix.',
+    );
+  return lines;
 }
 
 /** Writes all files or none. Several clients can share a directory and its ca.crt. */
