@@ -91,6 +91,22 @@ describe("a key rotation", () => {
     expect(await statusWith(key)).toEqual({ healthy: true });
   });
 
+  it("does not make a non-member report different keys for the nodes that it reaches", async () => {
+    const { fixture, key, both, setKey } = await start();
+    const wiped = fixture.follower();
+    wiped.wipe();
+    wiped.start();
+    await fixture.runFor(30);
+    const next = generateKey(key.cluster, seededEntropy(9));
+    for (const step of [both, key, withPreviousKey(next, key)]) {
+      setKey(step, 1, 2, 3);
+      await fixture.runFor(30);
+    }
+    setKey(next, wiped.id);
+    await fixture.runFor(30);
+    expect(wiped.node!.report().warnings.join()).not.toContain("key");
+  });
+
   it("makes a node that was left out report the different keys", async () => {
     const { fixture, key, both, setKey } = await start();
     await fixture.runFor(10);

@@ -26,6 +26,7 @@ import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ACTIVE_PEER_TIMEOUT_MS } from "../../transport/connection-table.ts";
 import type { Endpoint } from "../../transport/endpoint.ts";
+import { hasKeyTag } from "../../transport/key.ts";
 import type { Connection } from "../../transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";
@@ -343,19 +344,19 @@ export class Bootstrapper {
     this.#maybeReportWaiting();
     const timings = diagnoseTimings(bootstrapState.hellos, options.timings);
     const hosts = peers.reachableHosts();
+    // A node in a key rotation announces its previous key, which this node may have dropped. The
+    // connection proves that they still share a key.
+    const discovered = discovery.discovered.filter(
+      (node) => hasKeyTag(options.key, node.beacon.keyTag) || !this.#wasConnected(node),
+    );
     const problems = diagnoseBootstrap(bootstrapState, {
-      discovery,
+      discovery: { ...discovery, discovered },
       key: options.key,
       localHost: hosts.every(isLoopback) && !options.loopbackOnly ? null : hosts.join(","),
       cluster: this.#observedCluster(discovery),
-      unconnected: discovery.discovered.filter(({ beacon, receivedMs }) => {
-        const known = peers.known.get(beacon.id);
-        // A process that was connected, and has since sent only beacons, may have changed its key.
-        const isConnected =
-          known?.hello.bootId === beacon.bootId &&
-          receivedMs - known.lastContactMs < 2 * KEEP_ALIVE_INTERVAL_MS;
-        return beacon.clusterId === directory.clusterId && !isConnected;
-      }),
+      unconnected: discovered.filter(
+        (node) => node.beacon.clusterId === directory.clusterId && !this.#wasConnected(node),
+      ),
     });
     const diagnostics = [...timings, ...problems];
     const removal = this.#removalDiagnostic;
@@ -367,6 +368,18 @@ export class Bootstrapper {
     return removal === null || (removal.type === "data mismatch" && isCovered)
       ? diagnostics
       : [...diagnostics, removal];
+  }
+
+  /**
+   * Reports whether the sender of a beacon was connected at about the time of that beacon. A
+   * process that was connected earlier, and has since sent only beacons, may have changed its key.
+   */
+  #wasConnected({ beacon, receivedMs }: DiscoveryReport["discovered"][number]): boolean {
+    const known = this.#deps.peers.known.get(beacon.id);
+    return (
+      known?.hello.bootId === beacon.bootId &&
+      receivedMs - known.lastContactMs < 2 * KEEP_ALIVE_INTERVAL_MS
+    );
   }
 
   /** Reports which initial members this node is waiting for, whenever that list changes. */
