@@ -11,7 +11,7 @@ import { FIRST_FORMAT, supportsFormat } from "../protocol/format.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
-import { diagnoseKeyRotation, diagnoseLaggingPorts } from "./status-keys.ts";
+import { diagnoseKeyRotation, diagnoseLaggingPorts, findOtherKey } from "./status-keys.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
 import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
@@ -176,6 +176,7 @@ function diagnoseNode(
     }
     const { stopped, lastContactWallMs: sinceMs, lastContactMs } = row;
     const lastContact = { sinceMs, unresponsiveMs: lastContactMs ?? 0, stopped };
+    const otherKey = findOtherKey(id, status);
     return [
       {
         type: "unreachable",
@@ -183,6 +184,7 @@ function diagnoseNode(
         ...lastContact,
         suspended: suspended.get(id) ?? null,
         voterCounts: null,
+        ...(otherKey && { otherKey }),
       },
     ];
   }

@@ -1,7 +1,8 @@
 /** Judges the state of a key rotation from the members' reports. Performs no I/O. */
 
+import type { NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
-import type { KeyRotationDiagnostic, NodeKeys } from "../diagnostics/messages/keys.ts";
+import type { KeyRotationDiagnostic, NodeKeys, OtherKey } from "../diagnostics/messages/keys.ts";
 import { MAX_NAMED_CLIENTS, type NodeReport } from "../protocol/status-report.ts";
 import { memberReports } from "./status-reports.ts";
 import type { ClusterStatus } from "./types.ts";
@@ -71,6 +72,25 @@ export function diagnoseLaggingPorts({ reports }: Membership): readonly Diagnost
 /** Reports whether a node or one of its ports accepts a key that a member has dropped. */
 export function acceptsDroppedKey(status: Membership): boolean {
   return diagnoseKeyRotation(status)?.step === "drop" || diagnoseLaggingPorts(status).length > 0;
+}
+
+/** Returns the evidence that member `id` is running with another cluster key, if there is any. */
+export function findOtherKey(
+  id: NodeId,
+  status: Pick<ClusterStatus, "leader" | "reports">,
+): OtherKey | undefined {
+  const hasLeader = status.leader !== null;
+  for (const { id: witnessId, keys } of status.reports) {
+    const other = keys?.otherKeys?.find((node) => node.id === id);
+    if (keys === undefined || other === undefined) continue;
+    const leader = other.hasLeader === hasLeader ? null : hasLeader ? "witness" : "member";
+    return {
+      fingerprint: other.fingerprint,
+      witness: { id: witnessId, current: keys.current },
+      leader,
+    };
+  }
+  return undefined;
 }
 
 function keysOf({ id, keys }: NodeReport): NodeKeys | [] {

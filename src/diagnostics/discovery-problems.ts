@@ -4,16 +4,27 @@
  */
 
 import { isLoopback } from "../base/hosts.ts";
+import { MAX_MEMBERS } from "../base/limits.ts";
 import type { NodeId } from "../base/types.ts";
 import { relativeVersion } from "../discovery/beacon.ts";
 import type { DiscoveryReport } from "../discovery/discovery.ts";
-import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
+import { NO_KEY_FINGERPRINT } from "../protocol/status-report.ts";
+import { fingerprintOf, formatKeyTag, hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 import type { InitialVotersGroup } from "./messages/bootstrap.ts";
+import type { KeyMismatchDiagnostic } from "./messages/network.ts";
 
-/** Returns the problems that discovery has detected, with the most specific cause first. */
-export function diagnoseDiscovery(report: DiscoveryReport, key: ClusterKey): readonly Diagnostic[] {
-  const diagnostics = [...diagnoseIncompatibleNodes(report, key)];
+/**
+ * Returns the problems that discovery has detected, with the most specific cause first.
+ *
+ * @param suspects - The nodes whose key and version matter.
+ */
+export function diagnoseDiscovery(
+  report: DiscoveryReport,
+  key: ClusterKey,
+  suspects = report.discovered,
+): readonly Diagnostic[] {
+  const diagnostics = [...diagnoseIncompatibleNodes(report, key, suspects)];
   const [blockedInterface] = report.multicastBlocked;
   if (blockedInterface !== undefined)
     diagnostics.push({
@@ -54,9 +65,17 @@ export function groupByInitialVoters(
 function diagnoseIncompatibleNodes(
   { discovered }: DiscoveryReport,
   key: ClusterKey,
+  suspects: DiscoveryReport["discovered"],
 ): Iterable<Diagnostic> {
   const byCause = new Map<string, Diagnostic>();
-  for (const { beacon, address } of discovered) {
+  const ledTags = new Set(
+    discovered.flatMap(({ beacon: { cluster, keyTag, state } }) => {
+      const isLed = state.type === "leader" || (state.type === "member" && state.leader !== null);
+      return cluster === key.cluster && isLed ? keyTag : [];
+    }),
+  );
+  const hasLocalLeader = [...ledTags].some((tag) => hasKeyTag(key, tag));
+  for (const { beacon, address } of suspects) {
     const version = relativeVersion(beacon);
     if (beacon.cluster !== key.cluster || (version === "same" && hasKeyTag(key, beacon.keyTag)))
       continue;
@@ -68,12 +87,23 @@ function diagnoseIncompatibleNodes(
         : beacon.auth === "key"
           ? "no local key"
           : "no remote key";
-    const diagnostic: Diagnostic =
-      version === "same"
-        ? { type: "key mismatch", host, cause }
-        : { type: "version mismatch", host, version };
-    const kind = version === "same" ? cause : version;
-    if (!byCause.has(kind)) byCause.set(kind, diagnostic);
+    if (version !== "same") {
+      if (!byCause.has(version)) byCause.set(version, { type: "version mismatch", host, version });
+      continue;
+    }
+    const { id, clusterId, keyTag } = beacon;
+    const fingerprint = beacon.auth === "key" ? formatKeyTag(keyTag) : NO_KEY_FINGERPRINT;
+    const hasLeader = ledTags.has(keyTag);
+    const leader = hasLeader === hasLocalLeader ? null : hasLeader ? "remote" : "local";
+    const keys = { local: fingerprintOf(key), remote: fingerprint, leader } as const;
+    const known = byCause.get(cause);
+    const first: KeyMismatchDiagnostic =
+      known?.type === "key mismatch" ? known : { type: "key mismatch", host, cause, keys };
+    const others = (first.nodes ?? []).filter(
+      (node) => node.id !== id || node.clusterId !== clusterId,
+    );
+    const nodes = [...others, { id, clusterId, fingerprint, hasLeader }].slice(0, MAX_MEMBERS);
+    byCause.set(cause, { ...first, nodes: nodes.toSorted((a, b) => a.id - b.id) });
   }
   return byCause.values();
 }

@@ -3,6 +3,7 @@
  * beacon for discovery, and the status report for clients.
  */
 
+import { MAX_MEMBERS } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs, NodeIdentity } from "../base/types.ts";
 import { type Diagnostic, NODE_LOCAL_TYPES, formatDiagnostic } from "../diagnostics/diagnostics.ts";
 import {
@@ -150,6 +151,7 @@ export class SelfDescription {
       ({ index }) => index <= (predecessor?.index ?? -1),
     );
     const latency = replica?.appends.commitLatency;
+    const keys = this.#keys(nowMs);
     const pendingState = bootstrapState.phase === "non-member" ? "non-member" : "waiting";
     return {
       cluster: options.key.cluster,
@@ -203,7 +205,10 @@ export class SelfDescription {
       configuration: status?.configuration ?? null,
       votingDisabledReason: status?.votingDisabledReason ?? null,
       lostData: status?.hasLostData ?? false,
-      peers: peerReports(this.#deps, status),
+      peers: peerReports(this.#deps, status).map((peer) =>
+        // A node that has announced its shutdown may have started again with another key.
+        keys.otherKeys?.some(({ id }) => id === peer.id) ? { ...peer, stopped: false } : peer,
+      ),
       health: replica?.health(nowMs),
       commitLatency: latency && { count: latency.count, sumMs: latency.sum },
       stateMachines:
@@ -212,7 +217,7 @@ export class SelfDescription {
       clock: replica?.clusterClock.report(),
       lastBackup: replica?.lastBackup,
       ports: this.#ports(),
-      keys: this.#keys(nowMs),
+      keys,
       services: options.services?.reports(),
     };
   }
@@ -251,7 +256,18 @@ export class SelfDescription {
       file: path,
       isFileRejected: problem !== null,
       previousKeyHosts: [...new Set(hosts)].slice(0, MAX_NAMED_CLIENTS),
+      otherKeys: this.#otherKeys(),
     };
+  }
+
+  /** Returns the nodes of this cluster that are running with a key that this node rejects. */
+  #otherKeys(): NonNullable<KeyReport["otherKeys"]> {
+    const { diagnostics, directory } = this.#deps;
+    return diagnostics.reported
+      .flatMap((diagnostic) => (diagnostic.type === "key mismatch" ? (diagnostic.nodes ?? []) : []))
+      .filter(({ clusterId }) => clusterId !== null && clusterId === directory.clusterId)
+      .map(({ id, fingerprint, hasLeader }) => ({ id, fingerprint, hasLeader }))
+      .slice(0, MAX_MEMBERS);
   }
 
   #ports(): NodeReport["ports"] {

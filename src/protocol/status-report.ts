@@ -196,7 +196,7 @@ const tlsReport = struct({
   dateRejection: nullable(choice("expired", "premature")),
   /** The end of the log whose revocations the port enforces. Undefined until it has a list. */
   revocationsAt: optional(logPoint),
-  /** During a key rotation, the names of connected clients with a certificate of the old key. */
+  /** During a key rotation, the names of recent clients with a certificate of the old key. */
   previousKeyClients: optional(list(messageText, MAX_NAMED_CLIENTS)),
 });
 /** The part of a service's report that describes its TLS port. */
@@ -273,6 +273,10 @@ const keyReport = struct({
   isFileRejected: bool,
   /** The IP addresses of the clients that have recently used the previous key. */
   previousKeyHosts: list(messageText, MAX_NAMED_CLIENTS),
+  /** The nodes of this cluster whose beacons show a key that this node does not accept. */
+  otherKeys: optional(
+    list(struct({ id: nodeId, fingerprint: messageText, hasLeader: bool }), MAX_MEMBERS),
+  ),
 });
 /** The part of a status report that describes the cluster keys that a node accepts. */
 export type KeyReport = ValueOf<typeof keyReport>;

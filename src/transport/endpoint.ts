@@ -35,6 +35,8 @@ export const IDLE_TIMEOUT_MS = 60_000;
  * spans several heartbeats.
  */
 const RECENT_CONTACT_MS = 500;
+/** The time within which an active peer that has the new key of a rotation starts to use it. */
+const KEY_CHANGE_GRACE_MS = 8_000;
 /** The interval between checks for idle connections, expired sessions and stalled streams. */
 const SWEEP_INTERVAL_MS = 1_000;
 /**
@@ -87,6 +89,7 @@ export class Endpoint {
    */
   #highestSequence = 0;
   #nowMs: MonotonicMs = 0;
+  #keyChangedMs = Number.NEGATIVE_INFINITY;
   #nextSweepMs: MonotonicMs = 0;
 
   constructor(options: EndpointOptions) {
@@ -156,6 +159,7 @@ export class Endpoint {
    */
   setKey(key: ClusterKey, nowMs: MonotonicMs): void {
     this.#nowMs = nowMs;
+    this.#keyChangedMs = nowMs;
     this.#handshake.setKey(key);
     for (const peer of this.#table.peers.values()) {
       if (this.#handshake.acceptsKeyOf(peer.current)) {
@@ -168,10 +172,19 @@ export class Endpoint {
     }
   }
 
-  /** Returns the connections that use the previous key of a rotation. */
+  /**
+   * Returns the connections whose peers seem to lack the new key of a rotation. A session from
+   * before this process had that key proves nothing, because its peer had no choice and may have
+   * exited since. Such a session counts only if it is still used after the time for a rekey.
+   */
   connectionsWithPreviousKey(): readonly Connection[] {
-    const peers = [...this.#table.peers.values()];
-    return peers.filter(({ current }) => this.#handshake.hasPreviousKey(current));
+    const changedMs = this.#keyChangedMs;
+    return [...this.#table.peers.values()].filter(
+      ({ current, lastContactMs }) =>
+        this.#handshake.hasPreviousKey(current) &&
+        (current.parameters.createdMs > changedMs ||
+          lastContactMs > changedMs + KEY_CHANGE_GRACE_MS),
+    );
   }
 
   /**

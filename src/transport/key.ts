@@ -104,7 +104,12 @@ export function isSameKey(a: ClusterKey | null, b: ClusterKey | null): boolean {
  */
 export function fingerprintOf(key: ClusterKey): string {
   if (key.auth === "none" && key.previous === null) return NO_KEY_FINGERPRINT;
-  return tagOf(key.client).toString(16).padStart(8, "0");
+  return formatKeyTag(tagOf(key.client));
+}
+
+/** Returns the fingerprint of the key to which the key tag of a beacon belongs. */
+export function formatKeyTag(tag: number): string {
+  return tag.toString(16).padStart(8, "0");
 }
 
 /** Returns the keys that a process accepts in a handshake, in the order in which it tries them. */

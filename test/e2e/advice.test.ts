@@ -69,7 +69,7 @@ describe("the advice that client commands print", () => {
   it("explains that the client's key differs from the cluster key or is missing", async () => {
     const fixture = createFixture();
     await fixture.bootstrap(1, ...(await createKeyFile(fixture, "one")));
-    const mismatch = /uses a different cluster key for .*\n.*use the same raft\.key file on /;
+    const mismatch = /uses a different cluster key for [^]*Copy the key file from [\d.]+, whose/;
     await expectAdvice(fixture, mismatch, ...(await createKeyFile(fixture, "two")));
     await expectAdvice(
       fixture,

@@ -26,11 +26,11 @@ function createMachines() {
     up: (id: number, ...flags: string[]) =>
       fixture.start(["up", "--id", String(id), ...flags], on(id)),
     copyTo: (id: number) => copyFileSync(keyFile(1), keyFile(id)),
-    /** Waits until `raft status --check` on machine 1 has the exit code and the text. */
-    expectStatus: (code: number, text: RegExp) => {
+    /** Waits until `raft status --check` on a machine has the exit code and the text. */
+    expectStatus: (code: number, text: RegExp, machine = 1) => {
       let last = "";
       const isExpected = async (): Promise<boolean> => {
-        const result = await fixture.run(["status", "--check"], on(1));
+        const result = await fixture.run(["status", "--check"], on(machine));
         last = result.stdout + result.stderr;
         return result.code === code && text.test(last);
       };
@@ -103,6 +103,65 @@ describe("raft key rotate", () => {
     expect((await fixture.run(stale, { program: ETCDCTL })).code).toBe(1);
   });
 
+  it.skipIf(skipReason !== null)("names only the clients that lack the new key", async () => {
+    const { fixture, keyFile, on, up, expectStatus } = createMachines();
+    await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
+    const [port] = await freePorts(1);
+    await waitForText(up(1, "--size", "1", "--etcd", `0.0.0.0:${port}`), /has loaded the store/);
+    const issue = (out: string) => fixture.mustRun(["key", "cert", "job", "--out", out], on(1));
+    const put = (out: string) => {
+      const files = [
+        "--cacert",
+        `${out}/ca.crt`,
+        "--cert",
+        `${out}/job.crt`,
+        "--key",
+        `${out}/job.key`,
+      ];
+      const args = [`--endpoints=127.0.0.1:${port}`, "--command-timeout=20s", ...files];
+      return fixture.mustRun([...args, "put", "a", "1"], { program: ETCDCTL });
+    };
+    await issue("old");
+    copyFileSync(keyFile(1), keyFile(2));
+    await fixture.mustRun(["status"], on(1));
+    await fixture.mustRun(["key", "rotate"], on(1));
+    await issue("new");
+    await until("the port accepts the new certificate", () =>
+      put("new").then(
+        () => true,
+        () => false,
+      ),
+    );
+    expect(await fixture.mustRun(["status"], on(1))).not.toContain("These clients");
+    await put("old");
+    await expectStatus(0, /used the previous key: the certificate "job"\./);
+    await put("new");
+    await expectStatus(0, /^(?![^]*These clients)[^]*key rotate --finish/);
+    await fixture.mustRun(["send", "x"], on(2));
+    await expectStatus(0, /used the previous key: a client at /);
+  });
+
+  it("tells both sides which file to replace if a node starts with an old key", async () => {
+    const { fixture, keyFile, on, up, copyTo, expectStatus } = createMachines();
+    await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
+    const oldKey = readFileSync(keyFile(1));
+    for (const id of [2, 3]) copyTo(id);
+    for (const id of IDS) up(id);
+    await fixture.ready();
+    for (const flags of [[], ["--finish"]]) {
+      await fixture.mustRun(["key", "rotate", ...flags], on(1));
+      for (const id of [2, 3]) copyTo(id);
+    }
+    await expectStatus(0, /^(?![^]*rotation)/);
+    await fixture.node(3).stop();
+    writeFileSync(keyFile(3), oldKey);
+    up(3);
+    const expected =
+      /^(?![^]*(?:shut down|stopped| up --id))[^]*is running, but it has key \w{8}, and node \d has key \w{8}\.\s+Copy the key file from node [12], whose side has a leader, to node 3,/;
+    await expectStatus(6, expected);
+    await expectStatus(4, expected, 3);
+  });
+
   it("adds a first key, and locks no node out if the user makes mistakes", async () => {
     const { fixture, keyFile, on, up, copyTo, expectStatus } = createMachines();
     const expectRefusal = async (args: string[], text: RegExp): Promise<void> => {
@@ -112,7 +171,12 @@ describe("raft key rotate", () => {
     for (const id of IDS) up(id);
     await fixture.ready();
     await expectRefusal(["--finish"], /no key file was found/);
-    await fixture.mustRun(["key", "rotate", "--key-file", keyFile(1)]);
+    const started = await fixture.run(["key", "rotate", "--key-file", keyFile(1)]);
+    expect(started.stderr).toMatch(/Anyone without a key[^]*do not switch the client to it yet/);
+    const issued = await fixture.run(["key", "cert", "app", "--out", "app"], on(1));
+    expect(issued.stderr).toContain(
+      "only when its node has the key file from 'key rotate --finish'",
+    );
     await expectRefusal([], /already in progress/);
     const text = readFileSync(keyFile(1), "utf8");
     copyTo(2);
@@ -130,6 +194,7 @@ describe("raft key rotate", () => {
     await fixture.mustRun(["members", "remove", "3"], on(1));
     await fixture.mustRun(["key", "rotate", "--finish"], on(1));
     await expectRefusal(["--finish"], /contains no previous key/);
+    await expectStatus(6, /^(?![^]*previous key)[^]*on node 2, where anyone without a key can/);
     copyTo(2);
     await expectStatus(0, /^(?![^]*rotation)[^]*Authentication: cluster key/);
     expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).toBe(3);

@@ -111,7 +111,8 @@ describe("raft restore on a machine without the cluster's key file", () => {
       const trial = ["--id", "1", "--cluster", "trial"];
       await fresh.mustRun(["restore", source, ...trial]);
       const refusal = await expectFailure(fresh, ["up", ...trial], 8, KEY_MISSING);
-      const open = suggestedArgs("up", refusal);
+      expect(refusal).toMatch(/^ +scp HOST:FILE \S+raft\.key$[^]*add --key-file off\./m);
+      const open = ["up", ...trial, "--key-file", "off"];
       expect(await fresh.mustRun([...open, "--print-systemd-unit"])).toMatch(
         /^ExecStart=.* --key-file off$/m,
       );

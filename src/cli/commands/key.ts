@@ -27,11 +27,12 @@ import {
   untrustedOwnerOf,
   writeNewFile,
 } from "../../os/file-system.ts";
-import { formatKeyFile } from "../../transport/key-file.ts";
+import { formatKeyFile, parseKeyFile } from "../../transport/key-file.ts";
 import {
   toClientKey,
   fingerprintOf,
   generateKey,
+  hasSameSecret,
   unauthenticatedKey,
   withPreviousKey,
   type ClusterKey,
@@ -64,7 +65,7 @@ export const keyCommand: RaftCommand = {
     "Without a cluster key, anyone on the network can read, write and falsify the cluster's data. Every machine needs a copy of the key file, which also contains the cluster name.",
     "`key new` creates the file raft.key. Run it before you start the nodes.",
     "`key rotate` changes the key of a running cluster without a restart, or gives it its first key. It adds a new key to the key file, and prints the remaining steps. `key rotate --finish` removes the previous key from the file, but only if every member has the new one.",
-    "`key client` creates client.key next to the cluster key, or updates it during a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
+    "`key client` creates client.key next to the cluster key, or updates it during or after a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
     "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. No file is overwritten. Without --prefix and --read-only, the certificate gives full access to the data. With either, the client can use only its keys in the store, and only the leases that were granted under its NAME. Give each program a NAME of its own.",
     "`key revoke FILE` or `key revoke SERIAL` revokes one certificate on all servers, and closes its connections. Without an argument, it lists the revoked certificates. It exits with code 6 if a node has not confirmed the list within a few seconds. Only this action uses --peers and --timeout.",
     "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
@@ -181,6 +182,8 @@ export const keyCommand: RaftCommand = {
     createKeyFile(path, key, CHOOSE_ANOTHER_PATH);
     const isService = path === serviceKeyPath(machine, cluster);
     if (isService) allowGroupToRead(path);
+    const clusterOption = specifiedCluster === null ? "" : ` --cluster ${cluster}`;
+    const keyOption = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
     await terminal.writeOutput(`${path}\n`);
     terminal.printMessage(
       [
@@ -190,6 +193,10 @@ export const keyCommand: RaftCommand = {
           : `Copy ${path} to every machine that runs a node or a raft client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
         "An etcd client does not need this file. Give it a certificate from 'key cert NAME' instead.",
         `If any nodes are already running without a cluster key, ${isService ? "restart their services" : "stop them with Ctrl-C and start them again"}, so that they load the new key. Until then, commands that use the key cannot reach those nodes.`,
+        advice(
+          `To give running nodes a key without a restart instead, delete ${path}, and then run:`,
+          `${executable} key rotate${clusterOption}${keyOption}`,
+        ),
       ].join("\n"),
     );
     return 0;
@@ -276,22 +283,22 @@ async function createClientKey(
   const path = join(dirname(found.path), CLIENT_KEY_FILE_NAME);
   const key = toClientKey(found.key);
   const existingFile = readUserFile(CLIENT_KEY_FILE_NAME, path, MAX_KEY_FILE_BYTES);
-  const isDerivedFrom = (source: ClusterKey | null): boolean =>
-    source !== null &&
-    new TextDecoder().decode(existingFile?.bytes) === formatKeyFile(toClientKey(source));
-  if (isDerivedFrom(found.key.previous)) replaceKeyFile(path, key);
-  else if (existingFile === null || isDerivedFrom(key))
-    createKeyFile(
-      path,
-      key,
-      "It already contains the current client key, so you can copy it to the client machines.",
-      found.path,
-    );
-  else
+  const existing = existingFile && parseKeyFile(new TextDecoder().decode(existingFile.bytes));
+  // After a finished rotation, nothing shows from which key the file was derived.
+  const old = existing?.ok === true && existing.key.node === null ? existing.key : null;
+  if (existing === null) createKeyFile(path, key, "Run this command again.", found.path);
+  else if (old?.cluster !== key.cluster)
     throw new CommandError(
-      `${path} already exists and was not derived from the current cluster key\nMove the file away, then run this command again.`,
+      `${path} already exists and is not a client key of cluster "${key.cluster}"\nMove the file away, then run this command again.`,
       8,
     );
+  else if (!hasSameSecret(key, old)) replaceKeyFile(path, key);
+  const outcome =
+    old === null
+      ? "Created a client key"
+      : hasSameSecret(key, old)
+        ? `${path} already contains the current client key`
+        : `Replaced the client key with fingerprint ${fingerprintOf(old)} by the current one`;
   const destination =
     found.path === serviceKeyPath(machine, found.key.cluster)
       ? advice(
@@ -301,7 +308,7 @@ async function createClientKey(
       : "Name the copy raft.key, and put it in the same directory as the raft executable.";
   await terminal.writeOutput(`${path}\n`);
   terminal.printMessage(
-    `Created a client key for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. ${destination}`,
+    `${outcome} for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. ${destination}`,
   );
   return 0;
 }

@@ -168,7 +168,11 @@ export async function createClientCertificate(
   if (nowMs < EARLIEST_ISSUE_MS)
     lines.push("This machine's clock is in the past, so the lifetime is counted from 2026.");
   if (found.key.previous !== null)
-    lines.push("A key rotation is in progress. Only servers with the new key accept these files.");
+    lines.push(
+      found.key.auth === "none"
+        ? "The cluster is getting its first key. A port with --etcd-insecure accepts these files only when its node has the key file from 'key rotate --finish', and refuses plain text from then on. Switch the client at that time."
+        : "A key rotation is in progress. Only servers with the new key accept these files.",
+    );
   terminal.printMessage(lines.join("\n"));
   return EXIT.success;
 }

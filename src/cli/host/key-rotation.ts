@@ -66,12 +66,17 @@ export function formatRotationSteps(
       ),
       advice(
         isFirstKey
-          ? "Step 3 ends --etcd-insecure. If you use that option, give each etcd client a certificate:"
+          ? "If you use --etcd-insecure, create a certificate for each etcd client now, but do not switch the client to it yet. Such a port speaks only plain text until its node has the file from step 3, and only TLS from then on:"
           : "Give each client that has a certificate from the previous key three new files. Repeat its --prefix, --read-only and --lifetime, because a new certificate inherits no limits:",
         command("key cert NAME --out DIR"),
       ),
     ),
-    advice("Finish the rotation:", command("key rotate --finish")),
+    advice(
+      isFirstKey
+        ? "Finish the rotation. With --etcd-insecure, switch the etcd clients to https:// and their certificates during this step and the next:"
+        : "Finish the rotation:",
+      command("key rotate --finish"),
+    ),
     advice(
       "Copy the file to the other nodes again, and check the result:",
       command("status --check"),
@@ -80,7 +85,7 @@ export function formatRotationSteps(
   return [
     `Started a key rotation for cluster "${key.cluster}". ${path} now contains the new key (fingerprint ${fingerprintOf(key)}).`,
     isFirstKey
-      ? "The cluster continues to accept clients without a cluster key until you complete these steps:"
+      ? "Anyone without a key can still read and write until you complete these steps:"
       : "The previous key remains valid until you complete these steps:",
     "",
     ...steps.map((step, index) => `${index + 1}. ${step.replaceAll("\n", "\n   ")}`),
@@ -132,6 +137,8 @@ export async function finishRotation(
       isService
         ? formatServiceKeyAdvice(path)
         : `Copy ${path} over the key file of every other node.`,
+      key.auth === "none" &&
+        "A port with --etcd-insecure changes from plain text to TLS when its node has this file. Switch its clients to https:// and their certificates now.",
       key.auth === "key" &&
         "If you run 'raft http --http-tls' by itself, copy the file there too. Until then, that gateway accepts the old certificates, and 'raft status' cannot see it.",
       advice("Then check that no node was missed:", suggestions.command("status --check")),
@@ -141,7 +148,9 @@ export async function finishRotation(
     terminal.printMessage(
       labeled(
         "warning",
-        `these clients have recently used the previous key: ${formatList(clients)}\nIf they are yours and still running, give them the new key or a new certificate now.`,
+        key.auth === "none"
+          ? `these clients have recently connected without a key: ${formatList(clients)}\nIf they are yours and still running, give them the key now.`
+          : `these clients have recently used the previous key: ${formatList(clients)}\nIf they are yours and still running, give them the new key or a new certificate now.`,
       ),
     );
   return EXIT.success;

@@ -27,6 +27,7 @@ import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { formatStoreSize } from "../../diagnostics/messages/services.ts";
 import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { NO_KEY_FINGERPRINT } from "../../protocol/status-report.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -170,7 +171,10 @@ function formatPermanentLossAdvice(
   suggestions: CommandSuggestions,
 ): readonly string[] {
   const isMissing = diagnostics.some(
-    (diagnostic) => diagnostic.type === "unreachable" && diagnostic.suspended === null,
+    (diagnostic) =>
+      diagnostic.type === "unreachable" &&
+      diagnostic.suspended === null &&
+      diagnostic.otherKey === undefined,
   );
   const isLocalCluster = suggestionsFor(status, suggestions).localSize !== null;
   if (!isMissing || isLocalCluster || awaitedSuccessor(status) !== null) return [];
@@ -384,7 +388,10 @@ function formatTolerance(status: ClusterStatus): string {
   const timeFailure = findTimeFailure(status);
   if (timeFailure?.type === "clock offset") return "but a wrong clock keeps clients out";
   if (timeFailure !== undefined) return "but a certificate is not valid";
-  if (acceptsDroppedKey(status)) return "but a node still accepts the previous key";
+  if (acceptsDroppedKey(status))
+    return status.reports.some(({ keys }) => keys?.previous === NO_KEY_FINGERPRINT)
+      ? "but a node still accepts clients without a key"
+      : "but a node still accepts the previous key";
   if (failureTolerance === 0) return "and cannot tolerate a failure";
   return `and can tolerate ${formatCount(failureTolerance, "failure")}`;
 }

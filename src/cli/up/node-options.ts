@@ -7,12 +7,10 @@ import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
-import {
-  type CommandSuggestions,
-  formatKeyLocation,
-} from "../../diagnostics/command-suggestions.ts";
-import { advice } from "../../diagnostics/format.ts";
+import { type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { defaultKeyPaths, KEY_FILE_NAME, serviceKeyPath } from "../../lookup/key-file.ts";
 import {
   absolutePath,
   type HostEnvironment,
@@ -36,10 +34,10 @@ import {
   parseVoters,
 } from "../args/values.ts";
 import { readTarget, type ClusterTarget } from "../cluster/target.ts";
-import { type CommandContext, formatCommandLine } from "../command.ts";
+import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { readLocalIdentity } from "../host/local-nodes.ts";
-import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
+import { isUserDataDirectory, SERVICE_USER, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
@@ -242,10 +240,24 @@ function checkIsNodeKey({ key, suggestions }: Pick<ClusterTarget, "key" | "sugge
 function checkNeedsNoKey(nodes: UpSettings["nodes"], context: CommandContext): void {
   if (!nodes.some(({ dataDir }) => readLocalIdentity(dataDir)?.requiresKey)) return;
   const { cluster } = nodes[0].key;
-  const message = advice(
-    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
-      `Copy raft.key to this machine, or add --key-file FILE. ${formatKeyLocation(cluster)} To let anyone on the network read and write the data instead:`,
-    `${formatCommandLine(context)} --key-file ${OFF}`,
+  const { machine, executable } = context;
+  const servicePath = serviceKeyPath(machine, cluster);
+  const paths = servicePath === null ? defaultKeyPaths(machine) : [servicePath];
+  const [path = KEY_FILE_NAME, ...alternatives] = paths;
+  const target = shellQuote(path, machine.platform);
+  const message = lines(
+    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)`,
+    advice(
+      `Copy the key file of another node to ${path}, and start this node again. '${executable} key show' on that node's machine (HOST) prints the path (FILE):`,
+      ...(servicePath === null
+        ? [`scp HOST:FILE ${target}`]
+        : [
+            `scp HOST:FILE ${KEY_FILE_NAME}`,
+            `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 ${KEY_FILE_NAME} ${target}`,
+          ]),
+    ),
+    `You can also ${alternatives.map((other) => `put it at ${other}, or `).join("")}name a copy with --key-file FILE.`,
+    `A new key, or no key, would keep this node out of its cluster. Only if all nodes are to run without a key, so that anyone on the network can read and write the data, add --key-file ${OFF}.`,
   );
   throw new CommandError(message, EXIT.rejected);
 }

@@ -20,6 +20,7 @@ import {
 } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { rebuildAdvice, recoverAdvice, restartAdvice } from "../remedies.ts";
+import { formatOtherKey, type OtherKey } from "./keys.ts";
 
 /** Any of the availability diagnostics that this file describes. */
 export type AvailabilityDiagnostic =
@@ -58,6 +59,8 @@ export interface UnreachableDiagnostic {
    * Null otherwise.
    */
   readonly suspended: string | null;
+  /** The details if the member is running, but with another cluster key. */
+  readonly otherKey?: OtherKey;
   /**
    * The number of reachable voters and of all voters. Null if another message already gives these
    * numbers.
@@ -130,14 +133,16 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
   },
 
   unreachable: (diagnostic, { suggestions }) =>
-    lines(
-      formatUnreachableSince(diagnostic),
-      diagnostic.voterCounts !== null &&
-        formatQuorumMargin(diagnostic.voterCounts.reachable, diagnostic.voterCounts.total),
-      diagnostic.suspended === null
-        ? restartAdvice(diagnostic.peer, diagnostic.stopped, suggestions)
-        : asSentences(`node ${diagnostic.peer.id} is ${diagnostic.suspended}`),
-    ),
+    diagnostic.otherKey !== undefined
+      ? formatOtherKey(diagnostic.peer.id, diagnostic.otherKey)
+      : lines(
+          formatUnreachableSince(diagnostic),
+          diagnostic.voterCounts !== null &&
+            formatQuorumMargin(diagnostic.voterCounts.reachable, diagnostic.voterCounts.total),
+          diagnostic.suspended === null
+            ? restartAdvice(diagnostic.peer, diagnostic.stopped, suggestions)
+            : asSentences(`node ${diagnostic.peer.id} is ${diagnostic.suspended}`),
+        ),
 
   stalled: ({ peer, stalledMs, cause }, { suggestions }) => {
     const heading = `node ${peer.id} has stored no new entries for ${formatDuration(stalledMs)}`;

@@ -53,6 +53,16 @@ export interface KeyFileDiagnostic {
   readonly reason: string;
 }
 
+/** The evidence that an unreachable member is running with another cluster key. */
+export interface OtherKey {
+  /** The fingerprint of the member's key, or "none". */
+  readonly fingerprint: string;
+  /** A node that has responded and has discovered the member, and the fingerprint of its key. */
+  readonly witness: Pick<NodeKeys, "id" | "current">;
+  /** The node whose side has a leader, or null unless exactly one side has. */
+  readonly leader: "member" | "witness" | null;
+}
+
 /** The function that formats the message of each diagnostic in this file. */
 export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
   "key rotation": (diagnostic, context) =>
@@ -60,7 +70,7 @@ export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
       formatRotationState(diagnostic),
       ...formatKeysOfNodes(diagnostic),
       diagnostic.clients.length > 0 &&
-        `These clients have recently used the previous key: ${formatList(diagnostic.clients)}.`,
+        `These clients have recently ${isFirstKey(diagnostic) ? "connected without a key" : "used the previous key"}: ${formatList(diagnostic.clients)}.`,
       formatNextStep(diagnostic, context),
     ),
 
@@ -83,11 +93,47 @@ export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
   },
 };
 
+/** Explains that member `id` is unreachable because of its key, and which key file to replace. */
+export function formatOtherKey(id: NodeId, { fingerprint, witness, leader }: OtherKey): string {
+  const format = (key: string): string => (key === NO_KEY_FINGERPRINT ? "no key" : `key ${key}`);
+  const [member, other] = [`node ${id}`, `node ${witness.id}`];
+  const directions = { member: { from: member, to: other }, witness: { from: other, to: member } };
+  // A side without a key has no file to copy, even if it has a leader.
+  const source = leader === "member" ? fingerprint : witness.current;
+  return lines(
+    `${member} is running, but it has ${format(fingerprint)}, and ${other} has ${format(witness.current)}`,
+    formatKeyCopyAdvice(
+      leader === null || source === NO_KEY_FINGERPRINT ? null : directions[leader],
+    ),
+  );
+}
+
+/**
+ * Says in which direction to copy the key file between two sides of a cluster that have different
+ * keys. The side with a leader has a quorum, so its key is the one that the cluster uses.
+ *
+ * @param direction - The names of the side with a leader and of the other side, or null if unknown.
+ */
+export function formatKeyCopyAdvice(direction: { from: string; to: string } | null): string {
+  const caveat = "Never copy a file from before a key rotation over a newer one.";
+  if (direction === null)
+    return `Use the same raft.key file on both sides, and restart each node whose file you replace. 'raft key show' prints the fingerprint of a file. ${caveat}`;
+  const { from, to } = direction;
+  return `Copy the key file from ${from}, whose side has a leader, to ${to}, and restart any node there. ${caveat}`;
+}
+
+/** Reports whether a rotation gives the cluster its first key. */
+function isFirstKey({ nodes }: Pick<KeyRotationDiagnostic, "nodes">): boolean {
+  return nodes.some(({ previous }) => previous === NO_KEY_FINGERPRINT);
+}
+
 function formatRotationState({ step, nodes, source }: KeyRotationDiagnostic): string {
   if (step === "conflict") return "several key rotations were started, with different new keys";
-  if (step !== "drop") return "a key rotation is in progress";
+  const risk = "anyone without a key can still read and write";
+  if (step !== "drop")
+    return `a key rotation is in progress${isFirstKey({ nodes }) ? `, and ${risk}` : ""}`;
   const ids = nodesBehind(nodes, source).map(({ id }) => id);
-  return `the key rotation is not finished on ${formatNodes(ids)}, where the previous key and its certificates still work`;
+  return `the key rotation is not finished on ${formatNodes(ids)}, where ${isFirstKey({ nodes }) ? risk : "the previous key and its certificates still work"}`;
 }
 
 function formatKeysOfNodes({ nodes, unknown }: KeyRotationDiagnostic): readonly string[] {
@@ -114,7 +160,9 @@ function formatNextStep(
 ): string {
   if (step === "finish")
     return advice(
-      `Next, make sure that every client has the new key or a certificate from it. Then run this on the machine of node ${source.id}:`,
+      isFirstKey({ nodes })
+        ? `Next, give every raft client the key. A client of a port with --etcd-insecure needs a certificate, and must switch to it when the rotation finishes, not before. Then run this on the machine of node ${source.id}:`
+        : `Next, make sure that every client has the new key or a certificate from it. Then run this on the machine of node ${source.id}:`,
       suggestions.command("key rotate --finish"),
     );
   if (step === "wait")

@@ -4,13 +4,14 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
-import type { NodeId } from "../../base/types.ts";
+import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { RelativeVersion } from "../../discovery/beacon.ts";
 import { formatDuration } from "../durations.ts";
-import { formatKeyLocation } from "../command-suggestions.ts";
+import { clusterFlag, formatKeyLocation } from "../command-suggestions.ts";
 import { advice, lines, type PeerName, formatPeer } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { formatOtherCluster, type OtherCluster } from "../other-cluster.ts";
+import { formatKeyCopyAdvice } from "./keys.ts";
 
 /** Any of the network diagnostics that this file describes. */
 export type NetworkDiagnostic =
@@ -44,6 +45,15 @@ export interface KeyMismatchDiagnostic {
    * local key is a client key, which only allows reads, appends and locks.
    */
   readonly cause: "different keys" | "client key rejected" | "no local key" | "no remote key";
+  /** The fingerprints of both keys, and the side that has a leader, if exactly one has. */
+  readonly keys?: Readonly<{ local: string; remote: string; leader: "local" | "remote" | null }>;
+  /** All discovered nodes that differ in this way. `hasLeader` refers to the nodes with its key. */
+  readonly nodes?: readonly Readonly<{
+    id: NodeId;
+    clusterId: ClusterId | null;
+    fingerprint: string;
+    hasLeader: boolean;
+  }>[];
 }
 
 /**
@@ -137,20 +147,25 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         : "Before you replace the executable of a node that has data, read the change log of the newer version.",
     ),
 
-  "key mismatch": ({ host, cause }, { self, cluster, suggestions, machine }) => {
+  "key mismatch": ({ host, cause, keys }, { self, cluster, suggestions, machine }) => {
     const node = `the node at ${host}`;
-    const clientKey = suggestions.command("key client");
+    // The command runs on another machine, where the options of this one would name wrong files.
+    const clientKey = `${suggestions.executable} key client${clusterFlag(cluster)}`;
+    const directions = { local: { from: machine, to: host }, remote: { from: host, to: machine } };
     switch (cause) {
       case "different keys":
         return lines(
           `${node} uses a different cluster key for "${cluster}"`,
-          `If that node belongs to your cluster, use the same raft.key file on ${host} and ${machine}.`,
+          keys !== undefined &&
+            `Its key has the fingerprint ${keys.remote}, and the key on ${machine} has ${keys.local}.`,
+          "If that node belongs to another cluster, change no key file.",
+          formatKeyCopyAdvice(keys?.leader ? directions[keys.leader] : null),
         );
       case "client key rejected":
         return lines(
           `${node} does not accept the client key in ${suggestions.keyFile}`,
           advice(
-            `Replace that file with a new client key. To create one, run this on ${host}:`,
+            `Replace that file with the client.key that this command writes on ${host} (add --key-file FILE if the node there has that option):`,
             clientKey,
           ),
         );
@@ -168,7 +183,8 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         return lines(
           `${node} runs cluster "${cluster}" with no authentication, but ${machine} uses a cluster key`,
           `To use the cluster key, copy ${suggestions.keyFile} to ${host}, and restart the node there. ${formatKeyLocation(cluster)}`,
-          `To run without authentication instead, remove ${suggestions.keyFile} from ${machine}${self === 0 ? "" : `, and restart node ${self} with --key-file off`}.`,
+          keys?.leader !== "local" &&
+            `To run without authentication instead, remove ${suggestions.keyFile} from ${machine}${self === 0 ? "" : `, and restart node ${self} with --key-file off`}.`,
         );
     }
   },

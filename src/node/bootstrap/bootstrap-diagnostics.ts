@@ -83,10 +83,11 @@ export function diagnoseBootstrap(
   // Any node with a different key may be the cause if this node is not a member yet, or if it is a
   // member that reaches no peer. Otherwise, only the unconnected nodes of its own cluster matter.
   const isIsolated = phase !== "member" || (hellos.length === 0 && effectiveVoters.length > 1);
-  const relevant = isIsolated
-    ? network
-    : diagnoseDiscovery({ ...discovery, discovered: unconnected }, key);
-  const mismatches = relevant.filter(isKeyOrVersionMismatch);
+  const relevant = isIsolated ? network : diagnoseDiscovery(discovery, key, unconnected);
+  const mismatches = relevant.filter(
+    (diagnostic) =>
+      isKeyOrVersionMismatch(diagnostic) || (!isIsolated && diagnostic.type === "key mismatch"),
+  );
   const fromPeers = diagnosePeers(state, cluster).filter((diagnostic) => {
     if (diagnostic.type === "not initial member" && isClusterDiscovered(discovery, key))
       return false;

@@ -27,6 +27,8 @@ import {
 
 /** The interval at which the terminator asks its source for the current credentials. */
 const REFRESH_INTERVAL_MS = 1_000;
+/** The time for which the report names a client of the previous key after it has disconnected. */
+const RECENT_CLIENT_MS = 60_000;
 
 /** What a {@link TlsTerminator} reports. */
 export type TlsEvent =
@@ -70,6 +72,8 @@ export class TlsTerminator {
   readonly #calls: CallLog;
   /** The admitted connections with their clients' certificates. A plain one has none. */
   readonly #connections = new Map<Socket, ClientCertificate | undefined>();
+  /** The time at which each client of the previous key has last disconnected, the latest last. */
+  readonly #previousKeyUses = new Map<string, number>();
   #revocations: RevocationFilter | null = null;
   #loaded: Loaded | null = null;
   /** The dates of the operator's files that are in use, or else of those that were refused. */
@@ -165,14 +169,31 @@ export class TlsTerminator {
     };
   }
 
-  /** Returns the names of some connected clients, or undefined unless a key rotation is running. */
+  /** The CA of the previous cluster key, or undefined unless a key rotation is running. */
+  get #previousAuthority(): X509Certificate | undefined {
+    return this.#dates === null ? this.#loaded?.authorities[1] : undefined;
+  }
+
+  /** Returns the names of some recent clients, or undefined unless a key rotation is running. */
   #listPreviousKeyClients(): readonly string[] | undefined {
-    const previous = this.#dates === null ? this.#loaded?.authorities[1] : undefined;
+    const previous = this.#previousAuthority;
     if (previous === undefined) return undefined;
-    const names = [...this.#connections.values()].flatMap((client) =>
+    const connected = [...this.#connections.values()].flatMap((client) =>
       client?.certificate.issuer === previous.subject ? clientNameOf(client.certificate) : [],
     );
-    return [...new Set(names)].slice(0, MAX_NAMED_CLIENTS);
+    const sinceMs = this.#clock.monotonicMs() - RECENT_CLIENT_MS;
+    const gone = [...this.#previousKeyUses].flatMap(([name, atMs]) => (atMs > sinceMs ? name : []));
+    return [...new Set([...connected, ...gone])].slice(0, MAX_NAMED_CLIENTS);
+  }
+
+  /** Remembers a client that has disconnected, if its certificate is from the previous key. */
+  #maybeRememberUse(certificate: X509Certificate): void {
+    const previous = this.#previousAuthority;
+    if (previous === undefined || certificate.issuer !== previous.subject) return;
+    const [uses, name] = [this.#previousKeyUses, clientNameOf(certificate)];
+    uses.delete(name);
+    uses.set(name, this.#clock.monotonicMs());
+    if (uses.size > MAX_NAMED_CLIENTS) uses.delete(uses.keys().next().value!);
   }
 
   /**
@@ -186,7 +207,13 @@ export class TlsTerminator {
       // A resumed TLS session has no new check of the dates.
       if (this.#closeIfExpired(connection, client)) return;
       this.#connections.set(connection, client);
-      connection.on("close", () => this.#connections.delete(connection));
+      // A client that connects again may have a new certificate.
+      if (certificate && this.#previousKeyUses.size > 0)
+        this.#previousKeyUses.delete(clientNameOf(certificate));
+      connection.on("close", () => {
+        this.#connections.delete(connection);
+        if (certificate) this.#maybeRememberUse(certificate);
+      });
       const address = connection.remoteAddress ?? "an unknown address";
       serve(connection, certificate ? this.#calls.identify(certificate, address) : null);
     };
@@ -290,6 +317,7 @@ export class TlsTerminator {
     this.#loaded = next;
     this.#isPlain = false;
     this.#dateRejection = null;
+    if (this.#previousAuthority === undefined) this.#previousKeyUses.clear();
     const authorities = next?.authorities ?? [];
     const isStillTrusted = ({ publicKey }: X509Certificate): boolean =>
       authorities.some((authority) => authority.publicKey.equals(publicKey));

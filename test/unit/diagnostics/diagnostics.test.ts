@@ -76,6 +76,12 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "version mismatch", host, version: "older" },
   { type: "version mismatch", host, version: "newer" },
   { type: "key mismatch", host, cause: "different keys" },
+  {
+    type: "key mismatch",
+    host,
+    cause: "different keys",
+    keys: { local: "0a1b2c3d", remote: "4e5f6a7b", leader: "remote" },
+  },
   { type: "key mismatch", host, cause: "no local key" },
   { type: "key mismatch", host, cause: "no remote key" },
   { type: "key mismatch", host, cause: "client key rejected" },

@@ -50,6 +50,9 @@ describe("raft key new", () => {
     for (const result of [await runKeyNew("yes"), await runKeyNew(null, { yes: true })]) {
       expect(result).toMatchObject({ code: 0, key: { cluster: "g4" } });
       expect(result.messages).toContain("running without a cluster key, stop them with Ctrl-C");
+      expect(result.messages).toMatch(
+        /without a restart instead, delete \S+raft\.key.*\n.* key rotate$/,
+      );
     }
   });
 
@@ -70,7 +73,7 @@ describe("raft key new", () => {
 });
 
 describe("raft key client", () => {
-  it("derives a client key only from a cluster key, and never overwrites an existing file", async () => {
+  it("derives a client key only from a cluster key, and replaces only an outdated client key", async () => {
     const root = temporaryDirectory("key");
     const machine = fakeHost({ executableDirectory: root, workingDirectory: root });
     const context = fakeCommandContext(machine, ["key", "client"], []);
@@ -84,9 +87,15 @@ describe("raft key client", () => {
     expect(await run()).toBe(0);
     const path = join(root, "client.key");
     expect(findKey(path, machine)?.key).toMatchObject({ cluster: "g4", node: null });
-    expect(await run()).toMatch(/already exists[^]* you can copy it/);
+    expect(await run()).toBe(0);
+    const rotated = generateKey("g4", (count) => new Uint8Array(count).fill(8));
+    writeFileSync(join(root, "raft.key"), formatKeyFile(rotated));
+    expect(await run()).toBe(0);
+    expect(findKey(path, machine)?.key.client).toEqual(rotated.client);
     writeFileSync(join(root, "raft.key"), formatKeyFile({ ...clusterKey, cluster: "g5" }));
-    expect(await run()).toMatch(/not derived from the current cluster key\nMove the file away/);
+    expect(await run()).toMatch(/not a client key of cluster "g5"\nMove the file away/);
     expect(await run({ "key-file": path })).toContain("is already a client key");
+    writeFileSync(path, formatKeyFile({ ...clusterKey, cluster: "g5" }));
+    expect(await run()).toContain("is not a client key");
   });
 });

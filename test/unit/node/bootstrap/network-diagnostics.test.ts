@@ -108,19 +108,19 @@ describe("diagnoseBootstrap", () => {
     const member = new BootstrapState({ ...options, record, hasJoined: true });
     const other = reportOf(discoveredAt("10.0.0.8", { keyTag: 8 }));
     const diagnostic = { type: "key mismatch", host: "10.0.0.8", cause: "different keys" };
-    expect(diagnose(member, other)).toEqual([diagnostic]);
+    expect(diagnose(member, other)).toMatchObject([diagnostic]);
     receiveHellos(
       member,
       helloOf({ id: 2, incarnation: "2a", bootstrapRecord: record, hasJoined: true }),
     );
     expect(diagnose(member, other)).toEqual([]);
-    expect(diagnose(member, other, other.discovered)).toEqual([diagnostic]);
+    expect(diagnose(member, other, other.discovered)).toMatchObject([diagnostic]);
   });
 
   it("reports a key mismatch if a cluster with the same name uses a different key", () => {
     const key = { keyTag: 8, auth: "key" } as const;
     const missing = { type: "key mismatch", host: "10.0.0.8", cause: "no local key" };
-    expect(diagnose(newNode(5), reportOf(discoveredAt("10.0.0.8", key)))).toEqual([missing]);
+    expect(diagnose(newNode(5), reportOf(discoveredAt("10.0.0.8", key)))).toMatchObject([missing]);
     const initialMembers = [1, 2, 3].map((id) => ({
       id,
       incarnation: id === 1 ? "old" : `${id}a`,
