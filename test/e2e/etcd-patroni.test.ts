@@ -25,15 +25,20 @@ async function waitForRenewals(cluster: PatroniFixture, primary: DatabaseMachine
   });
 }
 
-/** Waits until Patroni on `observer` knows that `replica` could take over. */
-async function waitUntilRunning(
+/** Makes `replica` the primary, as soon as Patroni allows it. */
+async function switchOver(
   cluster: PatroniFixture,
-  observer: DatabaseMachine,
+  primary: DatabaseMachine,
   replica: DatabaseMachine,
 ) {
   await cluster.waitUntil(`Patroni lists ${replica.name} as a running replica`, async () => {
-    const members = await observer.patronictl("list", "--format", "tsv");
+    const members = await primary.patronictl("list", "--format", "tsv");
     return new RegExp(`${replica.name}\t.*\tReplica\t(running|streaming)`).test(members);
+  });
+  // Patroni declines while the replica lags, as it does directly after a base backup.
+  await cluster.waitUntil(`Patroni switches over to ${replica.name}`, async () => {
+    const output = await primary.patronictl("switchover", "--candidate", replica.name, "--force");
+    return !output.includes("Switchover failed");
   });
 }
 
@@ -132,8 +137,7 @@ describe.skipIf(noPatroniReason !== null)("Patroni", { timeout: 400_000 }, () =>
 
     // A switchover in one cluster needs all of Patroni's calls, and leaves the other one alone.
     const [candidate] = second.machinesExcept(secondPrimary);
-    await waitUntilRunning(second, secondPrimary, candidate);
-    await secondPrimary.patronictl("switchover", "--candidate", candidate.name, "--force");
+    await switchOver(second, secondPrimary, candidate);
     await second.waitForReplication(candidate);
     await first.waitForReplication(firstPrimary);
     expect(first.primaryHistory).toEqual([firstPrimary.name]);
@@ -211,8 +215,7 @@ describe.skipIf(noPatroniReason !== null).concurrent("Patroni", { timeout: 400_0
     await cluster.waitForReplication(survivor, [primary]);
     expect(cluster.primaryHistory).toEqual([primary.name, survivor.name]);
 
-    await waitUntilRunning(cluster, survivor, primary);
-    await survivor.patronictl("switchover", "--candidate", primary.name, "--force");
+    await switchOver(cluster, survivor, primary);
     await cluster.waitForReplication(primary, [survivor]);
     expect(cluster.primaryHistory).toEqual([primary.name, survivor.name, primary.name]);
   });
