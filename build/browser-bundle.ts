@@ -5,12 +5,15 @@
  *
  * src/ui/bundle.ts runs this script during the build. It is a separate process, because a macro
  * cannot call the bundler that runs it.
+ *
+ * The worker's bundle is the only build in which the rules of src/playground/rules.ts get switches.
  */
 import { isBuiltin } from "node:module";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import type { Bundle } from "../src/ui/bundle.ts";
 import { REPLACEMENTS } from "../src/ui/worker/adapter/replacements.ts";
 import { readLicenses } from "./licenses.ts";
+import { editingPlugin, insertSwitches, SWITCHED_FILES } from "./source-edits.ts";
 
 const root = resolve(import.meta.dir, "..");
 const ADAPTER = "src/ui/worker/adapter";
@@ -44,16 +47,17 @@ function inProject(path: string): string {
 }
 
 const entry = resolve(process.argv[2]!);
+const isWorker = basename(dirname(entry)) === "worker";
 const { outputs, metafile } = await Bun.build({
   entrypoints: [entry],
   target: "browser",
   // Chromium starts no module worker in a page that was opened from a file.
-  ...(basename(dirname(entry)) === "worker" && { format: "iife", banner: '"use strict";' }),
+  ...(isWorker && { format: "iife", banner: '"use strict";' }),
   minify: true,
   metafile: true,
   define: { "process.env.NODE_ENV": '"production"' },
   jsx: { runtime: "automatic", importSource: "preact", development: false },
-  plugins: [adapter],
+  plugins: isWorker ? [adapter, editingPlugin(SWITCHED_FILES, insertSwitches)] : [adapter],
 });
 const bundle: Bundle = {
   code: await outputs[0]!.text(),

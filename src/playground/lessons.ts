@@ -1,5 +1,7 @@
 /** Lists the scenarios, so that the page's menu and `--help` can show them without their code. */
 
+import type { RuleName } from "./rules.ts";
+
 /** A scenario as a menu shows it. */
 export interface Lesson {
   /** The heading under which the menu lists the scenario. */
@@ -7,6 +9,8 @@ export interface Lesson {
   readonly title: string;
   /** What happens or what to do, in at most 60 characters. */
   readonly summary: string;
+  /** The rules that are off when the scenario starts. By default, all rules are on. */
+  readonly rulesOff?: readonly RuleName[];
 }
 
 /** The scenarios by name, in the order in which a student should take them. */

@@ -9,16 +9,27 @@
  *          |     '- the scenario, or "random" and the numbers of `RandomFaults`, joined by "_"
  *          '- the version of raft
  *
+ * Each rule that is off follows the scenario, as in `election+no-durable-vote`.
+ *
  * The value of `run` needs no quotes in a shell. A link is untrusted input.
  */
 
 import { version } from "../../package.json";
+import { formatList } from "../base/lists.ts";
 import { type Parsed, parseFailure, parseInteger } from "../base/parse.ts";
 import { formatNumber } from "../base/text.ts";
 import { quote } from "../trace/sentences/phrases.ts";
 import { findTextProblem } from "./branch.ts";
-import { DEFAULT_SEED, SCENARIO_NAMES } from "./lessons.ts";
-import { type Outcome, type Run, RUN_LIMITS, type TimedAction, type UserAction } from "./run.ts";
+import { SCENARIO_NAMES } from "./lessons.ts";
+import { RULE_NAMES, type RuleName, sortRules } from "./rules.ts";
+import {
+  initialRunOf,
+  type Outcome,
+  type Run,
+  RUN_LIMITS,
+  type TimedAction,
+  type UserAction,
+} from "./run.ts";
 
 /** The number of characters in the longest link. Every run within `RUN_LIMITS` fits. */
 const MAX_LINK_LENGTH = 50_000;
@@ -41,8 +52,9 @@ export function formatFragment({ run, fingerprint, step }: Link): string {
 
 /** Returns the shortest command that repeats a run in the terminal. */
 export function formatCommand(run: Run, fingerprint: string): string {
-  const { scenario, seed, actions } = run;
-  if (actions.length > 0 || (typeof scenario === "string" && seed !== DEFAULT_SEED))
+  const { scenario, seed, rulesOff, actions } = run;
+  const initial = typeof scenario === "string" ? initialRunOf(scenario) : { seed, rulesOff: [] };
+  if (actions.length > 0 || seed !== initial.seed || rulesOff.join() !== initial.rulesOff.join())
     return `raft simulate --replay ${formatRun(run, fingerprint)}`;
   if (typeof scenario === "string") return `raft simulate --scenario ${scenario}`;
   const { nodes, entries, crashes, partitions, loss, duplicate, reorder } = scenario;
@@ -94,8 +106,9 @@ export function findMismatch(
   return `The run in the link goes differently here than where the link was made. The link is incomplete or edited, or it is from another build of raft ${version}. ${COPY_ADVICE}`;
 }
 
-function formatRun({ scenario, seed, actions }: Run, fingerprint: string): string {
-  const start = [version, formatScenario(scenario), seed, fingerprint.slice(0, FINGERPRINT_DIGITS)];
+function formatRun({ scenario, seed, rulesOff, actions }: Run, fingerprint: string): string {
+  const setting = [formatScenario(scenario), ...rulesOff.map(formatSwitch)].join("+");
+  const start = [version, setting, seed, fingerprint.slice(0, FINGERPRINT_DIGITS)];
   return [...start, ...actions.map(formatAction)].join("/");
 }
 
@@ -103,6 +116,10 @@ function formatScenario(scenario: Run["scenario"]): string {
   if (typeof scenario === "string") return scenario;
   const { nodes, entries, crashes, partitions, loss, duplicate, reorder } = scenario;
   return ["random", nodes, entries, crashes, partitions, loss, duplicate, reorder].join("_");
+}
+
+function formatSwitch(rule: RuleName): string {
+  return `no-${rule}`;
 }
 
 /** Formats an action as one part of a link, such as "21.170.crash.1". */
@@ -124,12 +141,14 @@ function escapeText(text: string): string {
 class MalformedLink extends Error {}
 
 function parseRun(parts: readonly string[]): Omit<Link, "step"> {
-  const [scenario = "", seed, fingerprint = "", ...actions] = parts;
+  const [setting = "", seed, fingerprint = "", ...actions] = parts;
+  const [scenario = "", ...switches] = setting.split("+");
   if (actions.length > RUN_LIMITS.actions)
     throw new MalformedLink(`it has more than ${RUN_LIMITS.actions} actions`);
   const run = {
     scenario: parseScenario(scenario),
     seed: requireInteger(seed, "the seed", 0, RUN_LIMITS.seed),
+    rulesOff: parseSwitches(switches),
     actions: actions.map(parseTimedAction),
   };
   if (fingerprint.length !== FINGERPRINT_DIGITS || /[^\da-f]/.test(fingerprint))
@@ -151,6 +170,20 @@ function parseScenario(text: string): Run["scenario"] {
     duplicate: requireProbability(duplicate),
     reorder: requireProbability(reorder),
   };
+}
+
+function parseSwitches(switches: readonly string[]): readonly RuleName[] {
+  const rules = switches.map((text, position) => {
+    const rule = RULE_NAMES.find((known) => formatSwitch(known) === text);
+    if (rule === undefined) {
+      const known = formatList(RULE_NAMES.map(formatSwitch), "and");
+      throw new MalformedLink(`there is no switch ${quote(text)}. The switches are ${known}`);
+    }
+    if (switches.indexOf(text) < position)
+      throw new MalformedLink(`it has the switch "${text}" more than once`);
+    return rule;
+  });
+  return sortRules(rules);
 }
 
 function parseTimedAction(text: string): TimedAction {

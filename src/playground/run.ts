@@ -6,8 +6,9 @@
 import type { NodeId } from "../base/types.ts";
 import type { Recording, TracedMessage } from "../trace/events.ts";
 import type { Moment } from "../trace/steps.ts";
-import { DEFAULT_SEED, type ScenarioName } from "./lessons.ts";
-import type { SafetyCounts } from "./safety.ts";
+import { DEFAULT_SEED, type Lesson, LESSONS, type ScenarioName } from "./lessons.ts";
+import type { RuleName } from "./rules.ts";
+import type { SafetyCounts, Violation } from "./safety.ts";
 
 /** The largest values that a run may have. They bound the work that a link can cause. */
 export const RUN_LIMITS = {
@@ -33,13 +34,52 @@ export interface Run {
   readonly scenario: ScenarioName | RandomFaults;
   /** The seed of all random numbers, from 0 to `RUN_LIMITS.seed`. */
   readonly seed: number;
+  /**
+   * The rules that are switched off, in the order of `RULES`. The hidden setup of a scenario always
+   * has all rules.
+   */
+  readonly rulesOff: readonly RuleName[];
   /** The user's actions, oldest first. */
   readonly actions: readonly TimedAction[];
 }
 
 /** Returns the run with which the menu and `--scenario` start a scenario. It has no actions. */
 export function initialRunOf(scenario: ScenarioName): Run {
-  return { scenario, seed: DEFAULT_SEED, actions: [] };
+  const { rulesOff = [] }: Lesson = LESSONS[scenario];
+  return { scenario, seed: DEFAULT_SEED, rulesOff, actions: [] };
+}
+
+/** A request to repeat the actions of a run with another set of rules. */
+export interface Flip {
+  readonly run: Run;
+  /** The rules that are off in the new run, in any order. */
+  readonly rulesOff: readonly RuleName[];
+}
+
+/** The result of a `Flip`. */
+export interface FlippedRun {
+  /** An ordinary run. Its actions have new moments from the point at which the runs differ. */
+  readonly run: Run;
+  readonly outcome: Outcome;
+  /**
+   * The number of actions that the new run lacks, because their message does not exist in it, or
+   * because it ends before them.
+   */
+  readonly skippedActions: number;
+  /**
+   * The step at which a restored rule prevents the violation of the old run. Null unless only the
+   * old run has a violation, and also if the new run takes a course that never needs the rule.
+   */
+  readonly rescue: Rescue | null;
+}
+
+/** The step at which a rule saves the data. */
+export interface Rescue {
+  readonly rule: RuleName;
+  /** The ID of a step in the replay of the new run. */
+  readonly stepId: string;
+  /** What the rule does at that step, in one or two sentences. */
+  readonly sentence: string;
 }
 
 /** The size and the faults of a run without a script. The keys appear in `--json` output. */
@@ -61,7 +101,7 @@ export interface RandomFaults {
 
 /** Something that the user does to a simulated cluster. */
 export type UserAction =
-  /** Kills a node or starts it again. Its disk keeps its contents. */
+  /** Kills a node or starts it again. A crash loses the writes that are not synced yet. */
   | { readonly type: "crash" | "restart"; readonly node: NodeId }
   /** Freezes a node's process or lets it continue, as SIGSTOP and SIGCONT do. */
   | { readonly type: "pause" | "resume"; readonly node: NodeId }
@@ -90,7 +130,12 @@ export interface Outcome {
   readonly messages: readonly SentMessage[];
   /** The progress of the safety checks, oldest first. Use `safetyAt` to read it. */
   readonly safety: readonly SafetyCounts[];
-  /** A description of each safety violation. The run ends at the first one. */
+  /** The violation of a property of Figure 3 at which the run has ended, or null. */
+  readonly violation: Violation | null;
+  /**
+   * A description of each failed check, including `violation`. The run ends at the first one. Any
+   * other failed check is a bug in raft, and so is `violation` if all rules are on.
+   */
   readonly violations: readonly string[];
   /** A hash of the run as 16 hexadecimal digits. Identical runs have the same hash. */
   readonly fingerprint: string;

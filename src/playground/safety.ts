@@ -1,7 +1,8 @@
 /** Names the safety properties of Raft, and tells how often a run has checked each of them. */
 
 import { partitionPoint } from "../base/lists.ts";
-import type { Step } from "../trace/steps.ts";
+import type { LogIndex, NodeId, Term } from "../base/types.ts";
+import type { Moment, Step } from "../trace/steps.ts";
 
 /** The five properties in Figure 3 of the Raft paper, each with a statement for students. */
 const STATEMENTS = {
@@ -26,27 +27,56 @@ export interface SafetyCounts {
   readonly checks: CheckCounts;
 }
 
+/** An entry in the log of one node. */
+export interface MarkedEntry {
+  readonly node: NodeId;
+  readonly index: LogIndex;
+  readonly term: Term;
+}
+
+/** The violation of a safety property, as the page shows it. */
+export interface Violation {
+  readonly property: SafetyProperty;
+  /** The safety checker's report, which begins with the property. */
+  readonly description: string;
+  /** The ID of the first step of the run's replay that shows the violation. */
+  readonly stepId: string;
+  /** The moment of that step. */
+  readonly moment: Moment;
+  /** The two leaders of one term, or else the one node whose log is wrong. */
+  readonly nodes: readonly NodeId[];
+  /** The term that those nodes have won, or else the current term of the node. */
+  readonly term: Term;
+  /** The entry that the node should have, but does not. Null for Election Safety. */
+  readonly lostEntry: Omit<MarkedEntry, "node"> | null;
+  /** The copies of `lostEntry` at that step, and the entry that the node has in its place. */
+  readonly entries: readonly MarkedEntry[];
+  /** What a user has lost, as one sentence. */
+  readonly loss: string;
+}
+
 /** One safety property at one step. */
 export interface SafetyStatus {
   readonly name: SafetyProperty;
   readonly statement: string;
   /** The number of changes in the cluster so far that were checked against the property. */
   readonly checks: number;
-  /** The description of a violation anywhere in the run, or null if the property holds. */
-  readonly violation: string | null;
+  /** The violation of the property at this step or before it, or null if it holds so far. */
+  readonly violation: Violation | null;
 }
 
 /** Returns the state of the five properties at a step, in the order of Figure 3. */
 export function safetyAt(
-  outcome: { readonly safety: readonly SafetyCounts[]; readonly violations: readonly string[] },
+  outcome: { readonly safety: readonly SafetyCounts[]; readonly violation: Violation | null },
   { moment }: Pick<Step, "moment">,
 ): readonly SafetyStatus[] {
-  const { safety, violations } = outcome;
+  const { safety, violation } = outcome;
+  const isVisible = violation !== null && violation.moment.events <= moment.events;
   const counts = safety[partitionPoint(safety, ({ events }) => events <= moment.events) - 1];
   return (Object.keys(STATEMENTS) as SafetyProperty[]).map((name) => ({
     name,
     statement: STATEMENTS[name],
     checks: counts?.checks[name] ?? 0,
-    violation: violations.find((violation) => violation.startsWith(name)) ?? null,
+    violation: isVisible && violation.property === name ? violation : null,
   }));
 }

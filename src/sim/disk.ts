@@ -1,6 +1,6 @@
 /**
- * Provides the in-memory disk of `raft simulate`. This disk never fails or loses data, because
- * `raft simulate` kills processes but does not cut power. The tests use a disk that does both
+ * Provides the in-memory disk of `raft simulate`. This disk never fails, but a power cut undoes the
+ * writes that are not synced yet. The tests use a disk that also fails and tears writes
  * (test/support/storage/fake-disk.ts).
  */
 
@@ -10,6 +10,8 @@ import { type Disk, type DiskError, DiskFailure, type DiskFile } from "../os/dis
 interface Inode {
   readonly number: number;
   bytes: Uint8Array;
+  /** The bytes that each unsynced write has replaced, oldest write first. */
+  readonly unsynced: Set<{ readonly position: number; readonly replaced: Uint8Array }>;
 }
 
 /** Runs a callback after the simulated disk latency, unless the process has died by then. */
@@ -29,7 +31,11 @@ export class SimDisk implements Disk {
 
   open(path: string, create: boolean): DiskFile {
     if (create && !this.exists(path))
-      this.#files.set(path, { number: ++this.#inodeCount, bytes: new Uint8Array(0) });
+      this.#files.set(path, {
+        number: ++this.#inodeCount,
+        bytes: new Uint8Array(0),
+        unsynced: new Set(),
+      });
     return new SimFile(path, this.#find(path), this.#scheduleCompletion);
   }
 
@@ -67,6 +73,16 @@ export class SimDisk implements Disk {
     return null;
   }
 
+  /** Undoes every write that is not synced. Bytes that such a write has added become zeros. */
+  discardUnsyncedWrites(): void {
+    for (const { bytes, unsynced } of this.#files.values()) {
+      for (const { position, replaced } of [...unsynced].reverse())
+        if (position < bytes.length)
+          bytes.set(replaced.subarray(0, bytes.length - position), position);
+      unsynced.clear();
+    }
+  }
+
   #find(path: string): Inode {
     const inode = this.#files.get(path);
     if (inode === undefined) throw new DiskFailure("ENOENT", path, "no such file");
@@ -98,11 +114,16 @@ class SimFile implements DiskFile {
   }
 
   writeSync(position: number, bytes: Uint8Array): void {
-    writeAt(this.#requireOpen(), position, bytes);
+    const inode = this.#requireOpen();
+    const replaced = new Uint8Array(bytes.length);
+    replaced.set(inode.bytes.subarray(position, position + bytes.length));
+    inode.unsynced.add({ position, replaced });
+    writeAt(inode, position, bytes);
   }
 
   fsyncAsync(done: CompletionCallback): void {
-    this.#applyAsync(() => {}, done);
+    const covered = [...this.#requireOpen().unsynced];
+    this.#applyAsync(({ unsynced }) => covered.forEach((write) => unsynced.delete(write)), done);
   }
 
   writeDurablyAsync(position: number, bytes: Uint8Array, done: CompletionCallback): void {
@@ -115,7 +136,7 @@ class SimFile implements DiskFile {
   }
 
   fsyncSync(): void {
-    this.#requireOpen();
+    this.#requireOpen().unsynced.clear();
   }
 
   truncateAsync(size: number): void {

@@ -13,6 +13,11 @@ export class Fingerprint {
     this.#b = Math.imul(this.#b ^ high, 0xc2b2ae35) ^ (this.#a >>> 13);
   }
 
+  /** Adds each character of a text to the hash. */
+  addText(text: string): void {
+    for (const character of text) this.add(character.charCodeAt(0));
+  }
+
   /**
    * Adds the length and the last eight bytes of a datagram to the hash. In an encrypted datagram,
    * those bytes belong to the authentication tag, so they depend on all other bytes.

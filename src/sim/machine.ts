@@ -162,6 +162,12 @@ export class SimMachine {
     this.node = null;
   }
 
+  /** Kills the process as a power cut does, which also loses the writes that are not synced. */
+  powerOff(): void {
+    this.kill();
+    this.#disk.discardUnsyncedWrites();
+  }
+
   /**
    * Returns the disk for a process that is starting. The tests override this to inject disk faults.
    */

@@ -1,18 +1,27 @@
 /** Records a simulation for the playground, and stops it when the user's next action is due. */
 
 import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { RuleName } from "../playground/rules.ts";
 import { RUN_LIMITS, type SentMessage } from "../playground/run.ts";
 import type { SafetyCounts } from "../playground/safety.ts";
 import type { EntryLabel, NodeState, NodeTraceEvent, TraceEvent } from "../trace/events.ts";
 import { hasChanged } from "../trace/node-state.ts";
 import { isSameMessage } from "../trace/order/causes.ts";
 import type { Moment } from "../trace/steps.ts";
+import { type ActionQueue, hasReached } from "./action-queue.ts";
 import {
   type DatagramInFlight,
   isTraceEvent,
   Simulation,
   type SimulationPlan,
 } from "./simulation.ts";
+import { setRulesOff } from "./switches.ts";
+
+/** What the user contributes to a run. */
+export interface UserInput {
+  readonly rulesOff: readonly RuleName[];
+  readonly actions: ActionQueue;
+}
 
 /** A `SentMessage` whose end is filled in when its datagram arrives or is dropped. */
 type TrackedMessage = Omit<SentMessage, "inFlightUntil"> & { inFlightUntil: Moment | null };
@@ -30,15 +39,18 @@ export class RecordedRun {
   readonly lastStates = new Map<NodeId, NodeState>();
   /** The time at which a node last changed its role, term, vote, leader, log or commit index. */
   lastChangeMs: MonotonicMs = 0;
-  /** The moment of the user's next action, or null if no action follows. */
-  nextActionAt: Moment | null = null;
+  /** The number of recorded events from which `simulation.finding` is visible, or null. */
+  findingAt: number | null = null;
+  readonly input: UserInput;
   /** The recorded messages in each datagram that is in flight. */
   readonly #inFlight = new Map<DatagramInFlight, readonly TrackedMessage[]>();
   #isRecording = false;
   /** The number of events that had been recorded when the safety checker last ran. */
   #checkedEvents = 0;
 
-  constructor(plan: SimulationPlan) {
+  constructor(plan: SimulationPlan, input: UserInput) {
+    this.input = input;
+    setRulesOff([]);
     this.simulation = new Simulation(
       plan,
       (event) => {
@@ -52,11 +64,20 @@ export class RecordedRun {
     );
   }
 
+  /** The current simulated time. */
+  get nowMs(): MonotonicMs {
+    return this.simulation.cluster.nowMs;
+  }
+
+  /** The moment of the user's next action. Null if none follows, and during the hidden setup. */
+  get nextActionAt(): Moment | null {
+    return this.#isRecording ? this.input.actions.nextMoment(this) : null;
+  }
+
   /** Whether the moment of the next action has come. */
   get isActionDue(): boolean {
     const at = this.nextActionAt;
-    if (at === null || !this.#isRecording) return false;
-    return this.events.length >= at.events && this.simulation.cluster.nowMs >= at.timeMs;
+    return at !== null && hasReached(this, at);
   }
 
   /** Whether the run has reached its limit of events or of simulated time. */
@@ -75,15 +96,27 @@ export class RecordedRun {
   async advance(untilMs: MonotonicMs, isDone = (): boolean => false): Promise<void> {
     const { cluster } = this.simulation;
     const shouldStop = (): boolean => this.mustStop || isDone();
-    // The time of the action can lie between two simulated events.
-    const actionMs = this.nextActionAt?.timeMs ?? 0;
-    if (cluster.nowMs < actionMs && actionMs < untilMs) await cluster.run(actionMs, shouldStop);
-    await cluster.run(untilMs, shouldStop);
+    for (;;) {
+      // The time of the action can lie between two simulated events, and an event can change it.
+      const actionMs = this.nextActionAt?.timeMs;
+      const isActionFirst =
+        actionMs !== undefined && cluster.nowMs < actionMs && actionMs < untilMs;
+      const isRetimed = (): boolean => this.nextActionAt?.timeMs !== actionMs;
+      await cluster.run(isActionFirst ? actionMs : untilMs, () => shouldStop() || isRetimed());
+      if (shouldStop() || !(isActionFirst || isRetimed())) return;
+    }
   }
 
-  /** Keeps the events from now on. Of earlier events, only the labels of their entries remain. */
+  /**
+   * Keeps the events from now on, and switches off the user's rules. Of earlier events, only the
+   * labels of their entries remain.
+   */
   startRecording(): void {
     this.#isRecording = true;
+    const { rulesOff } = this.input;
+    setRulesOff(rulesOff);
+    // Even a rule that the run never needs must change the fingerprint, which guards a link.
+    this.simulation.cluster.fingerprint.addText(rulesOff.join());
   }
 
   /** Adds an event of the simulation, or one of the caller's own, such as a note. */
@@ -156,6 +189,7 @@ export class RecordedRun {
     // the first event of that iteration.
     const events = Math.min(this.#checkedEvents + 1, this.events.length);
     this.#checkedEvents = this.events.length;
+    if (this.simulation.finding !== null) this.findingAt ??= events;
     if (checks !== this.safety.at(-1)?.checks) this.safety.push({ events, checks });
   }
 }

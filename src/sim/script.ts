@@ -10,12 +10,11 @@ import type { UserAction } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
 import type { NodeState, TracedMessage } from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
-import type { Moment } from "../trace/steps.ts";
 import { CLIENT_TIMEOUT_MS, performAction } from "./actions.ts";
 import type { Challenge } from "./challenges/challenge.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK } from "./network.ts";
-import { RecordedRun } from "./recorded-run.ts";
+import { RecordedRun, type UserInput } from "./recorded-run.ts";
 import type { Simulation } from "./simulation.ts";
 
 /** A script that leads a cluster through one case of the Raft paper. */
@@ -65,6 +64,8 @@ export class Script {
   readonly #recorded: RecordedRun;
   readonly #simulation: Simulation;
   readonly #failures: string[] = [];
+  /** True once a missing rule has made the notes untrue. */
+  #hasLeftScript = false;
   #favored: readonly NodeId[] = [];
   #faults: { readonly matches: MessageFilter; readonly delayMs: number }[] = [];
   /** The acknowledged index of each entry by its text, or null if its client has given up. */
@@ -77,11 +78,10 @@ export class Script {
    *
    * @param seed - The seed for keys, disk latencies and the timeouts that the script leaves random.
    *   A scenario must reach its situations with every seed.
-   * @param endAt - The moment at which the user takes over from the script, if any.
+   * @param input - The user takes over from the script with the first action.
    */
-  static async run(scenario: Scenario, seed: number, endAt: Moment | null): Promise<ScriptResult> {
-    const script = new Script(scenario, seed);
-    script.#recorded.nextActionAt = endAt;
+  static async run(scenario: Scenario, seed: number, input: UserInput): Promise<ScriptResult> {
+    const script = new Script(scenario, seed, input);
     try {
       await scenario.run(script);
     } catch (error) {
@@ -92,10 +92,10 @@ export class Script {
     return { recorded: script.#recorded, failures: script.#failures };
   }
 
-  private constructor(scenario: Scenario, seed: number) {
+  private constructor(scenario: Scenario, seed: number, input: UserInput) {
     const { nodes, timings = DEFAULT_TIMINGS, linkDelayMs = DEFAULT_LINK_DELAY_MS } = scenario;
     const linkQuality = { ...HEALTHY_LINK, minDelayMs: linkDelayMs, maxDelayMs: linkDelayMs };
-    this.#recorded = new RecordedRun({ seed, nodes, timings, linkQuality });
+    this.#recorded = new RecordedRun({ seed, nodes, timings, linkQuality }, input);
     this.#simulation = this.#recorded.simulation;
     this.#simulation.intercept(
       (...args) => this.#faults.find(({ matches }) => matches(...args))?.delayMs ?? 0,
@@ -137,6 +137,7 @@ export class Script {
   note(title: string, headline: string, text: string): void {
     const timeMs = this.#simulation.cluster.nowMs;
     this.#maybeStop();
+    if (this.#hasLeftScript) return;
     this.#recorded.record({ type: "note", timeMs, title, headline, text });
   }
 
@@ -154,7 +155,7 @@ export class Script {
     performAction(this.#recorded, action);
   }
 
-  /** Kills a node. Its disk keeps its contents. */
+  /** Crashes a node. Its disk keeps what has been synced. */
   crash(id: NodeId): void {
     this.perform({ type: "crash", node: id });
   }
@@ -282,7 +283,15 @@ export class Script {
    * so that a bug can still lead to a safety violation.
    */
   check(situation: string, isReached: boolean): void {
-    if (!isReached) this.#failures.push(situation);
+    if (isReached) return;
+    this.#failures.push(situation);
+    if (this.#recorded.input.rulesOff.length === 0) return;
+    this.note(
+      "A different course",
+      "With a rule switched off, the run has left the course of this scenario.",
+      "The notes end here, because they describe the run with all rules. The scenario's faults may continue.",
+    );
+    this.#hasLeftScript = true;
   }
 
   /** Checks the terms of the entries in the logs of nodes 1, 2 and so on, such as "1 1 4". */

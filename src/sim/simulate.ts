@@ -8,7 +8,10 @@
 import { formatNumber } from "../base/text.ts";
 import { LESSONS, type ScenarioName } from "../playground/lessons.ts";
 import { formatAction, formatCommand } from "../playground/link.ts";
+import { sortRules } from "../playground/rules.ts";
 import {
+  type Flip,
+  type FlippedRun,
   InvalidRun,
   type Outcome,
   type RandomFaults,
@@ -16,14 +19,17 @@ import {
   RUN_LIMITS,
   type TimedAction,
 } from "../playground/run.ts";
-import type { Moment } from "../trace/steps.ts";
+import { buildReplay } from "../trace/replay.ts";
+import { type ActionQueue, exactActions, RetimedActions } from "./action-queue.ts";
 import { describeAction, performAction } from "./actions.ts";
 import { judgeRun } from "./challenges/challenge.ts";
 import { injectRandomFaults, planRandomFaults } from "./demonstration.ts";
-import { RecordedRun } from "./recorded-run.ts";
+import { RecordedRun, type UserInput } from "./recorded-run.ts";
+import { findRescue } from "./rescue.ts";
 import { SCENARIOS } from "./scenarios/all.ts";
 import { type Scenario, Script } from "./script.ts";
 import type { SimulationResult } from "./simulation.ts";
+import { explainViolation } from "./violation.ts";
 
 /**
  * The time without a change, in addition to the longest election timeout, after which a cluster
@@ -47,6 +53,8 @@ export interface DetailedOutcome extends Outcome {
 
 type Checkpoint = () => Promise<void>;
 
+const NO_CHECKPOINT: Checkpoint = () => Promise.resolve();
+
 /** The part of a run before the user's first action. */
 interface Opening extends Pick<Scenario, "description" | "showsValue" | "challenge"> {
   readonly title: string;
@@ -60,35 +68,85 @@ interface Opening extends Pick<Scenario, "description" | "showsValue" | "challen
  *
  * @param checkpoint - Awaited between the parts of a long run, which otherwise never yields to the
  *   event loop. If it rejects, so does the run.
- * @throws {InvalidRun} If the run has too many actions, or one that cannot be performed.
+ * @throws {InvalidRun} If the run has too many actions, or one that cannot be performed. Also if
+ *   it has a rule off, unless this is the worker's copy of the simulator.
  */
 export async function simulate(
   run: Run,
-  checkpoint: Checkpoint = () => Promise.resolve(),
+  checkpoint: Checkpoint = NO_CHECKPOINT,
 ): Promise<DetailedOutcome> {
-  const { scenario, seed, actions } = run;
-  if (actions.length > RUN_LIMITS.actions)
+  if (run.actions.length > RUN_LIMITS.actions)
     throw new InvalidRun(
       `A run can have at most ${RUN_LIMITS.actions} actions. Go back to an earlier step, or start over.`,
     );
-  const firstActionAt = actions[0]?.at ?? null;
+  const opening = await open(run, exactActions(run.actions), checkpoint);
+  const { recorded } = opening;
+  const { length } = await performActions(recorded, () => recorded.isActionDue, checkpoint);
+  if (length === run.actions.length || recorded.simulation.violations.length > 0)
+    return finish(run, opening);
+  throw new InvalidRun(
+    recorded.isFull
+      ? "The run is too long for another action. Go back to an earlier step, or start over."
+      : `The run ends before the moment of action ${length + 1}.`,
+  );
+}
+
+/**
+ * Repeats the actions of a run with another set of rules.
+ *
+ * @throws {InvalidRun} If `simulate` rejects the old run, or the new set of rules.
+ */
+export async function flipRules(flip: Flip): Promise<FlippedRun> {
+  const earlier = await simulate(flip.run);
+  const setting = { ...flip.run, rulesOff: sortRules(flip.rulesOff) };
+  const opening = await open(setting, new RetimedActions(setting.actions, earlier), NO_CHECKPOINT);
+  const { recorded } = opening;
+  // If the cluster becomes idle before an action is due, the action happens then.
+  const run = { ...setting, actions: await performActions(recorded, () => true, NO_CHECKPOINT) };
+  const outcome = finish(run, opening);
+  const restored = flip.run.rulesOff.filter((rule) => !run.rulesOff.includes(rule));
+  const rescue =
+    earlier.violation !== null && outcome.violation === null
+      ? findRescue(restored, earlier.violation, outcome.recording)
+      : null;
+  return { run, outcome, skippedActions: setting.actions.length - run.actions.length, rescue };
+}
+
+/** Runs the cluster up to the user's first action, or to the end of the opening if none follows. */
+async function open(
+  { scenario, seed, rulesOff }: Run,
+  actions: ActionQueue,
+  checkpoint: Checkpoint,
+): Promise<Opening> {
   const opening =
     typeof scenario === "string"
-      ? await openWithScript(scenario, seed, firstActionAt)
-      : await openWithRandomFaults(scenario, seed, firstActionAt, checkpoint);
-  const { recorded, title, description, failures, challenge, showsValue = false } = opening;
-  await performActions(recorded, actions, checkpoint);
+      ? await openWithScript(scenario, seed, { rulesOff, actions })
+      : await openWithRandomFaults(scenario, seed, { rulesOff, actions }, checkpoint);
+  // With other rules, the opening can end before an action that was made during it.
+  const { recorded } = opening;
+  while (!recorded.mustStop && recorded.nowMs < (recorded.nextActionAt?.timeMs ?? 0)) {
+    await recorded.advance(Math.min(recorded.nowMs + 1_000, recorded.nextActionAt!.timeMs));
+    await checkpoint();
+  }
+  return opening;
+}
 
+function finish(run: Run, opening: Opening): DetailedOutcome {
+  const { recorded, title, description, failures, challenge, showsValue = false } = opening;
   const { simulation, events, labels, messages, safety, isFull: isTruncated } = recorded;
   if (isTruncated) recordTruncation(recorded);
   const result = simulation.finish(true);
   const { fingerprint, violations } = result;
   const command = formatCommand(run, fingerprint);
   const recording = { title, description, command, events, labels };
+  const { finding, acknowledged } = simulation;
+  const violation =
+    finding && explainViolation(finding, recorded.findingAt!, buildReplay(recording), acknowledged);
   return {
     recording,
     messages,
     safety,
+    violation,
     violations,
     fingerprint,
     isTruncated,
@@ -102,20 +160,19 @@ export async function simulate(
 async function openWithScript(
   name: ScenarioName,
   seed: number,
-  endAt: Moment | null,
+  input: UserInput,
 ): Promise<Opening> {
   const scenario = SCENARIOS[name];
-  return { ...scenario, title: LESSONS[name].title, ...(await Script.run(scenario, seed, endAt)) };
+  return { ...scenario, title: LESSONS[name].title, ...(await Script.run(scenario, seed, input)) };
 }
 
 async function openWithRandomFaults(
   faults: RandomFaults,
   seed: number,
-  endAt: Moment | null,
+  input: UserInput,
   checkpoint: Checkpoint,
 ): Promise<Opening> {
-  const recorded = new RecordedRun(planRandomFaults(faults, seed));
-  recorded.nextActionAt = endAt;
+  const recorded = new RecordedRun(planRandomFaults(faults, seed), input);
   recorded.startRecording();
   await injectRandomFaults(recorded.simulation, faults, {
     advance: (untilMs, isDone) => recorded.advance(untilMs, isDone).then(checkpoint),
@@ -131,29 +188,31 @@ async function openWithRandomFaults(
   };
 }
 
-/** Performs each action at its moment. The cluster must have run up to the first of them. */
+/**
+ * Performs the user's actions until the run must end. The cluster must have run up to the first.
+ *
+ * @param mayAct - Reports whether the next action may happen now, when the cluster has stopped.
+ * @returns The actions that were performed.
+ */
 async function performActions(
   recorded: RecordedRun,
-  actions: readonly TimedAction[],
+  mayAct: () => boolean,
   checkpoint: Checkpoint,
-): Promise<void> {
+): Promise<readonly TimedAction[]> {
   const { cluster, violations } = recorded.simulation;
-  for (const [position, action] of actions.entries()) {
-    if (violations.length > 0) return;
-    if (recorded.isFull)
-      throw new InvalidRun(
-        "The run is too long for another action. Go back to an earlier step, or start over.",
-      );
-    if (!recorded.isActionDue)
-      throw new InvalidRun(`The run ends before the moment of action ${position + 1}.`);
+  const performed: TimedAction[] = [];
+  while (violations.length === 0 && !recorded.isFull && mayAct()) {
+    const action = recorded.input.actions.take(recorded);
+    if (action === null) break;
+    performed.push(action);
     // Even an action that changes no datagram must change the fingerprint, which guards a link.
-    for (const character of formatAction(action)) cluster.fingerprint.add(character.charCodeAt(0));
+    cluster.fingerprint.addText(formatAction(action));
     recorded.record({ type: "action", timeMs: cluster.nowMs, text: describeAction(action) });
     performAction(recorded, action);
-    recorded.nextActionAt = actions[position + 1]?.at ?? null;
     await runUntilIdle(recorded);
     await checkpoint();
   }
+  return performed;
 }
 
 /** Runs the cluster until it is idle, and records that. Returns earlier if the run must stop. */

@@ -15,7 +15,7 @@ import { SimCluster, type ClusterPlan, SMALL_CLUSTER_SETTINGS } from "./cluster.
 import { type Contents, DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";
 import type { ArrivalCheck, NetworkFault } from "./network.ts";
-import { SafetyChecker } from "./safety-checker.ts";
+import { type Finding, SafetyChecker } from "./safety-checker.ts";
 
 /** A trace event, or an event outside the Raft algorithm, which a `Recording` does not include. */
 export type SimulationEvent =
@@ -88,11 +88,20 @@ export class Simulation {
   readonly cluster: SimCluster;
   /** A description of each safety violation so far. */
   readonly violations: string[] = [];
+  /** The first violation of a property of Figure 3, or null. */
+  finding: Finding | null = null;
+  /** The text of each acknowledged entry, by log index. */
+  readonly acknowledged = new Map<LogIndex, string>();
   /** The time by which all delays from `hold` have passed, apart from the delay of the link. */
   heldUntilMs: MonotonicMs = 0;
   readonly #details: DetailObserver;
   readonly #onEvent: (event: SimulationEvent) => void;
-  readonly #checker = new SafetyChecker((message) => this.violations.push(message));
+  readonly #checker = new SafetyChecker((description, finding) => {
+    // One event can violate several properties. The first explains the others.
+    if (this.finding !== null) return;
+    this.finding = finding;
+    this.violations.push(description);
+  });
   readonly #contents = new DatagramContents();
   readonly #isolated = new Set<NodeId>();
   #cuts: readonly (readonly [NodeId, NodeId])[] = [];
@@ -100,8 +109,6 @@ export class Simulation {
   readonly #holds = new WeakMap<DatagramInFlight, number>();
   /** The term of the last heartbeat that the current partitions have blocked, by link. */
   readonly #blockedHeartbeatTerms = new Map<string, number>();
-  /** The text of each acknowledged entry, by log index. */
-  readonly #acknowledged = new Map<LogIndex, string>();
   #unknownCount = 0;
   /** The highest commit index that any node has had. */
   #commitIndex: LogIndex = 0;
@@ -146,11 +153,11 @@ export class Simulation {
     machine.start();
   }
 
-  /** Kills the node on `machine`. Its disk keeps its contents. */
+  /** Cuts the power of `machine`. Its disk keeps what has been synced. */
   crash(machine: SimMachine): void {
     this.cluster.recordFault("kill", `node ${machine.id} crashes`);
     this.#onEvent({ type: "down", timeMs: this.cluster.nowMs, node: machine.id, cause: "crashed" });
-    machine.kill();
+    machine.powerOff();
   }
 
   /** Pauses or resumes the node on `machine`, unless it has crashed or is already in that state. */
@@ -237,7 +244,7 @@ export class Simulation {
     this.#onEvent({ type: "request", timeMs: cluster.nowMs, text, ...route });
     try {
       const { index, term, persistedOn, tookMs } = await client.send(payload);
-      this.#acknowledged.set(index, payload);
+      this.acknowledged.set(index, payload);
       this.#checkSeenIndex(index);
       const result = { term, persistedOn, tookMs };
       this.#onEvent({ type: "response", timeMs: cluster.nowMs, text, index, result, ...route });
@@ -307,18 +314,19 @@ export class Simulation {
   }
 
   /**
-   * Ends the run. First checks the acknowledged entries against the committed log.
+   * Ends the run. First checks the acknowledged entries against the committed log, unless a
+   * violation of a safety property already explains any loss.
    *
    * @param finished - False if the run was interrupted.
    */
   finish(finished: boolean): SimulationResult {
     const { cluster } = this;
     const lastIndex = this.convergedIndex();
-    if (finished) this.violations.push(...this.#findLostEntries());
+    if (finished && this.finding === null) this.violations.push(...this.#findLostEntries());
     const datagrams = (fault: NetworkFault): number => cluster.minorFaults.get(fault) ?? 0;
     const result: SimulationResult = {
       violations: this.violations,
-      acknowledged: this.#acknowledged.size,
+      acknowledged: this.acknowledged.size,
       unknown: this.#unknownCount,
       leaders: this.#checker.leaders.size,
       lastIndex,
@@ -425,7 +433,7 @@ export class Simulation {
       .sort((a, b) => b.core.commitIndex - a.core.commitIndex);
     if (replica === undefined) return [];
     const maxIndex = this.convergedIndex() === null ? replica.core.commitIndex : Infinity;
-    return [...this.#acknowledged].flatMap(([index, text]) => {
+    return [...this.acknowledged].flatMap(([index, text]) => {
       if (index > maxIndex) return [];
       const read = replica.log.read(index, 0);
       const payload = read && payloadsOf(read.bytes, 0)?.[index - read.firstIndex];

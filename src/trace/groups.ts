@@ -8,7 +8,7 @@
 
 import type { NodeTraceEvent, ObserverEvent, TracedMessage, TraceEvent } from "./events.ts";
 import { isNodeEvent, type LinkedEvent, type LinkedNodeEvent } from "./order/lanes.ts";
-import { changeOf, type Topic, topicOf } from "./topics.ts";
+import { changeOf, isEarlyAck, type Topic, topicOf } from "./topics.ts";
 
 /** The longest time between the first and the last event of a group. */
 export const MAX_GROUP_DURATION_MS = 100;
@@ -165,6 +165,8 @@ function completes(
 ): boolean {
   if (next.type === "sync") {
     if (next.what !== "log" || (nextTopic !== null && nextTopic !== "sync")) return false;
+    // A user must be able to crash a follower between such an acknowledgment and its sync.
+    if (shown.some((event) => event.type === "send" && isEarlyAck(event.message))) return false;
     const hasEntries = main.type === "receive" && main.message.type !== "timeoutNow";
     return topic === "append" || (topic === "receipt" && hasEntries);
   }

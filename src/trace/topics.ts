@@ -70,6 +70,15 @@ export function changeOf<Type extends CoreEvent["type"]>(
   );
 }
 
+/**
+ * Checks whether a message acknowledges entries that its sender has not synced. Only a follower in
+ * the playground does that, if its rule is switched off.
+ */
+export function isEarlyAck(message: TracedMessage): boolean {
+  if (message.type !== "appendReply" || message.result !== "matched") return false;
+  return message.matchIndex > message.durableIndex;
+}
+
 function topicOfChanges({ event, previous }: LinkedNodeEvent): Topic | null {
   if (changeOf(event, "lostData") ?? changeOf(event, "diverged")) return "data loss";
   if (changeOf(event, "vote")) return "decision";

@@ -18,7 +18,7 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 3);
 const ACTIONS_PER_RUN = 6;
-const SHORT_RUN: Run = { scenario: "sandbox-3", seed: 1, actions: [] };
+const SHORT_RUN: Run = { scenario: "sandbox-3", seed: 1, rulesOff: [], actions: [] };
 
 async function writePlayground(): Promise<string> {
   const fixture = createFixture();
@@ -87,7 +87,7 @@ describe.skipIf(lacksBrowser("the playground's worker"))("Simulator", () => {
     page.on("worker", () => workerCount++);
     for (const scenario of SCENARIO_NAMES) {
       const [{ fingerprint, violations }, expected] = await Promise.all([
-        simulateIn(page, { scenario, seed: DEFAULT_SEED, actions: [] }),
+        simulateIn(page, { scenario, seed: DEFAULT_SEED, rulesOff: [], actions: [] }),
         fingerprintOfExecutable("--scenario", scenario),
       ]);
       expect([fingerprint, violations], scenario).toEqual([expected, []]);

@@ -39,7 +39,7 @@ describe("the simulator", () => {
   });
 
   it("gives the same fingerprint on Node.js, without the adapter", async () => {
-    const run = { scenario: "election", seed: 1, actions: [] } as const;
+    const run = { scenario: "election", seed: 1, rulesOff: [], actions: [] } as const;
     const entry = writeProgram(`
       import { simulate } from ${JSON.stringify(join(root, "src/sim/simulate.ts"))};
       console.log(typeof Bun, (await simulate(${JSON.stringify(run)})).fingerprint);`);

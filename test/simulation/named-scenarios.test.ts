@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import { SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
+import { NO_INPUT } from "../support/playground.ts";
 import { Script } from "../../src/sim/script.ts";
 import type { DetailedOutcome } from "../../src/sim/simulate.ts";
 import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/trace/events.ts";
@@ -185,7 +186,7 @@ describe("Script", () => {
       await script.untilLeader(1, 3);
       script.check("the script has continued", false);
     };
-    const { failures } = await Script.run({ description: "", nodes: 1, run }, 1, null);
+    const { failures } = await Script.run({ description: "", nodes: 1, run }, 1, NO_INPUT);
     expect(failures).toEqual(["node 1 leads term 2", "node 1 is elected"]);
   });
 });

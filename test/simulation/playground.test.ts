@@ -174,7 +174,7 @@ describe("simulate", () => {
     ["before the moment of action 2", [crash, { ...crash, at: { ...at, events: 9_999 } }]],
     ["at most 200 actions", Array.from({ length: RUN_LIMITS.actions + 1 }, () => crash)],
   ])('rejects a run with the reason "%s"', async (reason, actions) => {
-    const outcome = simulate({ scenario: "sandbox-3", seed: 1, actions });
+    const outcome = simulate({ scenario: "sandbox-3", seed: 1, rulesOff: [], actions });
     await expect(outcome).rejects.toThrow(InvalidRun);
     await expect(outcome).rejects.toThrow(reason);
   });
@@ -187,7 +187,12 @@ describe("simulate", () => {
       duplicate: 1,
       reorder: 1,
     };
-    const { isTruncated, recording } = await simulate({ scenario, seed: 1, actions: [] });
+    const { isTruncated, recording } = await simulate({
+      scenario,
+      seed: 1,
+      rulesOff: [],
+      actions: [],
+    });
     expect(isTruncated).toBe(true);
     expect(recording.events.length / RUN_LIMITS.events).toBeCloseTo(1, 2);
     expect(recording.events.filter(({ type }) => type === "note")).toEqual([
@@ -197,8 +202,16 @@ describe("simulate", () => {
 
   it("stops at a checkpoint that rejects, as after Ctrl-C", async () => {
     const interrupt = () => Promise.reject(new Error("interrupted"));
-    const random = { scenario: { ...NO_FAULTS, nodes: 1, entries: 1 }, seed: 1, actions: [] };
-    for (const run of [random, { scenario: "sandbox-3", seed: 1, actions: [crash] } as const])
+    const random = {
+      scenario: { ...NO_FAULTS, nodes: 1, entries: 1 },
+      seed: 1,
+      rulesOff: [],
+      actions: [],
+    };
+    for (const run of [
+      random,
+      { scenario: "sandbox-3", seed: 1, rulesOff: [], actions: [crash] } as const,
+    ])
       await expect(simulate(run, interrupt)).rejects.toThrow("interrupted");
   });
 

@@ -8,16 +8,33 @@ import {
 } from "../../src/playground/branch.ts";
 import { DEFAULT_SEED, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
 import { formatFragment } from "../../src/playground/link.ts";
-import type { Run, SentMessage, UserAction } from "../../src/playground/run.ts";
+import type { RuleName } from "../../src/playground/rules.ts";
+import {
+  type FlippedRun,
+  initialRunOf,
+  type Run,
+  type SentMessage,
+  type UserAction,
+} from "../../src/playground/run.ts";
 import type { Random } from "../../src/base/random.ts";
+import { exactActions } from "../../src/sim/action-queue.ts";
 import { createRandomStream, pick } from "../../src/sim/random-streams.ts";
 import { type DetailedOutcome, simulate } from "../../src/sim/simulate.ts";
 import { buildReplay } from "../../src/trace/replay.ts";
 import type { Step } from "../../src/trace/steps.ts";
+import { flipInWorker, simulateInWorker } from "./bundled-simulator.ts";
+
+/** The input of a user who only watches, for `Script.run`. */
+export const NO_INPUT = { rulesOff: [], actions: exactActions([]) };
 
 /** Runs a scenario without any action. */
 export function runScenario(scenario: ScenarioName, seed = DEFAULT_SEED): Promise<DetailedOutcome> {
-  return simulate({ scenario, seed, actions: [] });
+  return simulateRun({ ...initialRunOf(scenario), seed });
+}
+
+/** Simulates a run as `raft simulate` does, which needs the worker only if a rule is off. */
+export function simulateRun(run: Run): Promise<DetailedOutcome> {
+  return run.rulesOff.length > 0 ? simulateInWorker(run) : simulate(run);
 }
 
 /** A user who moves through the steps of a run, and acts at them. */
@@ -28,10 +45,14 @@ export class Player {
   /** The position of the current step in `steps`. */
   position = 0;
 
-  /** Opens a scenario at its first step. */
-  static async open(scenario: Run["scenario"], seed = DEFAULT_SEED): Promise<Player> {
-    const run = { scenario, seed, actions: [] };
-    return new Player(run, await simulate(run));
+  /** Opens a scenario at its first step, by default with the rules that the menu gives it. */
+  static async open(
+    scenario: Run["scenario"],
+    seed = DEFAULT_SEED,
+    rulesOff = typeof scenario === "string" ? initialRunOf(scenario).rulesOff : [],
+  ): Promise<Player> {
+    const run = { scenario, seed, rulesOff, actions: [] };
+    return new Player(run, await simulateRun(run));
   }
 
   private constructor(run: Run, outcome: DetailedOutcome) {
@@ -80,13 +101,24 @@ export class Player {
     return found.id;
   }
 
+  /** Repeats the actions with other rules off, and goes to the step of the rescue or to the end. */
+  async flip(...rulesOff: readonly RuleName[]): Promise<FlippedRun> {
+    const flipped = await flipInWorker({ run: this.run, rulesOff });
+    this.run = flipped.run;
+    this.outcome = flipped.outcome as DetailedOutcome;
+    this.steps = buildReplay(this.outcome.recording).steps;
+    this.position = this.steps.findIndex(({ id }) => id === flipped.rescue?.stepId);
+    if (this.position === -1) this.goToEnd();
+    return flipped;
+  }
+
   /** Performs the actions one after the other, and goes to the step of each. */
   async act(...actions: readonly UserAction[]): Promise<this> {
     for (const action of actions) {
       const obstacle = obstacleTo(action, this.step.scene);
       if (obstacle !== null) throw new Error(obstacle);
       this.run = branch(this.run, this.outcome, this.step, action);
-      this.outcome = await simulate(this.run);
+      this.outcome = await simulateRun(this.run);
       this.steps = buildReplay(this.outcome.recording).steps;
       this.position = this.steps.findIndex((step) => step.actionCount === this.run.actions.length);
     }
@@ -126,7 +158,7 @@ export async function playRandomly(
 ): Promise<Player> {
   const random = createRandomStream(seed, "player");
   const scenarios = [...SCENARIO_NAMES, RANDOM_FAULTS];
-  const player = await Player.open(scenarios[seed % scenarios.length]!, seed);
+  const player = await Player.open(scenarios[seed % scenarios.length]!, seed, []);
   player.position = Math.floor(random() * player.steps.length);
   for (let count = 0; count < actionCount; count++) {
     await act(player, pickAction(player, random));

@@ -324,7 +324,7 @@ async function runWithRandomFaults(
     terminal.printMessage(formatTruncationWarning(recordedUntilMs));
   const exitCode = result.violations.length > 0 ? 1 : result.finished ? 0 : 130;
   const { seed, ...scenario } = options;
-  return { run: { scenario, seed, actions: [] }, exitCode };
+  return { run: { scenario, seed, rulesOff: [], actions: [] }, exitCode };
 }
 
 /**

@@ -199,6 +199,14 @@ function describeGrant(vote: Extract<VoteEvent, { result: "granted" }>): Sentenc
     return { one: `repeats its ${rest}`, many: `repeat their ${rest}` };
   }
   const [one, many] = vote.isPreVote ? ["would vote", "would vote"] : ["votes", "vote"];
+  // Only a voter in the playground does this, if its rule is switched off.
+  if (
+    (vote.candidateLastTerm - vote.voterLastTerm || vote.candidateLastIndex - vote.voterLastIndex) <
+    0
+  ) {
+    const rest = `for ${candidate}, although the candidate's log is older than`;
+    return { one: `${one} ${rest} its own.`, many: `${many} ${rest} their own.` };
+  }
   const reason = (pronoun: "it" | "they"): string => {
     if (vote.candidateLastIndex < vote.voterLastIndex)
       return `the candidate's log is shorter, but ends in term ${vote.candidateLastTerm}, not ${vote.voterLastTerm} (§5.4.1)`;

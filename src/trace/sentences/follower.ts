@@ -2,7 +2,7 @@
 
 import type { NodeGroup } from "../groups.ts";
 import { termAt } from "../node-state.ts";
-import { changeOf } from "../topics.ts";
+import { changeOf, isEarlyAck } from "../topics.ts";
 import {
   type SentenceContext,
   formatEntries,
@@ -45,13 +45,19 @@ function describeEntries(
 ): Sentence {
   const { node, from, state, message } = event;
   const { prevLogIndex, prevLogTerm, lastIndex } = message;
-  if (changeOf(event, "truncated")) return describeTruncation(group, event, context);
+  const localTerm = termAt(state, prevLogIndex);
   const reply = sentMessage(group, "appendReply");
+  // Only a follower in the playground accepts such a message, if its rule is switched off.
+  const isAccepted =
+    event.entries.length > 0 ||
+    (lastIndex === prevLogIndex && reply?.result === "matched" && reply.hintIndex >= lastIndex);
+  if (isAccepted && localTerm !== undefined && localTerm !== prevLogTerm)
+    return `Node ${node} accepts the message of leader ${from}, although its entry ${prevLogIndex} has term ${localTerm} and the leader's has term ${prevLogTerm}.`;
+  if (changeOf(event, "truncated")) return describeTruncation(group, event, context);
   if (reply?.result === "diverged" || reply?.result === "lost data")
     return `Node ${node} rejects the entries from leader ${from}, because its own log cannot be trusted.`;
 
   const isNewLeader = group.shown.some((shown) => changeOf(shown, "leader"));
-  const localTerm = termAt(state, prevLogIndex);
   const sentence = (one: string, many: string): Sentence => {
     if (wasLeader(group))
       return `Node ${node} steps down and follows leader ${from}. It ${one} (§5.3).`;
@@ -85,6 +91,11 @@ function describeEntries(
   if (reply === undefined || reply.matchIndex < lastIndex)
     return sentence(`appends ${entries} to its log`, `append ${entries} to their logs`);
   const pronoun = firstIndex === lastIndex ? "it" : "them";
+  if (isEarlyAck(reply))
+    return {
+      one: `appends ${entries}, and acknowledges ${pronoun} without waiting for its disk.`,
+      many: `append ${entries}, and acknowledge ${pronoun} without waiting for their disks.`,
+    };
   if (isNewLeader) return sentence(`stores ${entries}`, `store ${entries}`);
   return sentence(
     `appends ${entries}, syncs ${pronoun} to disk and acknowledges ${pronoun}`,

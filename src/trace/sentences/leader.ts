@@ -6,7 +6,7 @@ import type { NodeState, TracedMessage } from "../events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { majorityIndexOf, quorumOf, syncedIndexOf, termAt } from "../node-state.ts";
 import type { LinkedNodeEvent } from "../order/lanes.ts";
-import { changeOf } from "../topics.ts";
+import { changeOf, isEarlyAck } from "../topics.ts";
 import {
   type SentenceContext,
   formatEntries,
@@ -123,7 +123,7 @@ export function describeAcknowledgment(group: NodeGroup, context: SentenceContex
   const clause = `Leader ${node} learns that ${formatNodeSet(senders)} ${senders.length > 1 ? "have" : "has"} ${formatLabeledEntries(context, state, index, index)}`;
   if (state.learners.includes(from))
     return `${clause}, but a learner does not count toward a majority (thesis §4.2.1).`;
-  if (count >= quorumOf(state)) return `${clause} on disk (§5.3).`;
+  if (count >= quorumOf(state)) return `${clause}${isEarlyAck(message) ? "" : " on disk"} (§5.3).`;
   return `${clause}, which makes ${count} of the ${quorumOf(state)} copies that a commit needs (§5.3).`;
 }
 
@@ -148,6 +148,9 @@ export function describeCommit({ main }: NodeGroup, context: SentenceContext): s
     Math.max(main.before!.commitIndex, context.cluster.commitIndexBefore(state.term)) + 1;
   const lastRun = state.termRuns.at(-1);
   const ownIndex = lastRun?.term === state.term ? lastRun.firstIndex : firstIndex;
+  // Only a leader in the playground does this, if its rule is switched off.
+  if ((termAt(state, index) ?? state.term) < state.term)
+    return `Leader ${node} commits ${formatLabeledEntries(context, state, Math.min(firstIndex, index), index)} by counting copies, although it leads term ${state.term} and not term ${termAt(state, index)}.`;
   if (firstIndex < ownIndex) {
     const earlier = formatLabeledEntries(context, state, firstIndex, index - 1);
     const own = formatLabeledEntries(context, state, index, index);
@@ -158,6 +161,8 @@ export function describeCommit({ main }: NodeGroup, context: SentenceContext): s
   const voters = syncedVotersOf(state, index);
   if (state.voters.length === 1 && voters[0] === node)
     return `Leader ${node} is the only ${context.cluster.nodes.length > 1 ? "voter" : "node"}, so it commits ${entries} as soon as it has synced ${pronoun} to disk (§5.3).`;
+  if (main.event.type === "receive" && isEarlyAck(main.event.message))
+    return `Leader ${node} commits ${entries}, because it believes that ${formatNodeSet(voters)}, a majority, have ${pronoun} on disk.`;
   return `${formatSubject(voters)}, a majority, ${voters.length > 1 ? "have" : "has"} ${entries} on disk, so leader ${node} commits ${pronoun} (§5.3).`;
 }
 

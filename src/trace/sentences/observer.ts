@@ -39,7 +39,17 @@ export function describeObserved(
   switch (event.type) {
     case "down": {
       const [one, many] = OUTAGE_VERBS[event.cause];
-      const isLeader = context.cluster.viewOf(event.node)?.state?.role === "leader";
+      const state = context.cluster.viewOf(event.node)?.state;
+      const isLeader = state?.role === "leader";
+      if (event.cause === "crashed" && state && state.durableIndex < state.lastIndex) {
+        const unsynced = formatLabeledEntries(
+          context,
+          state,
+          state.durableIndex + 1,
+          state.lastIndex,
+        );
+        return `${isLeader ? "Leader" : "Node"} ${event.node} crashes, and loses ${unsynced}, which it had not synced to disk yet.`;
+      }
       return isLeader ? `Leader ${event.node} ${one}.` : { one: `${one}.`, many: `${many}.` };
     }
     case "up":

@@ -59,7 +59,7 @@ export function formatEntries(firstIndex: LogIndex, lastIndex: LogIndex): string
  * differ at an index: `entries 3 and 4 ("ant", no-op)` or `entry 3 (no-op of term 2)`.
  */
 export function formatLabeledEntries(
-  { labelOf }: SentenceContext,
+  { labelOf }: Pick<SentenceContext, "labelOf">,
   log: Pick<NodeState, "termRuns" | "lastIndex">,
   firstIndex: LogIndex,
   lastIndex: LogIndex,

@@ -7,7 +7,7 @@
  */
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
-import type { Outcome } from "../../playground/run.ts";
+import type { Flip, FlippedRun, Outcome, Run } from "../../playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
 
 /**
@@ -19,9 +19,13 @@ export const RUN_ELEMENT_ID = "first-run";
 /** The ID of the element in which the playground has the code of its worker, as a JSON string. */
 export const WORKER_ELEMENT_ID = "worker-code";
 
-/** The response of the playground's worker to a `Run`. */
+/** A request to the playground's worker. */
+export type WorkerRequest = Run | Flip;
+
+/** The response of the playground's worker. It is "done" for a `Run`, and "flipped" for a `Flip`. */
 export type WorkerReply =
   | { readonly type: "done"; readonly outcome: Outcome }
+  | ({ readonly type: "flipped" } & FlippedRun)
   /** The run is impossible. The reason is a message for the user. */
   | { readonly type: "invalid"; readonly reason: string }
   /** The simulator has thrown an unexpected error. */

@@ -1,14 +1,14 @@
-/** Starts the playground's Web Worker, which responds to each `Run` with a `WorkerReply`. */
+/** Starts the playground's Web Worker, which responds to each request with a `WorkerReply`. */
 
 import "./adapter/globals.ts";
 import { messageOf } from "../../base/text.ts";
-import { InvalidRun, type Run } from "../../playground/run.ts";
-import { simulate } from "../../sim/simulate.ts";
-import type { WorkerReply } from "../portable/api.ts";
+import { InvalidRun } from "../../playground/run.ts";
+import { flipRules, simulate } from "../../sim/simulate.ts";
+import type { WorkerReply, WorkerRequest } from "../portable/api.ts";
 
 declare function postMessage(reply: WorkerReply): void;
 declare const self: {
-  onmessage: (event: { readonly data: Run }) => void;
+  onmessage: (event: { readonly data: WorkerRequest }) => void;
   onunhandledrejection: (event: { readonly reason: unknown }) => void;
 };
 
@@ -17,8 +17,14 @@ function fail(error: unknown): void {
   postMessage({ type, reason: messageOf(error) });
 }
 
-self.onmessage = ({ data: run }) => {
-  simulate(run).then((outcome) => postMessage({ type: "done", outcome }), fail);
+async function handleRequest(request: WorkerRequest): Promise<WorkerReply> {
+  if ("run" in request) return { type: "flipped", ...(await flipRules(request)) };
+  return { type: "done", outcome: await simulate(request) };
+}
+
+// A simulation never yields to the event loop, so two requests cannot overlap.
+self.onmessage = ({ data }) => {
+  handleRequest(data).then((reply) => postMessage(reply), fail);
 };
 
 // The executable exits after such a bug, whereas a browser would continue with a wrong run.

@@ -77,7 +77,7 @@ async function linkToLongRun(): Promise<string> {
     node: (Math.floor(i / 2) % 3) + 1,
     at: { events: i + 1, timeMs: Math.round((i * LONG_RUN_MS) / (count - 1)) },
   }));
-  const run: Run = { scenario: "sandbox-3", seed: 1, actions };
+  const run: Run = { scenario: "sandbox-3", seed: 1, rulesOff: [], actions };
   const outcome = await simulate(run);
   return linkToEnd({ run, outcome, steps: buildReplay(outcome.recording).steps });
 }

@@ -5,7 +5,7 @@
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { Replica, ReplicaSizes } from "../../../src/node/replica/replica.ts";
 import type { Core } from "../../../src/raft/core.ts";
-import type { Configuration, Member, Role } from "../../../src/raft/types.ts";
+import type { Configuration, Member, Role, TermRun } from "../../../src/raft/types.ts";
 import type { LogStore } from "../../../src/storage/log/store.ts";
 import { stub } from "../stub.ts";
 
@@ -20,6 +20,7 @@ type ObservedCore = Pick<
   | "configuration"
   | "isLogStateKnown"
   | "matchIndexOf"
+  | "newestTermRuns"
   | "termAt"
 >;
 
@@ -47,6 +48,7 @@ export class FakeReplica implements ObservedCore, ObservedLog {
   firstReadableIndex: LogIndex = 1;
   /** The chained checksum of each log entry, starting at index 1. The length is the last index. */
   checksums: readonly number[] = [];
+  termRuns: readonly TermRun[] = [{ firstIndex: 1, term: 1 }];
   isLogStateKnown = true;
   sizes: Partial<ReplicaSizes> = {};
   readonly matchIndexes = new Map<NodeId, LogIndex>();
@@ -83,8 +85,12 @@ export class FakeReplica implements ObservedCore, ObservedLog {
     return this.matchIndexes.get(id) ?? null;
   }
 
-  termAt(): Term {
-    return 1;
+  newestTermRuns(): readonly TermRun[] {
+    return this.termRuns;
+  }
+
+  termAt(index: LogIndex): Term {
+    return this.termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 1;
   }
 }
 

@@ -17,7 +17,11 @@ const START = `${version}/election/1/0123abcd`;
 function linkWith(...texts: string[]): Link {
   const at = { events: RUN_LIMITS.events, timeMs: RUN_LIMITS.timeMs };
   const actions = texts.map((text) => ({ type: "send", node: 1, text, at }) as const);
-  return { run: { scenario: "election", seed: 1, actions }, fingerprint: "0123abcd", step: 7 };
+  return {
+    run: { scenario: "election", seed: 1, rulesOff: [], actions },
+    fingerprint: "0123abcd",
+    step: 7,
+  };
 }
 
 describe("parseLink", () => {

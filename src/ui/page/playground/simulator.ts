@@ -63,7 +63,8 @@ function runIn(worker: Worker, run: Run, signal?: AbortSignal): Promise<Outcome>
     const fail = (message: string): void => reject(new Error(message));
     const handleReply = ({ data: reply }: MessageEvent<WorkerReply>): void => {
       if (reply.type === "done") resolve(reply.outcome);
-      else fail(reply.type === "invalid" ? reply.reason : formatFailure(reply.reason));
+      else if (reply.type !== "flipped")
+        fail(reply.type === "invalid" ? reply.reason : formatFailure(reply.reason));
     };
     const handleError = (event: ErrorEvent): void => {
       event.preventDefault();

@@ -1,7 +1,7 @@
 /** Tells the bundler which modules the adapter replaces. */
 
 /**
- * The file of this folder for each module that a browser cannot load. A key is the name of a
+ * The file of this folder for each module that differs in the worker. A key is the name of a
  * runtime module, or a path in the project. Any other runtime module fails the build.
  */
 export const REPLACEMENTS: Readonly<Record<string, string>> = {
@@ -10,4 +10,5 @@ export const REPLACEMENTS: Readonly<Record<string, string>> = {
   "node:zlib": "zlib.ts",
   "src/client/connect-options.ts": "real-client.ts",
   "src/client/system.ts": "real-client.ts",
+  "src/sim/switches.ts": "switches.ts",
 };
