@@ -119,7 +119,15 @@ export function indirectNonMembers(
  */
 export function bootstrapReports(reports: readonly NodeReport[]): readonly NodeReport[] {
   const waiting = reports.filter(({ state }) => state === "waiting");
-  return waiting.length > 0 ? waiting : reports;
+  // A node that others wait for counts too, even if its own list leaves it out.
+  const isAwaited = ({ id }: NodeReport): boolean =>
+    waiting.some(({ initialVoters }) => initialVoters.includes(id));
+  return waiting.length > 0
+    ? reports.filter(
+        (report) =>
+          report.state === "waiting" || (report.state === "non-member" && isAwaited(report)),
+      )
+    : reports;
 }
 
 /** Returns the reports of the members of the newest configuration, highest commit index first. */

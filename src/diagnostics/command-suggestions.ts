@@ -28,6 +28,12 @@ export interface StartupSettings {
   readonly hasEtcdPort: boolean;
   /** Returns the Debian package's service for a node, or null if the cluster does not use one. */
   readonly packagedServiceOf: (id: NodeId) => string | null;
+  /**
+   * True if the reader may be on a machine from which the cluster refuses administrative commands.
+   * A cluster without a key accepts them only from its members' machines, and a client key never
+   * allows them.
+   */
+  readonly isAdminRestricted: boolean;
 }
 
 const DEFAULT_SETTINGS: StartupSettings = {
@@ -38,6 +44,7 @@ const DEFAULT_SETTINGS: StartupSettings = {
   nodeClusterFlag: null,
   hasEtcdPort: false,
   packagedServiceOf: () => null,
+  isAdminRestricted: false,
 };
 /** The placeholder that the user must replace with the path of a data directory. */
 const DIRECTORY_PLACEHOLDER = "DIR";
@@ -53,8 +60,14 @@ type NodeReference = NodeId | (Pick<PeerName, "id" | "dataDir"> & Partial<PeerNa
  * `--voters 1,2,5`.
  */
 export function initialVotersFlag(initialVoters: readonly NodeId[]): string {
-  const isOneToN = initialVoters.every((id, index) => id === index + 1);
-  return isOneToN ? `--size ${initialVoters.length}` : `--voters ${initialVoters.join(",")}`;
+  return isOneToN(initialVoters)
+    ? `--size ${initialVoters.length}`
+    : `--voters ${initialVoters.join(",")}`;
+}
+
+/** Reports whether sorted node IDs are those that `--size` selects. */
+export function isOneToN(ids: readonly NodeId[]): boolean {
+  return ids.every((id, index) => id === index + 1);
 }
 
 /**
@@ -225,6 +238,25 @@ export class CommandSuggestions {
    */
   command(subcommand: string, extraFlags = ""): string {
     return `${this.executable} ${subcommand}${this.clusterFlag}${extraFlags}`;
+  }
+
+  /**
+   * Returns a sentence and an administrative command. If the cluster may refuse the command on the
+   * reader's machine, the sentence also says where to run it.
+   *
+   * @param sentence - A sentence that ends in a colon and names no machine.
+   * @param subcommand - The command and its arguments, such as "transfer-leader".
+   */
+  adminAdvice(sentence: string, subcommand: string): string {
+    return advice(sentence.replace(/:$/, `${this.adminPlace}:`), this.command(subcommand));
+  }
+
+  /**
+   * The words that say where an administrative command works, with a leading space. Empty if the
+   * command is certain to work on the reader's machine.
+   */
+  get adminPlace(): string {
+    return this.#settings.isAdminRestricted ? " (on the machine of any member)" : "";
   }
 
   #directoryOf(node: NodeReference): string | null {

@@ -1,11 +1,11 @@
 /** Formats the advice that the messages of several diagnostics share. Performs no I/O. */
 
 import { isLoopback } from "../base/hosts.ts";
-import { diskReserveBytes } from "../base/limits.ts";
-import { formatNodes } from "../base/lists.ts";
+import { diskReserveBytes, MAX_MEMBERS } from "../base/limits.ts";
+import { formatList, formatNodes } from "../base/lists.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
-import { type CommandSuggestions, idOf } from "./command-suggestions.ts";
+import { type CommandSuggestions, idOf, isOneToN } from "./command-suggestions.ts";
 import { advice, formatHost, lines, onHost, type PeerName, formatSize } from "./format.ts";
 
 /** The way to stop a node that runs in a terminal. */
@@ -36,11 +36,29 @@ export function restartAdvice(
   );
 }
 
+/** Names the machines of some nodes as alternatives: "the machine of node 1, 2 or 3". */
+export function formatMachineOf(ids: readonly NodeId[]): string {
+  return `the machine of node ${formatList(ids, "or")}`;
+}
+
+/**
+ * Returns the smallest `--size` that selects `voters` and the further node `id`. Returns null if
+ * `--size` cannot have selected those voters, or cannot reach the ID.
+ */
+export function sizeThatIncludes(id: NodeId, voters: readonly NodeId[]): number | null {
+  return isOneToN(voters) && id > voters.length && id <= MAX_MEMBERS ? id : null;
+}
+
+/** Names `--size` for a reader who may have more nodes than the message knows of. */
+export function formatSizeChoice(size: number): string {
+  return `--size ${size} (or the number of your nodes, if you have more)`;
+}
+
 /** Offers a size limit for the log as an alternative to freeing disk space. */
 export function retentionAdvice(bytes: number, suggestions: CommandSuggestions): string {
-  return advice(
+  return suggestions.adminAdvice(
     `Alternatively, limit the log to ${formatSize(bytes)}. This permanently deletes the oldest entries on all nodes:`,
-    suggestions.command(`retention ${formatSize(bytes).replace(" ", "")}`),
+    `retention ${formatSize(bytes).replace(" ", "")}`,
   );
 }
 
@@ -135,8 +153,8 @@ export function trimCorruptionAdvice(
   intactFrom: LogIndex,
   suggestions: CommandSuggestions,
 ): string {
-  return advice(
+  return suggestions.adminAdvice(
     `new members cannot join until the corrupt entries are trimmed. To permanently delete all entries before index ${intactFrom}, including the intact ones:`,
-    suggestions.command(`trim --before ${intactFrom}`),
+    `trim --before ${intactFrom}`,
   );
 }

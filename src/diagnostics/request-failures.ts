@@ -55,7 +55,7 @@ export function formatRetainerRemedy({ name, isIncomplete }: RetainingStateMachi
   if (name === RESERVED_NAME)
     return isIncomplete
       ? "The log lacks a part of the store, so no node can load it and write a snapshot. The log cannot be trimmed until the store is deleted."
-      : "Those entries can be trimmed only after the store has written a newer snapshot. It does so once the log has grown enough, or when you run 'raft kv defrag'.";
+      : "Those entries can be trimmed only after the store has written a newer snapshot. It does so once the log has grown enough, or when you run 'raft kv defrag' on the machine of any member.";
   return isIncomplete
     ? "The state machine is incomplete, so no replica can start and write a snapshot. The log cannot be trimmed until the state machine is deleted."
     : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes a snapshot once the log has grown enough, or when its program calls snapshot().";
@@ -70,11 +70,11 @@ export function deleteStateMachineAdvice(
   suggestions: CommandSuggestions,
 ): string | false {
   if (name === RESERVED_NAME && !isIncomplete) return false;
-  return advice(
+  return suggestions.adminAdvice(
     name === RESERVED_NAME
       ? "If the store is no longer needed, permanently delete it with all keys and leases:"
       : "If the state machine is no longer needed, permanently delete it and its state:",
-    suggestions.command(`state-machine delete ${name}`),
+    `state-machine delete ${name}`,
   );
 }
 

@@ -135,6 +135,8 @@ export function commandSuggestionsFor(options: NodeOptions): CommandSuggestions 
     directoryOf: (id) => (id === options.id ? dataDir : null),
     usesCustomDirectories: dataDir !== null,
     timingFlags: () => formatTimingFlags(options.timings),
+    // `raft status` shows some of a node's messages on other machines.
+    isAdminRestricted: options.key.auth === "none" && !options.loopbackOnly,
   });
 }
 

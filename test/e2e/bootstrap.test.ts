@@ -98,7 +98,7 @@ describe("raft members add and remove", () => {
     expect(normalizeLines(newNode.lines, fixture).join("\n")).toContain(
       [
         'node 17 is not a member of cluster "raft" (member IDs: 1, 2, 3)',
-        "It is running and waiting to be added. To add it, run this on the machine of any member:",
+        "It is running and waiting to be added. To add it, run this on the machine of node 1, 2 or 3:",
         "./raft members add 17",
         "If it should not join, stop it with Ctrl-C.",
       ].join("\n"),

@@ -157,7 +157,7 @@ export const FLAGS = {
   ),
   http: valueFlag(
     "[HOST:]PORT",
-    "Serve the HTTP API on this port. Without HOST, only this machine can connect. HOST is the address to listen on, such as 0.0.0.0. Other machines can then read the metrics; to let them access the log too, add --http-token-file",
+    "Serve the HTTP API on this port. Without HOST, only this machine can connect. HOST is the address to listen on, such as 0.0.0.0. Other machines can then read /status and the metrics; to let them access the log too, add --http-token-file",
     "none",
   ),
   "http-token-file": valueFlag(

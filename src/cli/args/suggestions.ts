@@ -92,8 +92,9 @@ export const OPTION_GUESSES: Guesses = {
   local: "dev",
   size: "bootstrap-expect, nodes, replicas",
   voters: "initial-cluster",
-  peers: "endpoints, endpoint, join, retry-join, bootstrap-server, initial-cluster, host, server",
-  listen: "bind, address, listen-peer-urls",
+  peers:
+    "endpoints, endpoint, join, retry-join, bootstrap-server, initial-cluster, server, host, hostname, ip, address, addr",
+  listen: "bind, listen-peer-urls",
   "data-dir": "dir, data",
   "key-file": "key",
   detach: "daemon, background",
@@ -123,6 +124,12 @@ export const OPTION_GUESSES: Guesses = {
  * followed by such a word.
  */
 const ADVICE: Guesses = {
+  "To listen on only one address of this machine, use '--listen HOST'. By default, a node listens on all of them. To name the other nodes' machines, use '--peers HOST,...'.":
+    "up --host, up --hostname, up --bind, up --ip, up --address, up --addr",
+  "The address to listen on is part of the argument, as in 'http 0.0.0.0:8080'. To name a node's machine, use '--peers HOST'.":
+    "http --host, http --hostname, http --bind, http --ip, http --address, http --addr, http --listen",
+  "The page is served only to this machine; 'help ui' shows how to reach it from another one. To name a node's machine, use '--peers HOST'.":
+    "ui --host, ui --hostname, ui --bind, ui --ip, ui --address, ui --addr, ui --listen",
   "To remove a remembered option, give it the value off, as in '--http off' or '--etcd off'.":
     "up --no-http, up --no-etcd, up --no-ui, up --no-peers, up --forget, up --reset",
   "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":

@@ -77,8 +77,10 @@ export function readTarget(
   // If --key-file names a client key, leave it out of suggested `raft up` commands. A client key
   // cannot start a node, and the node remembers its own key file anyway.
   const namesClientKey = key.node === null && args.isSpecified("key-file");
+  const isOnOneMachine = cluster === LOCAL_CLUSTER || args.loopbackOnly();
   const suggestions = new CommandSuggestions(executable, flags.join("")).with({
     keyFile,
+    isAdminRestricted: !isOnOneMachine && (key.auth === "none" || key.node === null),
     nodeClusterFlag: namesClientKey ? ` --cluster ${cluster}` : null,
     // The package's services need their own key, so a cluster without that key is started by hand.
     packagedServiceOf: (id) =>

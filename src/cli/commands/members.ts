@@ -35,6 +35,7 @@ export const membersCommand: RaftCommand = {
     "`members promote ID` turns a learner into a voter.",
     "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
     "`members replace ID` lets a node rejoin after its data directory was lost, wiped or moved. First start the node with its old ID.",
+    "A cluster without a cluster key accepts these changes only from the machine of a member. So run `members add` there, and not on the machine of the new node.",
     "If you interrupt the command while a node catches up, the node still joins. To resume waiting, run the command again.",
   ],
   positionals: {

@@ -261,9 +261,9 @@ function selectLocalIds(
   if (all || running.length === 1) return running;
   if (running.length === 0)
     throw new UsageError(
-      advice(
+      suggestions.adminAdvice(
         `you are not running a node of cluster "${cluster}" on this machine\nTo stop a node on another machine, specify its ID:`,
-        suggestions.command("stop ID"),
+        "stop ID",
       ),
       false,
     );

@@ -40,7 +40,7 @@ export const wipeCommand: RaftCommand = {
   name: "wipe",
   notes: [
     "This permanently deletes the node's log, term, vote and identity on this machine, after confirmation. If no other node has the entries, they are lost.",
-    "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID`. That command works only while the other voters form a quorum.",
+    "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID` on the machine of any other member. That command works only while the other voters form a quorum.",
     "The node keeps remembered options such as --peers and --http.",
   ],
   positionals: { usage: "[ID | all]", min: 0, max: 1 },
@@ -211,8 +211,8 @@ function describeRejoining(nodes: readonly LocalNode[], executable: string): rea
   if (first === undefined) return [];
   const text =
     members.length === 1
-      ? `Node ${first.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node and run:`
-      : `If the cluster has no members besides ${formatNodes(members.map(({ id }) => id))}, this deletes the whole cluster. If other voters still form a quorum, you can start the wiped nodes and add them again:`;
+      ? `Node ${first.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node, and run this on the machine of any other member:`
+      : `If the cluster has no members besides ${formatNodes(members.map(({ id }) => id))}, this deletes the whole cluster. If other voters still form a quorum, you can start the wiped nodes, and add them again on the machine of such a voter:`;
   const commands = members.map(
     ({ id, cluster }) => `${executable} members replace ${id}${clusterFlag(cluster)}`,
   );
@@ -225,7 +225,7 @@ function describeSaving(
   { machine, executable }: CommandContext,
 ): readonly string[] {
   return [
-    `To join a restored or recovered cluster, the node needs '${executable} members add' instead of a replacement.`,
+    `To join a restored or recovered cluster, the node needs '${executable} members add' on the machine of a member, instead of a replacement.`,
     `The data is first copied to ${absolutePath(machine, saveOld)}.`,
   ];
 }

@@ -54,7 +54,7 @@ function formatRemedy(
     );
   if (code === "STORE_FULL")
     return advice(
-      "Nothing was changed. Reads and deletions still work. To list the keys, delete one, or raise the quota:",
+      `Nothing was changed. Reads and deletions still work. To list the keys, delete one, or raise the quota${suggestions.adminPlace}:`,
       suggestions.command("kv list --keys-only"),
       `${suggestions.command("kv delete")} KEY`,
       `${suggestions.command("kv quota")} SIZE`,

@@ -41,7 +41,7 @@ export function formatVerifyDefect(
       );
     }
     case "unusable store":
-      return `${summary}\nIf a running node still serves the store, run 'raft kv defrag'${isBackup ? ", and then run the backup again" : ""}. Otherwise, 'raft restore' with --to ${defect.error.restoreIndex} stops before that entry.`;
+      return `${summary}\nIf a running node still serves the store, run 'raft kv defrag' on its machine${isBackup ? ", and then run the backup again" : ""}. Otherwise, 'raft restore' with --to ${defect.error.restoreIndex} stops before that entry.`;
     case "unfinished import":
       return `${summary}\nWait for the import, or repeat it if it was interrupted. Then run the backup again.`;
   }

@@ -49,9 +49,9 @@ export function formatStateMachineTable(
     const message = lines(
       `${formatStateMachine(row.name)} is incomplete, so no replica can start`,
       `The reason is that ${incompleteReasonOf(row, firstIndex)}. Only a backup with an earlier start or a later snapshot can bring the state back.`,
-      advice(
+      suggestions.adminAdvice(
         "To give up the state, so that the name can be used again:",
-        suggestions.command(`state-machine delete ${row.name}`),
+        `state-machine delete ${row.name}`,
       ),
     );
     return labeled("warning", message);

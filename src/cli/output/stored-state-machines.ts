@@ -58,7 +58,11 @@ export function formatIncompleteSummary(stored: StoredStateMachines, place: stri
 
 /** Explains what incomplete state machines mean for a backup, and how to complete the backup. */
 export function incompleteBackupAdvice(rows: readonly StateMachineRow[]): string {
-  const steps = formatByKind(rows, "run 'raft kv defrag'", "call snapshot() on a replica");
+  const steps = formatByKind(
+    rows,
+    "run 'raft kv defrag' on the machine of any member",
+    "call snapshot() on a replica",
+  );
   return `In a cluster that is restored from this backup, ${formatConsequence(rows)}. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${steps}, and then run the backup again.`;
 }
 
@@ -107,7 +111,7 @@ export function successorAdvice(
 export function formatSnapshotSteps(rows: readonly StateMachineRow[]): string {
   const names = formatStateMachineNames(rows.filter((row) => !isStore(row)));
   const replicaStep = `start a replica of ${names} and call snapshot() on it`;
-  return formatByKind(rows, "run 'raft kv defrag'", replicaStep);
+  return formatByKind(rows, "run 'raft kv defrag' on the machine of any member", replicaStep);
 }
 
 /** Returns the fields of `--json` that say which states a log can bring back. */

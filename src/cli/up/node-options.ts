@@ -2,8 +2,8 @@
 
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
-import { parseDuration } from "../../base/parse.ts";
-import { defaultVoters, parsePeers } from "../../base/peer-spec.ts";
+import { type Parsed, parseDuration, parseFailure } from "../../base/parse.ts";
+import { DEFAULT_VOTER_COUNT, defaultVoters, parsePeers } from "../../base/peer-spec.ts";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
@@ -155,7 +155,7 @@ export function readUpSettings(
   const isLocal = reader.isSpecified("local");
   const isParent = isLocal && !isChild;
   const localSize = reader.readInteger("local", "a number of nodes", 1, MAX_MEMBERS);
-  const id = reader.read("id", parseNodeId, 1);
+  const id = reader.read("id", parseOwnId, 1);
   checkNodeSelection(reader, isLocal, isParent);
   const flags = readNodeFlags(reader);
   const initialVoters =
@@ -260,6 +260,15 @@ function checkNeedsNoKey(nodes: UpSettings["nodes"], context: CommandContext): v
     `A new key, or no key, would keep this node out of its cluster. Only if all nodes are to run without a key, so that anyone on the network can read and write the data, add --key-file ${OFF}.`,
   );
   throw new CommandError(message, EXIT.rejected);
+}
+
+/** Parses `--id`. Many assignments number their servers from 0, so that value gets advice. */
+function parseOwnId(text: string): Parsed<NodeId> {
+  const id = parseNodeId(text);
+  if (id.ok || text !== "0") return id;
+  return parseFailure(
+    `${id.rule}\nIf you have numbered N nodes from 0, give this one --id N. Unless N is ${DEFAULT_VOTER_COUNT}, also give every node --size N.`,
+  );
 }
 
 /** Adds a problem to `reader` if `--id` is missing, or if an option conflicts with `--local`. */

@@ -8,7 +8,6 @@ import type { NodeId, WallMs } from "../../base/types.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { formatDuration } from "../durations.ts";
 import {
-  advice,
   asParagraph,
   formatEntryCount,
   lines,
@@ -151,9 +150,9 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
         `${heading} because a write to its disk has not finished`,
         `Check the disk, its mount and its quota ${onHost(peer)}. The node continues as soon as the write finishes.`,
       );
-    const transfer = advice(
+    const transfer = suggestions.adminAdvice(
       `To have a different leader send the entries to node ${peer.id}, transfer leadership:`,
-      suggestions.command("transfer-leader"),
+      "transfer-leader",
     );
     if (cause === "leader's log")
       return lines(`${heading}, and the leader's log is corrupt`, transfer);
@@ -170,9 +169,9 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
     if (remedy === undefined) return heading;
     return lines(
       heading,
-      advice(
+      suggestions.adminAdvice(
         "It will vote again when its log is repaired, or when it has caught up with a newly elected leader. To elect a new leader:",
-        suggestions.command("transfer-leader"),
+        "transfer-leader",
       ),
     );
   },

@@ -15,8 +15,11 @@ import {
 import { type MessageTable, localNodeLocation } from "../message-context.ts";
 import {
   recoverAdvice,
+  formatMachineOf,
   formatRegainQuorumClause,
+  formatSizeChoice,
   locationOf,
+  sizeThatIncludes,
   START_LOCAL_SENTENCE,
   wipeAdvice,
 } from "../remedies.ts";
@@ -121,31 +124,45 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
     );
   },
 
-  "initial members mismatch": ({ groups }) =>
-    lines(
+  "initial members mismatch": ({ groups }, { suggestions }) => {
+    // Every node must recommend the same list, although each sees other groups. A longer list is
+    // the more likely intent, because the usual mistake is to omit --size on one machine.
+    const longest = groups
+      .map(({ initialVoters }) => initialVoters)
+      .toSorted((a, b) => b.length - a.length || (a.join() < b.join() ? -1 : 1))[0]!;
+    const flag = initialVotersFlag(longest);
+    const others = groups
+      .flatMap(({ initialVoters, nodeIds }) =>
+        initialVoters.join() === longest.join() ? [] : nodeIds,
+      )
+      .toSorted((a, b) => a - b);
+    return lines(
       "cannot bootstrap the cluster because the nodes disagree on its initial members",
       ...groups.map(
         ({ initialVoters, nodeIds }) =>
           `${capitalize(formatNodes(nodeIds))} ${nodeIds.length === 1 ? "uses" : "use"} ${initialVotersFlag(initialVoters)}.`,
       ),
       "Restart the nodes that have the wrong setting, and give them the right one explicitly, because they remember the old one.",
-    ),
+      others.every((id) => longest.includes(id)) &&
+        advice(
+          `If ${flag} is right, stop ${formatNodes(others)}, and start ${others.length === 1 ? "it" : "each"} again on its own machine:`,
+          ...others.map((id) => suggestions.forLocal(null).up(id, ` ${flag}`)),
+        ),
+    );
+  },
 
   "not initial member": ({ id, initialVoters }, { cluster, suggestions }) => {
-    // Suggest an odd number of voters, because one more voter would not let the cluster tolerate
-    // more failures.
-    const count = Math.max(3, initialVoters.length - ((initialVoters.length + 1) % 2));
-    const firstId = Math.max(1, id - count + 1);
-    const exampleVoters = Array.from({ length: count }, (_, offset) => firstId + offset);
+    const size = sizeThatIncludes(id, initialVoters);
+    const voters = `--voters ${[...initialVoters, id].toSorted((a, b) => a - b).join(",")}`;
     return lines(
       `node ${id} is not an initial member of cluster "${cluster}" (initial members: ${initialVoters.join(", ")})`,
       advice(
-        `When the cluster has been bootstrapped, add node ${id} to it:`,
-        suggestions.command(`members add ${id}`),
+        `To make it one, stop all nodes before the cluster is bootstrapped. Then start each with its own --id and ${size === null ? "the same --voters" : formatSizeChoice(size)}, such as:`,
+        suggestions.up(id, size === null ? ` ${voters}` : ` --size ${size}`),
       ),
       advice(
-        "To bootstrap with other initial members instead, start each of them with its own --id and the same --voters, for example:",
-        suggestions.up(id, ` --voters ${exampleVoters.join(",")}`),
+        `Or leave it running until the cluster has been bootstrapped, and then run this on ${formatMachineOf(initialVoters)}:`,
+        suggestions.command(`members add ${id}`),
       ),
     );
   },
@@ -169,9 +186,9 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       "The older cluster has no quorum, and its data prevents the bootstrap of a new one.",
       lost.length > 0
         ? lines(keepSentence, recoverAdvice(olderNode.node, olderNode.machine, suggestions))
-        : advice(
+        : suggestions.adminAdvice(
             `To keep the older cluster, ${formatRegainQuorumClause(otherMembers)}. Then add the empty node ${emptyId} in place of the old node ${emptyId}:`,
-            suggestions.command(`members replace ${emptyId}`),
+            `members replace ${emptyId}`,
           ),
       // The older cluster's node may have the last copy of the log, so the advice to wipe it comes
       // last.

@@ -166,9 +166,9 @@ function formatNextStep(
       suggestions.command("key rotate --finish"),
     );
   if (step === "wait")
-    return advice(
+    return suggestions.adminAdvice(
       `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If a member is permanently lost, remove it instead:`,
-      suggestions.command(`members remove ${unknown[0]}`),
+      `members remove ${unknown[0]}`,
     );
   const targets = [...groupBy(nodesBehind(nodes, source), ({ file }) => file)].map(
     ([file, group]) => {

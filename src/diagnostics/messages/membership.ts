@@ -3,12 +3,20 @@
  */
 
 import { formatNodes } from "../../base/lists.ts";
+import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
+import type { CommandSuggestions } from "../command-suggestions.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
-import { CTRL_C, recoverAdvice } from "../remedies.ts";
+import {
+  CTRL_C,
+  formatMachineOf,
+  formatSizeChoice,
+  recoverAdvice,
+  sizeThatIncludes,
+} from "../remedies.ts";
 import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
 
 /** Any of the membership diagnostics that this file describes. */
@@ -138,9 +146,9 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
   "too few voters": ({ voters, intendedVoters }, { suggestions }) =>
     lines(
       `this cluster has only ${formatCount(voters, "voter")}, but it was recovered or restored from a cluster that had ${intendedVoters}`,
-      advice(
+      suggestions.adminAdvice(
         "It cannot tolerate the failure of any voter. Start more nodes, then add each one by its node ID:",
-        suggestions.command("members add ID"),
+        "members add ID",
       ),
     ),
 
@@ -164,20 +172,22 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
 
   "non-member": ({ id, members, wasRemoved }, { self, cluster, suggestions, stopMethod }) => {
     const stop = (id === self ? stopMethod : null) ?? suggestions.command(`stop ${id}`);
+    const place = id === self ? "" : suggestions.adminPlace;
     if (wasRemoved === true)
       return lines(
         `node ${id} was removed from cluster "${cluster}", but it is still running`,
-        advice("To stop it:", stop),
+        advice(`To stop it${place}:`, stop),
       );
     return lines(
       `node ${id} is not a member of cluster "${cluster}" (member IDs: ${members.join(", ")})`,
       advice(
-        "It is running and waiting to be added. To add it, run this on the machine of any member:",
+        `It is running and waiting to be added. To add it, run this on ${formatMachineOf(members)}:`,
         suggestions.command(`members add ${id}`),
       ),
       stop === CTRL_C
         ? "If it should not join, stop it with Ctrl-C."
-        : advice("If it should not join, stop it:", stop),
+        : advice(`If it should not join, stop it${place}:`, stop),
+      startOverAdvice(id, members, suggestions),
     );
   },
 
@@ -203,6 +213,32 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
     ),
 };
 
+/**
+ * Explains how to get a new cluster of nodes 1 to `id`, for a user who has omitted `--size`.
+ * Returns false if the IDs do not look like that mistake. In particular, the first member of a
+ * restored cluster must never be told to start over.
+ */
+function startOverAdvice(
+  id: NodeId,
+  members: readonly NodeId[],
+  suggestions: CommandSuggestions,
+): string | false {
+  const size = sizeThatIncludes(id, members);
+  if (size === null || members.length < DEFAULT_VOTER_COUNT || suggestions.localSize !== null)
+    return false;
+  return lines(
+    advice(
+      `Alternatively, start over with --size ${size}, which works only for a new cluster. To do so, first stop the nodes and delete all of the cluster's data. Run this on every machine:`,
+      suggestions.command("stop all"),
+      suggestions.command("wipe all"),
+    ),
+    advice(
+      `Then start each node with its own --id and ${formatSizeChoice(size)}, such as:`,
+      suggestions.up(id, ` --size ${size}`),
+    ),
+  );
+}
+
 function formatIdInUse(
   { peer, sinceMs, freeId, isBootstrapped }: IdInUseDiagnostic,
   { cluster, suggestions }: MessageContext,
@@ -216,7 +252,7 @@ function formatIdInUse(
     ),
     advice("If that node is yours, start this node with an unused ID:", suggestions.up(freeId)),
     isBootstrapped &&
-      advice("Then add it to the cluster:", suggestions.command(`members add ${freeId}`)),
+      suggestions.adminAdvice("Then add it to the cluster:", `members add ${freeId}`),
   );
 }
 

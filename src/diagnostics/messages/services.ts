@@ -146,9 +146,9 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       `the store service has stopped on ${formatNodes(ids)}`,
       asParagraph(problem),
       isStillServed &&
-        advice(
+        suggestions.adminAdvice(
           "Another node still serves the store. Do not restart it. Let it write a new snapshot, from which the stopped services then start:",
-          suggestions.command("kv defrag"),
+          "kv defrag",
         ),
       advice(
         `${isStillServed ? "Only if that fails, return" : "Return"} the cluster to index ${restoreIndex}, which loses all later entries. Follow "Undo a bad write" in 'raft help operations', with these commands:`,
@@ -166,9 +166,9 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       `The quota of ${formatSize(quotaBytes)} needs about ${formatSize(neededBytes)} on each machine, but the machine or container has only ${formatSize(memoryBytes)}.`,
       suggestedQuotaBytes === null
         ? "Add memory, or raise the container's limit."
-        : advice(
+        : suggestions.adminAdvice(
             "Add memory, or lower the quota:",
-            suggestions.command(`kv quota ${suggestedQuotaBytes / 1e6}MB`),
+            `kv quota ${suggestedQuotaBytes / 1e6}MB`,
           ),
     ),
 
@@ -252,5 +252,5 @@ function deleteKeysAdvice(suggestions: CommandSuggestions): string {
 
 function raiseQuotaAdvice(quotaBytes: number, suggestions: CommandSuggestions): string | false {
   if (quotaBytes >= MAX_QUOTA_BYTES) return false;
-  return advice("Or raise the quota, to at most 2GiB:", suggestions.command("kv quota SIZE"));
+  return suggestions.adminAdvice("Or raise the quota, to at most 2GiB:", "kv quota SIZE");
 }

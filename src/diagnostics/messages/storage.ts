@@ -137,9 +137,9 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     return lines(
       "trimming of expired entries is delayed for up to an hour",
       "The leader has recently restarted, or a clock has jumped. A wrong clock could make entries expire too early, so the leader waits before it deletes them. No action is needed.",
-      advice(
+      suggestions.adminAdvice(
         "Setting the current retention policy again ends the wait. If the clocks are correct and you want to permanently delete the expired entries now, run:",
-        suggestions.command(`retention ${size}${limit}`),
+        `retention ${size}${limit}`,
       ),
     );
   },

@@ -93,9 +93,9 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
     return lines(
       `node ${id} belongs to cluster ${oldId}, which was replaced by the recovered or restored cluster ${newId}`,
       `The node will keep running, but it does not vote. ${comparison}`,
-      advice(
+      suggestions.adminAdvice(
         `If cluster ${newId} has been deleted, do not wipe node ${id}. Put cluster ${oldId} back into service:`,
-        suggestions.command("resume"),
+        "resume",
       ),
       // Always advise saving the whole log, because only the ends of the two logs were compared.
       // The successor cluster may have lost or trimmed any earlier entry.
@@ -124,9 +124,9 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
     lines(
       `the nodes do not vote because this cluster was replaced by cluster ${shortId(successor)}`,
       `Cluster ${shortId(successor)} was recovered or restored from this cluster's log, but none of its nodes is reachable. If you still use it, start its nodes.`,
-      advice(
+      suggestions.adminAdvice(
         `If cluster ${shortId(successor)} has been deleted, do not wipe any node. Put this cluster back into service:`,
-        suggestions.command("resume"),
+        "resume",
       ),
     ),
 

@@ -55,9 +55,19 @@ export function diagnosePeers(
   const hellos = state.hellos;
   if (phase === "member" || phase === "copy") return diagnoseAsMember(state, hellos, cluster);
   const diagnostics = diagnoseForeignRecords(state, hellos, cluster);
-  return phase === "waiting"
-    ? [...diagnostics, ...diagnoseInitialVoters(state, hellos)]
-    : diagnostics;
+  // The initial voters no longer matter if the other nodes have bootstrapped without this node.
+  if (phase === "accepted" || diagnostics.some(({ type }) => type === "non-member"))
+    return diagnostics;
+  if (phase === "waiting") return [...diagnostics, ...diagnoseInitialVoters(state, hellos)];
+  // Peers that wait for this node never bootstrap without it, so it cannot be added later.
+  const waiting = hellos.filter(
+    (hello) => hello.bootstrapRecord === null && hello.initialVoters.includes(state.id),
+  );
+  return diagnostics.map((diagnostic) =>
+    diagnostic.type === "not initial member" && waiting.length > 0
+      ? { type: "initial members mismatch", groups: groupByInitialVoters([state, ...waiting]) }
+      : diagnostic,
+  );
 }
 
 /** The information about the network and the cluster that `diagnoseBootstrap` needs. */

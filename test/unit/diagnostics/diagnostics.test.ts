@@ -92,6 +92,13 @@ const EXAMPLES: readonly Diagnostic[] = [
   {
     type: "initial members mismatch",
     groups: [
+      { initialVoters: [1, 2, 3], nodeIds: [2, 3] },
+      { initialVoters: [1, 2, 3, 4], nodeIds: [1] },
+    ],
+  },
+  {
+    type: "initial members mismatch",
+    groups: [
       { initialVoters: [1, 2, 3], nodeIds: [1, 2] },
       { initialVoters: [3, 4, 5], nodeIds: [3] },
     ],
@@ -299,12 +306,12 @@ const EXAMPLES: readonly Diagnostic[] = [
     isBootstrapped: true,
     replacement,
   })),
-  // In each of these cases, the message must suggest an odd number of voters, and at least three.
+  // The message must suggest --size if that can select the node, and otherwise --voters.
+  { type: "not initial member", id: 4, initialVoters: [1, 2, 3] },
+  { type: "not initial member", id: 17, initialVoters: [1, 2, 3] },
   { type: "not initial member", id: 1, initialVoters: [2, 3, 4] },
   { type: "not initial member", id: 5, initialVoters: [1] },
-  { type: "not initial member", id: 3, initialVoters: [1, 2] },
-  { type: "not initial member", id: 9, initialVoters: [1, 2, 3, 4] },
-  { type: "not initial member", id: 9, initialVoters: [1, 2, 3, 4, 5] },
+  { type: "non-member", id: 4, members: [1, 2, 3] },
   { type: "non-member", id: 1, members: [2, 3, 4] },
   // Node 4 does not print this message itself, so the advice is `raft stop` instead of Ctrl-C.
   { type: "non-member", id: 4, members: [1] },
@@ -379,9 +386,22 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     }
   });
 
+  it("names a machine for each administrative command if other machines may not run it", () => {
+    const restricted = suggestions.with({ isAdminRestricted: true });
+    const text = EXAMPLES.map((diagnostic) => format(diagnostic, restricted)).join("\n");
+    const command =
+      /.*:\n(?: {4}.*\n)*? {4}\.\/raft (members \w|transfer-leader|retention \w|trim|resume|stop [2-9]|kv (defrag|quota \w)|state-machine delete)/g;
+    const steps = text.match(command) ?? [];
+    expect(steps.length).toBeGreaterThan(20);
+    expect(steps.filter((step) => !/\bon (the machine of|this machine|lab-)/.test(step))).toEqual(
+      [],
+    );
+  });
+
   it("warns about data loss before suggesting a destructive command", () => {
     const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
-    const steps = text.match(/.*\n {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
+    const steps =
+      text.match(/.*\n(?: {4}\.\/raft stop.*\n)? {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
     expect(steps.length).toBeGreaterThan(10);
     for (const step of steps) expect(step).toMatch(/delete|will be lost/);
   });

@@ -34,7 +34,7 @@ describe("raft wipe", () => {
       expect([code, dataExists]).toEqual([0, false]);
       expect(messages).toContain("Delete this data? [y/N] ");
       expect(messages.join("\n")).toContain(
-        "start the node and run:\n    ./raft members replace 7 --cluster g4",
+        "run this on the machine of any other member:\n    ./raft members replace 7 --cluster g4",
       );
     },
   );

@@ -24,10 +24,14 @@ function adviceFor(...names: string[]): string {
 
 describe("incompleteBackupAdvice", () => {
   it("names the step that writes a snapshot of each incomplete state", () => {
-    expect(adviceFor("kv")).toContain("Otherwise, run 'raft kv defrag', and then");
+    expect(adviceFor("kv")).toContain(
+      "Otherwise, run 'raft kv defrag' on the machine of any member, and then",
+    );
     expect(adviceFor("kv")).not.toContain("replica");
     expect(adviceFor("a", "b")).toContain("Otherwise, call snapshot() on a replica, and then");
-    expect(adviceFor("kv", "a")).toContain("'raft kv defrag' and call snapshot()");
+    expect(adviceFor("kv", "a")).toContain(
+      "'raft kv defrag' on the machine of any member and call snapshot()",
+    );
   });
 });
 
