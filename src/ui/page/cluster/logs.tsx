@@ -135,20 +135,11 @@ function Cells({ node, labelOf, columns, comparedIndex, selection }: CellsProps)
       />
     );
   };
-  const repeatsTerm = (index: LogIndex) =>
-    index !== columns[0] &&
-    index !== comparedIndex &&
-    overwrittenTermAt(node, index) === undefined &&
-    termAt(node.state!, index) === termAt(node.state!, index - 1);
   return (
     <>
       {columns.map((index) => (
         <td key={index} data-index={index}>
-          <div
-            class="cell"
-            data-compared={index === comparedIndex}
-            data-repeats-term={repeatsTerm(index)}
-          >
+          <div class="cell" data-compared={index === comparedIndex}>
             <Cell node={node} labelOf={labelOf} index={index} />
           </div>
           {buttonAt(index)}
