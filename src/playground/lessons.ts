@@ -11,6 +11,8 @@ export interface Lesson {
   readonly summary: string;
   /** The rules that are off when the scenario starts. By default, all rules are on. */
   readonly rulesOff?: readonly RuleName[];
+  /** True for the first lesson, which shows neither internal entries nor the safety checks. */
+  readonly isIntroduction?: boolean;
 }
 
 /** The scenarios by name, in the order in which a student should take them. */
@@ -19,6 +21,7 @@ export const LESSONS = {
     section: "Lessons",
     title: "Why one server is not enough",
     summary: "A client stores a value, and the only server crashes",
+    isIntroduction: true,
   },
   "three-servers": {
     section: "Lessons",
@@ -97,6 +100,12 @@ export type ScenarioName = keyof typeof LESSONS;
 
 /** The names of all scenarios, in the order of the menu. */
 export const SCENARIO_NAMES = Object.keys(LESSONS) as readonly ScenarioName[];
+
+/** Checks whether a scenario is the first lesson. Random faults are no lesson. */
+export function isIntroduction(scenario: ScenarioName | object): boolean {
+  const lesson: Lesson | null = typeof scenario === "string" ? LESSONS[scenario] : null;
+  return lesson?.isIntroduction === true;
+}
 
 /** The seed with which the menu and `--scenario` start a scenario. */
 export const DEFAULT_SEED = 1;

@@ -8,10 +8,12 @@ import { captureState } from "../node/recorder/node-state.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
 import type { UserAction } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
+import type { LogLimits } from "../storage/types.ts";
 import type { NodeState, TracedMessage } from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 import { CLIENT_TIMEOUT_MS, performAction } from "./actions.ts";
 import type { Challenge } from "./challenges/challenge.ts";
+import { SMALL_CLUSTER_SETTINGS } from "./cluster.ts";
 import type { SimMachine } from "./machine.ts";
 import { HEALTHY_LINK } from "./network.ts";
 import { RecordedRun, type UserInput } from "./recorded-run.ts";
@@ -30,6 +32,8 @@ export interface Scenario {
    * delay well above that of a disk sync separates the steps in time. Default: 0.5.
    */
   readonly linkDelayMs?: number;
+  /** The limits of the log in which the scenario differs from other simulations. */
+  readonly limits?: Partial<LogLimits>;
   /** True if the page shows the newest committed client entry as the value that a node stores. */
   readonly showsValue?: boolean;
   /** The task that the user gets after the script, if any. */
@@ -95,7 +99,8 @@ export class Script {
   private constructor(scenario: Scenario, seed: number, input: UserInput) {
     const { nodes, timings = DEFAULT_TIMINGS, linkDelayMs = DEFAULT_LINK_DELAY_MS } = scenario;
     const linkQuality = { ...HEALTHY_LINK, minDelayMs: linkDelayMs, maxDelayMs: linkDelayMs };
-    this.#recorded = new RecordedRun({ seed, nodes, timings, linkQuality }, input);
+    const limits = { ...SMALL_CLUSTER_SETTINGS.limits, ...scenario.limits };
+    this.#recorded = new RecordedRun({ seed, nodes, timings, linkQuality, limits }, input);
     this.#simulation = this.#recorded.simulation;
     this.#simulation.intercept(
       (...args) => this.#faults.find(({ matches }) => matches(...args))?.delayMs ?? 0,

@@ -6,7 +6,7 @@
  */
 
 import { formatNumber } from "../base/text.ts";
-import { LESSONS, type ScenarioName } from "../playground/lessons.ts";
+import { isIntroduction, LESSONS, type ScenarioName } from "../playground/lessons.ts";
 import { formatAction, formatCommand } from "../playground/link.ts";
 import { sortRules } from "../playground/rules.ts";
 import {
@@ -19,6 +19,7 @@ import {
   RUN_LIMITS,
   type TimedAction,
 } from "../playground/run.ts";
+import { withoutInternalEntries } from "../trace/client-entries.ts";
 import { buildReplay } from "../trace/replay.ts";
 import { type ActionQueue, exactActions, RetimedActions } from "./action-queue.ts";
 import { describeAction, performAction } from "./actions.ts";
@@ -138,7 +139,8 @@ function finish(run: Run, opening: Opening): DetailedOutcome {
   const result = simulation.finish(true);
   const { fingerprint, violations } = result;
   const command = formatCommand(run, fingerprint);
-  const recording = { title, description, command, events, labels };
+  const complete = { title, description, command, events, labels };
+  const recording = isIntroduction(run.scenario) ? withoutInternalEntries(complete) : complete;
   const { finding, acknowledged } = simulation;
   const violation =
     finding && explainViolation(finding, recorded.findingAt!, buildReplay(recording), acknowledged);

@@ -61,7 +61,8 @@ export interface SimulationResult {
 }
 
 /** The settings in which simulations differ. */
-export type SimulationPlan = Pick<ClusterPlan, "seed" | "nodes" | "timings" | "linkQuality">;
+export type SimulationPlan = Pick<ClusterPlan, "seed" | "nodes" | "timings" | "linkQuality"> &
+  Partial<Pick<ClusterPlan, "limits">>;
 
 /** A datagram on the link between two nodes. */
 export interface DatagramInFlight {
@@ -124,7 +125,7 @@ export class Simulation {
     this.#details = details;
     this.#onEvent = onEvent;
     this.cluster = new SimCluster(
-      { ...plan, ...SMALL_CLUSTER_SETTINGS },
+      { ...SMALL_CLUSTER_SETTINGS, ...plan },
       {
         // The clock of a process starts at 0, so its own times differ from the simulated time.
         onTraceEvent: (event) => onEvent({ ...event, timeMs: this.cluster.nowMs }),

@@ -1,6 +1,6 @@
 /** Turns a recording into the steps of a replay. README.md explains the stages. */
 
-import type { Term } from "../base/types.ts";
+import type { NodeId, Term } from "../base/types.ts";
 import type { EntryLabel, ObserverEvent, Recording } from "./events.ts";
 import { beginsPhase, groupEvents, type NodeGroup, type ObserverGroup } from "./groups.ts";
 import { hasChanged } from "./node-state.ts";
@@ -8,11 +8,17 @@ import { linkOrderedEvents, orderEvents } from "./order/causal-order.ts";
 import { findPeriods } from "./periods.ts";
 import { SceneTracker } from "./scenes.ts";
 import { describeMissingMajority, describeSilence } from "./sentences/election.ts";
-import { DESCRIBERS, describeLostEvents, describeSkipped } from "./sentences/node.ts";
+import {
+  DESCRIBERS,
+  describeLostEvents,
+  describeReboot,
+  describeSkipped,
+} from "./sentences/node.ts";
 import { describeObserved } from "./sentences/observer.ts";
 import type { SentenceContext } from "./sentences/phrases.ts";
 import { StepList } from "./step-list.ts";
 import type { Replay, Step } from "./steps.ts";
+import { changeOf } from "./topics.ts";
 
 /**
  * Orders the events of `recording` by cause, groups them into steps, and explains each step. The
@@ -51,6 +57,8 @@ class Narrator {
   #electionTerm: Term = 0;
   /** The sentence that has explained the present lack of a majority, if any. */
   #missingMajority: string | null = null;
+  /** The latest crash, and the step that shows it. */
+  #crash: { readonly node: NodeId; readonly step: Step | undefined } | null = null;
 
   constructor(labelOf: Replay["labelOf"]) {
     this.#context = { cluster: this.#scenes, labelOf };
@@ -87,11 +95,26 @@ class Narrator {
     this.list.advancePast(events.at(-1)!);
     if (type === "start" || hasChanged(before, events.at(-1)!.event.state)) this.list.forget(node);
     if (topic === null) return;
+    if (topic === "start" && this.#hasJustCrashed(group) && before?.lastIndex === first.event.state.lastIndex)
+      return this.list.extendLast(describeReboot(node, before?.role === "leader"));
     if (topic === "victory") this.#missingMajority = null;
     const sentence = DESCRIBERS[topic](group, this.#context);
-    this.list.addUnlessRepeated(node, { first, sentence, shown, landmark });
+    this.list.addUnlessRepeated(node, {
+      first,
+      sentence,
+      shown,
+      landmark,
+      preVote: preVoteOf(group),
+    });
     if (topic === "pre-vote" || topic === "step down" || topic === "leader lost")
       this.#maybeExplainMissingMajority(group);
+  }
+
+  /** Checks whether a script has crashed a node in the last step, and restarts it at that instant. */
+  #hasJustCrashed({ main }: NodeGroup): boolean {
+    const last = this.list.steps.at(-1);
+    if (this.#crash?.node !== main.event.node || this.#crash.step !== last || last?.actor === null) return false;
+    return last?.landmark === "fault" && last.timeMs === main.timeMs && !this.list.hasPendingAction;
   }
 
   #maybeExplainMissingMajority({ main }: NodeGroup): void {
@@ -119,9 +142,12 @@ class Narrator {
       sentence: describeObserved(shown, this.#context),
       shown,
       landmark,
+      preVote: preVoteOfFaults(shown),
     } as const;
     if (event.type === "fault") this.list.addUnlessRepeated(event.from, draft);
     else this.list.add(draft);
+    if (event.type === "down" && event.cause === "crashed")
+      this.#crash = { node: event.node, step: this.list.steps.at(-1) };
   }
 
   /** Marks the first sign of each election: a timeout, a transfer, or else the candidacy itself. */
@@ -136,6 +162,27 @@ class Narrator {
     this.#electionTerm = term;
     return "election";
   }
+}
+
+/** Returns the part that a node's step plays in a pre-vote, or null if it plays none. */
+function preVoteOf({ topic, main: { event } }: NodeGroup): Step["preVote"] {
+  const vote = changeOf(event, "vote");
+  if (topic === "decision" && vote?.isPreVote)
+    return { candidate: vote.candidate, part: vote.result === "granted" ? "other" : "refusal" };
+  if (event.state.role !== "pre-candidate") return null;
+  if (topic === "tally") return { candidate: event.node, part: "other" };
+  const isRequest = topic === "pre-vote" || topic === "request";
+  return isRequest ? { candidate: event.node, part: "request" } : null;
+}
+
+/** Returns the pre-vote whose messages the network has hit, or null if it has hit any others. */
+function preVoteOfFaults(events: readonly ObserverEvent[]): Step["preVote"] {
+  const candidates = events.map((event) => {
+    if (event.type !== "fault") return null;
+    if (event.message.type === "preVote") return event.from;
+    return event.message.type === "preVoteReply" ? event.to : null;
+  });
+  return candidates.includes(null) ? null : { candidate: candidates[0]!, part: "other" };
 }
 
 /** Checks whether an event is a heartbeat or heartbeat reply that only arrives late or twice. */

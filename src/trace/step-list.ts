@@ -22,6 +22,7 @@ export interface Draft {
   /** The events whose messages the step draws. */
   readonly shown: readonly TraceEvent[];
   readonly landmark: Step["landmark"];
+  readonly preVote?: Step["preVote"];
 }
 
 /** The steps of a replay that is being built. */
@@ -62,7 +63,7 @@ export class StepList {
   }
 
   /** Adds a step with the current scene, or extends the last step if it says the same. */
-  add({ first, prelude, sentence, shown, landmark }: Draft): void {
+  add({ first, prelude, sentence, shown, landmark, preVote = null }: Draft): void {
     const lane = laneOf(first);
     const actor = prelude?.startsWith("missing") ? null : lane;
     const last = this.steps.at(-1);
@@ -72,7 +73,10 @@ export class StepList {
     const compared = shown.flatMap(comparedBy);
     const shared = this.#shared;
     if (typeof sentence !== "string" && actor !== null && last !== undefined && shared !== null) {
-      const isSame = shared.predicate === sentence.many && !shared.actors.includes(actor);
+      const isSame =
+        shared.predicate === sentence.many &&
+        !shared.actors.includes(actor) &&
+        last.preVote?.candidate === preVote?.candidate;
       if (isSame && timeMs - last.timeMs <= MAX_SHARED_STEP_MS) {
         shared.actors.push(actor);
         this.steps[this.steps.length - 1] = {
@@ -106,8 +110,16 @@ export class StepList {
       landmark: this.hasPendingAction ? "action" : landmark,
       note: this.note,
       compared,
+      preVote,
       scene: { ...scene, client: clientArrowOf(shown) },
     });
+  }
+
+  /** Makes the last step also cover the events since, and gives it a new sentence. */
+  extendLast(sentence: string): void {
+    const last = this.steps.pop()!;
+    const scene = this.#scenes.takeScene(last.timeMs, last.scene.arrows);
+    this.steps.push({ ...last, moment: this.#moment, sentence, scene });
   }
 
   /**

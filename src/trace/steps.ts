@@ -35,6 +35,11 @@ export interface Step {
   readonly note: { readonly title: string; readonly text: string } | null;
   /** The last entries of the candidate and its voters, if the step compares their logs (§5.4.1). */
   readonly compared: readonly ComparedEntry[];
+  /** The pre-vote that the step is about, or null. `foldPreVotes` needs it. */
+  readonly preVote: {
+    readonly candidate: NodeId;
+    readonly part: "request" | "refusal" | "other";
+  } | null;
   readonly scene: Scene;
 }
 

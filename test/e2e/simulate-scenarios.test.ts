@@ -27,18 +27,18 @@ function runIn(html: string): Run {
 describe("raft simulate --scenario", () => {
   it("prints each note of Figure 8, the logs side by side, and the safety summary", async () => {
     const output = await simulate("--scenario figure-8");
-    expect(output.match(/(?<=^== Figure 8 \()./gm)?.join("")).toBe("abbbcccdd");
-    expect(output).toContain("== The commit rule ==\nA leader commits an entry of its own term");
+    expect(output.match(/(?<=^== Figure 8 \()./gm)?.join("")).toBe("abccd");
+    expect(output).toContain(
+      "== Figure 8 (d): overwritten ==\nThe entry of term 2 was on a majority",
+    );
     expect(output).toContain(
       [
         "          node 1       node 2       node 3       node 4       node 5",
-        "          leader       follower     follower     follower     crashed",
-        "  index   term 4       term 4       term 4       term 4       term 3",
-        "      1   1 no-op     [1 no-op]    [1 no-op]    [1 no-op]    [1 no-op]",
-        "      2   2 no-op     [2 no-op]    [2 no-op]    [2 no-op]    [2 no-op]",
-        "      3   2 ant        2 ant        2 ant                     3 no-op",
-        "      4   2 bee        2 bee",
-        "      5   4 no-op      4 no-op",
+        "          leader       follower     follower     follower     follower",
+        "  index   term 4       term 4       term 4       term 4       term 4",
+        "      1   1 no-op     [1 no-op]     1 no-op     [1 no-op]     1 no-op",
+        "      2   2 no-op      2 no-op      2 no-op                   3 no-op",
+        "      3   4 no-op      4 no-op",
       ].join("\n"),
     );
     expect(output).not.toContain("AppendEntries");
@@ -54,9 +54,10 @@ describe("raft simulate --scenario", () => {
       { encoding: "utf8", env: { ...process.env, RAFT_BUG: "commit-older-term" } },
     );
     expect(stdout).toContain(
-      "VIOLATION: Leader Completeness: leader 5 lacks the committed entry at index 3\n",
+      "VIOLATION: Leader Completeness: leader 5 lacks the committed entry at index 2\n",
     );
-    expect(stdout).toContain('FAILED: the scenario expected that node 1 does not commit "ant"\n');
+    expect(stdout).toContain("== Figure 8 (c): committed too early ==");
+    expect(stdout).not.toMatch(/not committed ==|never committed/);
     expect(status).toBe(1);
   });
 

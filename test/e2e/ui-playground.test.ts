@@ -16,7 +16,13 @@ import {
 } from "../support/browser/browser-fixture.ts";
 import { renderWithReply, replyWith } from "../support/browser/fake-worker.ts";
 import { region, waitForRole } from "../support/browser/live-page.ts";
-import { columnOf, positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
+import {
+  columnOf,
+  positionOf,
+  sentenceOf,
+  stepUntil,
+  visitSteps,
+} from "../support/browser/page-contents.ts";
 import { PlaygroundDriver } from "../support/browser/playground-page.ts";
 import { recordingOf, startEvent } from "../support/browser/scenes.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
@@ -185,16 +191,16 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     const { page, user } = await open("figure-8");
     const finalEntry = async () => {
       await page.keyboard.press("End");
-      return (await columnOf(page, 3))[1];
+      return (await columnOf(page, 2))[1];
     };
     await stepUntil(page, /is on a majority.*§5\.4\.2/);
     const fork = await positionOf(page);
     await user.actOnNode(5, "Cut off");
-    expect(await finalEntry()).toBe("ant term 2 committed");
+    expect(await finalEntry()).toBe("no-op term 2 committed");
 
     await user.press("Undo");
     expect(await positionOf(page)).toBe(fork);
-    expect(await finalEntry()).toMatch(/no-op term 3 committed$/);
+    expect(await finalEntry()).toMatch(/no-op term 3 on disk$/);
     await page.goForward();
     await page.locator('.mark[data-kind="action"]').waitFor();
 
@@ -206,6 +212,37 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await actionsOf(page)).toEqual(["isolate.5"]);
     await user.press("Start over");
     expect([await positionOf(page), await actionsOf(page)]).toEqual([0, []]);
+  });
+
+  it("folds pre-votes away until the student asks, and remembers that", async () => {
+    const { page, user, url } = await open("election");
+    const story = async () => {
+      await page.keyboard.press("Home");
+      const text = `document.querySelector(".narration").textContent`;
+      return visitSteps<string>(page, "ArrowRight", text);
+    };
+    expect((await story()).join()).not.toMatch(/pre-?vote/i);
+    await page.getByRole("button", { name: "Pre-votes", pressed: false }).click();
+    await page.reload();
+    await user.waitUntilReady();
+    const position = (await story()).findIndex((text) => text.includes("starts a pre-vote"));
+    expect(position).toBeGreaterThan(0);
+    await expectPresentable(page);
+
+    await page.keyboard.press("v");
+    expect((await story()).join()).not.toMatch(/pre-?vote/i);
+    // A link names the same step, whatever its reader has chosen.
+    await page.goto(`${url}#step=${position}`);
+    await expect.poll(() => sentenceOf(page)).toContain("starts a pre-vote");
+    await page.keyboard.press("ArrowRight");
+    expect(await sentenceOf(page)).toContain("so it starts term 2");
+  });
+
+  it("shows no internal entry and no safety checks in the first lesson", async () => {
+    const { page } = await open("one-server");
+    await page.keyboard.press("End");
+    expect(await page.locator(".cell .entry-text").allTextContents()).toEqual(["x = 5"]);
+    expect(await page.locator(".safety, .pre-votes").count()).toBe(0);
   });
 
   it("shares a link that another page and the terminal replay", async () => {

@@ -43,6 +43,13 @@ const LAYOUT = `JSON.stringify({
       a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom)),
 })`;
 
+/** The entries whose term is hidden, or reaches beyond the entry. */
+const CELLS_WITHOUT_TERM = `[...document.querySelectorAll(".cell > .entry")].filter((entry) => {
+  const [box, term, digits] = [entry, ...entry.querySelectorAll(".entry-term, .entry-term b")]
+    .map((element) => element.getBoundingClientRect());
+  return term.width < 4 || digits.left < box.left || digits.right > box.right || digits.bottom > box.bottom + 2;
+}).map((entry) => entry.title)`;
+
 describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () => {
   const browser = new BrowserFixture();
 
@@ -75,28 +82,39 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
 
   it("shows in Figure 8 that an entry on a majority is not committed, and is overwritten", async () => {
     const page = await openSimulation("--scenario figure-8");
-    expect(await sentenceOf(page)).toContain('"ant"');
+    expect(await sentenceOf(page)).toContain("Entry 2");
     expect(await page.locator(".details").textContent()).toContain("--scenario figure-8");
 
     await stepUntil(page, /is on a majority.*§5\.4\.2/);
     expect(await page.locator(".context h2").textContent()).toContain("Figure 8 (c)");
-    const ant = "ant term 2 on disk";
-    expect(await columnOf(page, 3)).toEqual([ant, ant, ant, "", "no-op term 3 on disk"]);
-    expect(await page.locator('[data-node="5"]').getAttribute("data-role")).toBe("crashed");
+    const old = "no-op term 2 on disk";
+    expect(await columnOf(page, 2)).toEqual([old, old, old, "", "no-op term 3 on disk"]);
 
-    await stepUntil(page, /^Nodes 3 and 4 vote for node 5/);
+    await stepUntil(page, /^Node 3 votes for node 5/);
     const compared = await page.locator('[data-compared="true"] .entry-term').allTextContents();
-    expect(compared).toEqual(["term 2", "term 2", "term 3"]);
+    expect(compared).toEqual(["term 2", "term 3"]);
 
     await stepUntil(page, /overwrite.*never committed/);
-    expect((await columnOf(page, 3))[1]).toMatch(/^ant term 2 overwritten \/ no-op term 3/);
+    expect((await columnOf(page, 2))[1]).toMatch(/^no-op term 2 overwritten \/ no-op term 3/);
 
     await page.keyboard.press("End");
-    for (const cell of await columnOf(page, 3)) expect(cell).toMatch(/no-op term 3 committed$/);
-    const lost = (await columnOf(page, 3)).filter((cell) => /^ant .*overwritten/.test(cell));
+    for (const cell of await columnOf(page, 2)) expect(cell).toMatch(/no-op term 3 on disk$/);
+    const lost = (await columnOf(page, 2)).filter((cell) => /term 2 overwritten/.test(cell));
     expect(lost).toHaveLength(3);
-    expect(await sentenceOf(page)).toContain("commits an entry of its own term");
+    expect(await sentenceOf(page)).toContain("was on a majority, and is gone");
   });
+
+  it.each(["figure-7", "partitioned-leader"])(
+    "shows the term in every cell of %s at every size",
+    async (name) => {
+      const page = await openSimulation(`--scenario ${name}`);
+      await page.keyboard.press("End");
+      for (const viewport of Object.values(VIEWPORTS)) {
+        await page.setViewportSize(viewport);
+        await expect.poll(() => page.evaluate(CELLS_WITHOUT_TERM)).toEqual([]);
+      }
+    },
+  );
 
   it("draws the same pictures backward as forward", async () => {
     const page = await openSimulation("--scenario partitioned-leader");
@@ -109,7 +127,7 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
 
   it.each([
     { scenario: "figure-7", nodes: 7, entries: 12 },
-    { scenario: "figure-8", nodes: 5, entries: 5 },
+    { scenario: "figure-8", nodes: 5, entries: 3 },
   ])("fits every step of $scenario on a projector, and moves nothing", async (expected) => {
     const page = await openSimulation(`--scenario ${expected.scenario}`);
     const layouts = new Set(await visitSteps<string>(page, "ArrowRight", LAYOUT));

@@ -3,12 +3,13 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import { SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
-import { NO_INPUT } from "../support/playground.ts";
 import { Script } from "../../src/sim/script.ts";
 import type { DetailedOutcome } from "../../src/sim/simulate.ts";
 import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/trace/events.ts";
+import { foldPreVotes } from "../../src/trace/folding.ts";
 import { termAt } from "../../src/trace/node-state.ts";
-import { runScenario } from "../support/playground.ts";
+import { buildReplay } from "../../src/trace/replay.ts";
+import { NO_INPUT, Player, runScenario } from "../support/playground.ts";
 
 const runs = new Map<ScenarioName, Promise<DetailedOutcome>>();
 
@@ -57,6 +58,8 @@ const responses = (events: readonly TraceEvent[]) =>
 const UNREPAIRED: readonly ScenarioName[] = [
   "one-server",
   "three-servers",
+  "figure-8",
+  "figure-8e",
   "lost-entry",
   "overwritten-majority",
 ];
@@ -136,45 +139,62 @@ describe("the recordings of the scenarios", () => {
     expect(disks(events)).toEqual(Array(7).fill("1 1 1 4 4 5 5 6 6 6 8"));
   });
 
-  it("figure-8: overwrites a client entry that the leader knew to be on a majority", async () => {
+  it("figure-8: has the indexes and terms of the paper, and overwrites an entry on a majority", async () => {
     const events = await eventsOf("figure-8");
-    const ant = nodeEvents(events)
-      .flatMap(({ entries }) => entries)
-      .filter(({ text }) => text === "ant");
-    expect(new Set(ant.map(({ index, term }) => `${index} ${term}`))).toEqual(new Set(["3 2"]));
+    const untilA = before(events, "Figure 8 (a): two copies");
+    expect(disks(untilA)).toEqual(["1 2", "1 2", "1", "1", "1"]);
+    const untilB = before(events, "Figure 8 (b): a rival entry");
+    expect(disks(untilB)).toEqual(["1 2", "1 2", "1", "1", "1 3"]);
 
     const untilC = before(events, "Figure 8 (c): on a majority, but not committed");
-    expect(disks(untilC)).toEqual(["1 2 2 2 4", "1 2 2 2 4", "1 2 2", "1 2", "1 2 3"]);
+    expect(disks(untilC)).toEqual(["1 2 4", "1 2 4", "1 2", "1", "1 3"]);
     const leader = lastStates(untilC)[0]!;
     expect(leader).toMatchObject({ role: "leader", term: 4 });
-    const holders = leader.matchIndexes.filter(({ matchIndex }) => matchIndex >= 3);
+    const holders = leader.matchIndexes.filter(({ matchIndex }) => matchIndex >= 2);
     expect(holders.map(({ id }) => id)).toEqual([2, 3]);
-    expect(Math.max(...nodeEvents(untilC).map(({ state }) => state.commitIndex))).toBe(2);
+    expect(Math.max(...nodeEvents(untilC).map(({ state }) => state.commitIndex))).toBe(1);
 
     expect(winners(events)).toEqual([
       [5, 3],
       [1, 4],
       [5, 5],
     ]);
-    expect(disks(events)).toEqual(Array(5).fill("1 2 3 5"));
-    expect(responses(events)).toEqual([
-      ["ant", null],
-      ["bee", null],
-    ]);
+    expect(disks(events)).toEqual(["1 3", "1 3", "1 3", "1 3 5", "1 3 5"]);
   });
 
-  it("figure-8e: commits the entry, after which nodes 2 and 3 reject node 5 for its log", async () => {
+  it("figure-8e: commits the entry, after which a majority rejects node 5 for its log", async () => {
     const events = await eventsOf("figure-8e");
-    const untilCommit = before(events, 'Figure 8 (e): "ant" is committed');
-    expect(lastStates(untilCommit)[0]).toMatchObject({ term: 4, commitIndex: 5 });
+    const untilCommit = before(events, "Figure 8 (e): committed");
+    expect(lastStates(untilCommit)[0]).toMatchObject({ term: 4, commitIndex: 3 });
     const rejecters = nodeEvents(events.slice(untilCommit.length)).filter(({ changes }) =>
       changes.some(
         (change) =>
           change.type === "vote" && change.candidate === 5 && change.reason === "log outdated",
       ),
     );
-    expect(rejecters.map(({ node }) => node)).toEqual([2, 3]);
-    expect(disks(events)).toEqual(Array(5).fill("1 2 2 2 4 5"));
+    expect(rejecters.map(({ node }) => node)).toEqual([1, 2, 3]);
+    expect(disks(events)).toEqual(["1 2 4", "1 2 4", "1 2 4", "1", "1 3"]);
+  });
+
+  it.each([
+    ["figure-8", 47],
+    ["figure-8e", 41],
+  ] as const)("%s: takes at most %i steps on the page", async (name, limit) => {
+    const { steps } = foldPreVotes(buildReplay((await runOnce(name)).recording));
+    expect(steps.length).toBeLessThanOrEqual(limit);
+  });
+
+  it("one-server: shows no internal entry, even after a restart", async () => {
+    const player = (await Player.open("one-server")).goToEnd();
+    await player.act({ type: "restart", node: 1 });
+    await player.goToEnd().act({ type: "send", node: 1, text: "x = 6" });
+    player.position = 0;
+    expect(player.future).not.toMatch(/no-op|internal|entry 3/);
+    expect(player.future).toMatch(
+      /"x = 5" as entry 1.*all entries on its disk.*"x = 6" as entry 2/s,
+    );
+    expect(player.future).toContain('"x = 6" is committed as entry 2');
+    expect(disks(player.outcome.recording.events)).toEqual(["1 2"]);
   });
 });
 

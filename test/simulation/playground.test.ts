@@ -109,12 +109,12 @@ describe("an action", () => {
 });
 
 describe("a branch", () => {
-  it('saves "ant" in Figure 8 if the user takes over before node 1 crashes again', async () => {
+  it("saves entry 2 in Figure 8 if the user takes over before node 1 crashes again", async () => {
     const player = (await Player.open("figure-8")).goTo(/turning point/);
-    await player.act({ type: "restart", node: 5 });
+    await player.act({ type: "read", node: 1 });
     expect(player.future).not.toContain("crashes");
     for (const state of statesOf(player.goToEnd()))
-      expect(state).toMatchObject({ term: 4, commitIndex: 5 });
+      expect(state).toMatchObject({ term: 4, commitIndex: 3 });
   });
 
   it("replaces the later actions, and keeps the earlier ones", async () => {

@@ -15,9 +15,12 @@ describe("the replay of a simulation", () => {
     ["election", "and its election timer runs out (§5.2)."],
     ["split-vote", "it has already voted for itself"],
     ["partitioned-leader", '"bee" is gone, but it was never committed'],
-    ["figure-8e", "Nodes 2 and 3 reject the pre-vote: their last entry has term 4"],
+    ["figure-8e", "Nodes 1, 2 and 3 reject the pre-vote: their last entry has term 4"],
     ["figure-7", "with a shorter log than node 7, because its last entry has a higher term"],
-    ["figure-8", 'entry 3 ("ant"), which was on a majority but never committed (§5.4.2).'],
+    [
+      "figure-8",
+      "entry 2 (no-op of term 2), which was on a majority but never committed (§5.4.2).",
+    ],
   ] as const)("explains the scenario %s", async (name, keyPhrase) => {
     const transcript = formatTranscript((await runScenario(name)).recording);
     expect(transcript).toContain(keyPhrase);

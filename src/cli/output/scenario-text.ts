@@ -60,8 +60,8 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
 }
 
 /**
- * Returns the steps of a run with the numbers and sentences of the page, and then the final logs.
- * Each action of the user has a heading.
+ * Returns the steps of a run with the numbers and sentences that the page has while it shows the
+ * pre-votes, and then the final logs. Each action of the user has a heading.
  *
  * @param isTrace - True to include the messages of each step.
  */

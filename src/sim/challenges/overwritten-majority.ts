@@ -1,8 +1,8 @@
 /**
  * The challenge `overwritten-majority`: Figure 8 by hand, with three nodes (§5.4.2).
  *
- * "ant" must reach a follower without the no-op of a later term. As in the scenario `figure-8`, it
- * therefore fills a message by itself, and "bee" separates it from the no-op.
+ * "ant" must reach a follower without the no-op of a later term. It therefore fills a message by
+ * itself, and "bee" separates it from the no-op.
  */
 
 import { TARGET_APPEND_BYTES } from "../../node/replica/replication.ts";

@@ -27,7 +27,7 @@ export const election: Scenario = {
     script.note(
       "The leader has crashed",
       "Without a leader, no heartbeat resets the election timers of the followers.",
-      "Each timeout is random, and that of node 2 is the shortest. Next, node 2 asks in a trial election, a pre-vote, whether it could win. Only then does it become a candidate and ask for real votes.",
+      "Each timeout is random, and that of node 2 is the shortest. Next, its timer runs out. It checks that it could win, becomes a candidate, and asks for votes.",
     );
     await script.until("node 2 campaigns", () => script.hasRole(2, "candidate"));
 

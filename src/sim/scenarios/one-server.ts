@@ -15,7 +15,7 @@ export const oneServer: Scenario = {
     script.note(
       "A server and a client",
       "This server, node 1, stores a value for another program, the client.",
-      `The node that accepts changes is called the leader. It appends each change to a list, its log, as a numbered entry. Entry 1, "no-op", is internal. Next, the client stores "x = 5".`,
+      `The node that accepts changes is called the leader. It appends each change to a list, its log, as a numbered entry. Next, the client stores "x = 5".`,
     );
     await script.send(1, "x = 5");
 

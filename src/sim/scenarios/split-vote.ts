@@ -20,7 +20,7 @@ export const splitVote: Scenario = {
     script.note(
       "Two timers expire together",
       "Node 1 is about to crash, and nodes 2 and 5 happen to have the same election timeout.",
-      "Next, both ask in a trial election, a pre-vote, whether they could win. Node 5 would yield to the lower ID, so the scenario drops the request from node 2 to node 5.",
+      "Next, both become candidates. Node 5 would let the lower ID go first if it heard of node 2 in time, so the scenario drops that message.",
     );
     script.drop(({ type }, from, to) => type === "preVote" && from === 2 && to === 5);
     script.crash(1);

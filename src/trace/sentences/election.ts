@@ -59,6 +59,16 @@ export function describePreVote(group: NodeGroup, context: SentenceContext): str
   return `Node ${node} starts a pre-vote: it asks ${asked} whether it could win term ${state.term + 1}${but} (thesis §9.6).`;
 }
 
+/** Describes the start of a pre-vote for a reader who does not know that word. */
+export function describeFoldedRequest(node: NodeId): string {
+  return `Node ${node} asks whether the other nodes would vote for it. It starts an election only if a majority says yes.`;
+}
+
+/** Rewords a refusal from `describeDecision` for a reader who does not know what a pre-vote is. */
+export function rewordRefusal(sentence: string, candidate: NodeId): string {
+  return sentence.replace(/(reject|decline)s? [^:]*:/, `would not vote for node ${candidate}:`);
+}
+
 /** Explains that too many voters are down for an election. Returns null if enough are running. */
 export function describeMissingMajority(state: NodeState, context: SentenceContext): string | null {
   const down = findDownVoters(state, context);

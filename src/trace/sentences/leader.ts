@@ -30,7 +30,7 @@ export function describeAppend(group: NodeGroup, context: SentenceContext): stri
   const pronoun = firstIndex === lastIndex ? "it" : "them";
   const sending = peers.length > 0 ? ` and sends ${pronoun} to ${formatNodeSet(peers)}` : "";
   const label = firstIndex === lastIndex ? context.labelOf(lastIndex, state.term) : undefined;
-  if (state.termRuns.at(-1)?.firstIndex === lastIndex)
+  if (state.termRuns.at(-1)?.firstIndex === lastIndex && label?.kind !== "entry")
     return `Leader ${node} begins its term with an empty entry, a no-op: it appends ${entries}${sending} (§8).`;
   if (label === undefined) return `Leader ${node} appends ${entries}${sending} (§5.3).`;
   if (label.kind === "configuration") {
@@ -147,6 +147,9 @@ export function describeCommit({ main }: NodeGroup, context: SentenceContext): s
   const firstIndex =
     Math.max(main.before!.commitIndex, context.cluster.commitIndexBefore(state.term)) + 1;
   const lastRun = state.termRuns.at(-1);
+  // The first lesson hides the no-op with which a restarted node commits its earlier entries.
+  if (state.voters.length === 1 && lastRun?.term !== state.term)
+    return `Leader ${node} is the only voter, so it knows that all entries on its disk are committed (§5.3).`;
   const ownIndex = lastRun?.term === state.term ? lastRun.firstIndex : firstIndex;
   // Only a leader in the playground does this, if its rule is switched off.
   if ((termAt(state, index) ?? state.term) < state.term)

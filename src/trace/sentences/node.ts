@@ -66,6 +66,11 @@ export function describeLostEvents(node: NodeId): string {
   return `The last events of node ${node} are missing, because it went down before raft ui fetched them. Its state is now inferred from its messages.`;
 }
 
+/** Describes a crash and a restart at the same instant. */
+export function describeReboot(node: NodeId, wasLeader: boolean): string {
+  return `${wasLeader ? "Leader" : "Node"} ${node} crashes, and restarts as a follower. It keeps its log, but forgets which entries are committed.`;
+}
+
 function describeStart({ main }: NodeGroup): Sentence {
   const { node, state } = main.event;
   if (state.learners.includes(node))

@@ -48,6 +48,7 @@ function withIntroduction(replay: Replay, { description, command }: Recording): 
       text: "Press Play or the arrow keys. Each circle is a node, and each row is its log. Click a node to crash it, a link to cut it, or a message to drop it. A term is a numbered period with at most one leader. A committed entry is final. Press ? for help.",
     },
     compared: [],
+    preVote: null,
     scene: { ...first.scene, arrows: [], client: null },
   };
   const periods = replay.periods.map((period, at) =>

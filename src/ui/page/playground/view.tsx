@@ -3,14 +3,20 @@
 import type { VNode } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { messagesInFlight, sentMessageOf } from "../../../playground/branch.ts";
-import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../../playground/lessons.ts";
+import {
+  isIntroduction,
+  LESSONS,
+  SCENARIO_NAMES,
+  type ScenarioName,
+} from "../../../playground/lessons.ts";
 import { safetyAt } from "../../../playground/safety.ts";
 import type { Subject } from "../cluster/selection.ts";
-import { type Playback, usePlayback } from "../replay/playback.ts";
+import type { Playback } from "../replay/playback.ts";
 import { StepView } from "../replay/view.tsx";
 import { Icon } from "../shell/controls.tsx";
 import { ActionBar } from "./action-bar.tsx";
 import { ChallengePanel } from "./challenge.tsx";
+import { useFoldedPlayback } from "./folding.tsx";
 import type { RunHistory } from "./run-history.ts";
 import { SafetyChecks } from "./safety.tsx";
 import type { ShownRun } from "./shown-run.ts";
@@ -37,7 +43,10 @@ interface PlaygroundViewProps {
 export function PlaygroundView(props: PlaygroundViewProps): VNode {
   const { shown, runs, isBusy, isHeld } = props;
   const { run, outcome, replay } = shown;
-  const playback = usePlayback(replay.steps, () => shown.start, { key: shown, isHeld });
+  const { playback, visible, numberOf, toggle } = useFoldedPlayback(replay, () => shown.start, {
+    key: shown,
+    isHeld,
+  });
   const { position } = playback;
   useLayoutEffect(() => runs.setPosition(position), [runs, shown, position]);
 
@@ -67,12 +76,13 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   const simulation = {
     inFlight: messagesInFlight(outcome, step).filter((message) => !drawn.includes(message)),
     showsValue: outcome.showsValue,
+    buttons: !isIntroduction(run.scenario) && toggle,
     actionsFor: (subject: Subject) => (
       <ActionBar {...{ subject, outcome, step, isBusy }} onAct={(action) => runs.act(action)} />
     ),
   };
   return (
-    <StepView {...{ replay, playback, simulation }}>
+    <StepView {...visible} simulation={simulation}>
       <div class="prompt">
         <Prompt {...props} playback={playback} next={next} />
       </div>
@@ -80,11 +90,13 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
         <ChallengePanel
           challenge={outcome.challenge}
           verdict={verdict}
-          verdictStep={replay.steps.findIndex(({ id }) => id === verdict?.stepId)}
+          verdictStep={numberOf(replay.steps.findIndex(({ id }) => id === verdict?.stepId))}
           onRetry={() => runs.startOver()}
         />
       )}
-      <SafetyChecks properties={safetyAt(outcome, step)} violations={outcome.violations} />
+      {!isIntroduction(run.scenario) && (
+        <SafetyChecks properties={safetyAt(outcome, step)} violations={outcome.violations} />
+      )}
     </StepView>
   );
 }

@@ -1,6 +1,6 @@
 /** Provides the buttons and keys that move through a replay. */
 
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import type { Replay } from "../../../trace/steps.ts";
@@ -14,10 +14,12 @@ interface ControlsProps {
   readonly playback: Playback;
   /** The number that the user sees for the first step. An introduction has the number 0. */
   readonly firstNumber: number;
+  /** Further buttons, which follow those of the playback. */
+  readonly children?: ComponentChildren;
 }
 
 /** Shows the buttons, the timeline and the current position. */
-export function Controls({ replay, playback, firstNumber }: ControlsProps): VNode {
+export function Controls({ replay, playback, firstNumber, children }: ControlsProps): VNode {
   const { steps } = replay;
   const { position, isPlaying, speed, seek, setSpeed } = playback;
   const last = steps.length - 1;
@@ -73,6 +75,7 @@ export function Controls({ replay, playback, firstNumber }: ControlsProps): VNod
         >
           {speed}×
         </button>
+        {children}
       </div>
       <Timeline replay={replay} position={position} positionText={positionText} onSeek={seek} />
       <p class="position" style={{ "--digits": String(numbers[1]!.length) }}>

@@ -30,18 +30,27 @@ export interface Playback {
   readonly setSpeed: (speed: number) => void;
 }
 
+/** The optional settings of `usePlayback`. */
+export interface PlaybackOptions {
+  /**
+   * A value that changes if the steps belong to another run. The player then goes to its initial
+   * position again, and keeps playing if it was playing.
+   */
+  readonly key?: object;
+  /** True while the player must not advance by itself. */
+  readonly isHeld?: boolean;
+  /** Returns the position to which the player advances from a position. Default: the next one. */
+  readonly nextOf?: (position: number) => number;
+}
+
 /**
  * Returns the player for a list of steps, which must not be empty. If the list is replaced, the
  * player stays at the same step, or goes to the next one in time if that step is gone.
- *
- * @param options.key - A value that changes if the steps belong to another run. The player then
- *   goes to `initialPosition` again, and keeps playing if it was playing.
- * @param options.isHeld - True while the player must not advance by itself.
  */
 export function usePlayback(
   steps: readonly Step[],
   initialPosition: () => number,
-  { key, isHeld = false }: { readonly key?: object; readonly isHeld?: boolean } = {},
+  { key, isHeld = false, nextOf = (position) => position + 1 }: PlaybackOptions = {},
 ): Playback {
   const last = steps.length - 1;
   const stepAt = (position: number) => steps[Math.max(0, Math.min(last, position))]!;
@@ -55,17 +64,18 @@ export function usePlayback(
 
   const locate = useMemo(() => createLocator(steps), [steps]);
   const position = locate({ id, timeMs });
+  const next = nextOf(position);
   const isPlaying = wantsToPlay && position < last;
 
   const show = (target: number) => {
     const step = stepAt(target);
     const hasArrival = step.scene.arrows.some((arrow) => arrow.phase === "received");
-    setArrivingId(step === steps[position + 1] && hasArrival && !reducesMotion ? step.id : null);
+    setArrivingId(step === steps[next] && hasArrival && !reducesMotion ? step.id : null);
     choose({ key, step });
     if (target >= last) setPlaying(false);
   };
   const readingMs = STEP_BASE_MS + READING_MS_PER_CHARACTER * steps[position]!.sentence.length;
-  useTimeout(isPlaying && !isHeld ? id : null, readingMs / speed, () => show(position + 1));
+  useTimeout(isPlaying && !isHeld ? id : null, readingMs / speed, () => show(next));
   useTimeout(arrivingId, TRAVEL_MS, () => setArrivingId(null));
 
   const pause = () => setPlaying(false);
@@ -74,8 +84,8 @@ export function usePlayback(
     show(target);
   };
   const togglePlaying = () => {
-    if (!isPlaying) show(position === last ? 0 : position + 1);
-    setPlaying(!isPlaying && position + 1 !== last);
+    if (!isPlaying) show(position === last ? 0 : next);
+    setPlaying(!isPlaying && next !== last);
   };
   const isArriving = arrivingId === id;
   return { position, isArriving, isPlaying, speed, seek, pause, togglePlaying, setSpeed };

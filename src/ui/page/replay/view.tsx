@@ -53,6 +53,8 @@ interface StepViewProps {
     readonly showsValue: boolean;
     /** Returns the inspector's buttons for a subject. */
     readonly actionsFor: (subject: Subject) => ComponentChildren;
+    /** Further buttons for the row of the playback. */
+    readonly buttons: ComponentChildren;
   };
   /** Further panels. Their style sheet places them in the grid. */
   readonly children?: ComponentChildren;
@@ -100,7 +102,9 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
       <section class="panel replay-logs" aria-label="Logs">
         <LogTable {...{ scene, labelOf, actor, compared, highestIndex, focus, selection }} />
       </section>
-      <Controls replay={replay} playback={playback} firstNumber={simulation ? 0 : 1} />
+      <Controls replay={replay} playback={playback} firstNumber={simulation ? 0 : 1}>
+        {simulation?.buttons}
+      </Controls>
     </div>
   );
 }

@@ -27,7 +27,7 @@ const LEGEND: Definitions = [
   ["Dotted line", "Two nodes that cannot communicate."],
   [
     "Cell",
-    "A log entry, colored by its term. The first cell of each term names it. The cluster's own entries are in italics.",
+    "A log entry, with its term as a number and a color. The cluster's own entries are in italics.",
   ],
   ["Hatched cell", "An entry that a leader has just overwritten."],
   [
@@ -57,7 +57,10 @@ const GLOSSARY: Definitions = [
   ["Sync", "To write to disk, so that the data survives a crash."],
   ["Candidate", "A node that asks for votes. A pre-candidate asks for pre-votes."],
   ["No-op", "An empty entry that a new leader appends in order to commit the earlier ones."],
-  ["Pre-vote", "A trial election that changes no term. Only its winner starts a real one."],
+  [
+    "Pre-vote",
+    "A trial election that changes no term. Only its winner starts a real one. It is not in the paper, so the playground folds it away until you press Pre-votes.",
+  ],
   ["Learner", "A node that copies the log but does not vote."],
   [
     "§5.2",

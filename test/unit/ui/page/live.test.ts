@@ -65,7 +65,14 @@ describe("sceneOf", () => {
 describe("latestElectionStart", () => {
   function startOf(...rows: [Step["landmark"], ...Shorthand[]][]): number {
     const steps = rows.map(([landmark, ...states], at): Step => {
-      const text = { id: String(at), sentence: "", details: [], compared: [], note: null };
+      const text = {
+        id: String(at),
+        sentence: "",
+        details: [],
+        compared: [],
+        preVote: null,
+        note: null,
+      };
       return {
         ...text,
         timeMs: at,
