@@ -5,7 +5,7 @@ import type { RuleName } from "./rules.ts";
 /** A scenario as a menu shows it. */
 export interface Lesson {
   /** The heading under which the menu lists the scenario. */
-  readonly section: "Lessons" | "Challenges" | "Free play";
+  readonly section: "Lessons" | "Challenges" | "Break a rule" | "Free play";
   readonly title: string;
   /** What happens or what to do, in at most 60 characters. */
   readonly summary: string;
@@ -82,6 +82,36 @@ export const LESSONS = {
     section: "Challenges",
     title: "Overwrite a majority",
     summary: "Get an entry on a majority overwritten",
+  },
+  "double-vote": {
+    section: "Break a rule",
+    title: "Vote twice",
+    summary: "Get two leaders elected in one term",
+    rulesOff: ["durable-vote"],
+  },
+  "outdated-leader": {
+    section: "Break a rule",
+    title: "Elect an outdated node",
+    summary: "Lose a committed entry in an election",
+    rulesOff: ["up-to-date-log"],
+  },
+  "mismatched-logs": {
+    section: "Break a rule",
+    title: "Hide a conflict",
+    summary: "Make a follower keep a wrong entry",
+    rulesOff: ["previous-entry"],
+  },
+  "early-commit": {
+    section: "Break a rule",
+    title: "Commit too early",
+    summary: "Lose an entry that was committed by counting copies",
+    rulesOff: ["own-term-commit"],
+  },
+  "unsynced-entry": {
+    section: "Break a rule",
+    title: "Acknowledge too early",
+    summary: "Lose an entry that a follower has acknowledged",
+    rulesOff: ["sync-before-ack"],
   },
   "sandbox-3": {
     section: "Free play",

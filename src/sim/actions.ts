@@ -105,13 +105,14 @@ function holdMessage(run: RecordedRun, id: number, delayMs: number): void {
  * Runs `work` in a new client that can reach only `machine`. Any other client would discover the
  * leader, and never talk to the node that the user has chosen.
  */
-function startClient(
+export function startClient(
   { cluster }: Simulation,
   machine: SimMachine,
   work: (client: RaftClient) => Promise<void>,
+  timeoutMs = machine.node?.replica?.core.role === "leader"
+    ? CLIENT_TIMEOUT_MS
+    : FORWARDED_CLIENT_TIMEOUT_MS,
 ): void {
-  const isLeader = machine.node?.replica?.core.role === "leader";
-  const timeoutMs = isLeader ? CLIENT_TIMEOUT_MS : FORWARDED_CLIENT_TIMEOUT_MS;
   const simClient = cluster.addClient({ timeoutMs });
   const { network } = cluster;
   network.setQuality(simClient.host, machine.host, CLIENT_LINK);

@@ -72,6 +72,8 @@ export class SimMachine {
   wallClockOffsetMs = START_WALL_MS;
   /** The source of the election timeouts of the next process, or undefined for random timeouts. */
   electionRandom: Random | undefined;
+  /** The time that each sync takes in addition to the usual fraction of a millisecond. */
+  syncDelayMs = 0;
   /** The options in which the next process differs from the cluster's other nodes. */
   readonly overrides: { services?: NodeServices; version?: string } = {};
   /** The running process, or null if the machine has none. */
@@ -86,7 +88,7 @@ export class SimMachine {
   readonly #disk = new SimDisk((run) => {
     const { scheduler, diskRandom } = this.options;
     const syncMs = MIN_SYNC_MS + diskRandom() * (MAX_SYNC_MS - MIN_SYNC_MS);
-    this.process?.at(scheduler.nowMs + syncMs, run);
+    this.process?.at(scheduler.nowMs + syncMs + this.syncDelayMs, run);
   });
   /**
    * The process that was asked to shut down. A shutdown advances through promises, so pending

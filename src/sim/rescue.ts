@@ -10,6 +10,9 @@ import { formatLabeledEntries } from "../trace/sentences/phrases.ts";
 import type { Step } from "../trace/steps.ts";
 import { changeOf } from "../trace/topics.ts";
 
+/** The parts of a violation from which the step that prevents it can be recognized. */
+export type Threat = Pick<Violation, "term" | "nodes" | "lostEntry">;
+
 /** What a rule has done at an event. */
 interface Intervention {
   readonly sentence: string;
@@ -18,7 +21,7 @@ interface Intervention {
 }
 
 interface Context {
-  readonly violation: Violation;
+  readonly violation: Threat;
   /** Formats the entry at an index in the log of the event's node. */
   readonly formatEntry: (index: number) => string;
   /** Reports whether the event's node will crash before it has synced the entry at `index`. */
@@ -84,7 +87,7 @@ const DETECTORS: Readonly<
  */
 export function findRescue(
   restored: readonly RuleName[],
-  violation: Violation,
+  violation: Threat,
   recording: Recording,
 ): Rescue | null {
   const { events } = recording;

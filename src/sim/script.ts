@@ -4,14 +4,15 @@
  */
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
 import { captureState } from "../node/recorder/node-state.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
-import type { UserAction } from "../playground/run.ts";
+import { RUN_LIMITS, type UserAction } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import type { NodeState, TracedMessage } from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
-import { CLIENT_TIMEOUT_MS, performAction } from "./actions.ts";
+import { CLIENT_TIMEOUT_MS, performAction, startClient } from "./actions.ts";
 import type { Challenge } from "./challenges/challenge.ts";
 import { SMALL_CLUSTER_SETTINGS } from "./cluster.ts";
 import type { SimMachine } from "./machine.ts";
@@ -186,6 +187,11 @@ export class Script {
     this.perform({ type: "reconnect", node: id });
   }
 
+  /** Makes each later sync of a node's disk take `delayMs` longer, also after the script. */
+  slowDownDisk(id: NodeId, delayMs: number): void {
+    this.#machine(id).syncDelayMs = delayMs;
+  }
+
   /** Drops the matching messages until `deliverAll`, together with the rest of their datagrams. */
   drop(matches: MessageFilter): void {
     this.#faults.push({ matches, delayMs: Infinity });
@@ -218,6 +224,21 @@ export class Script {
       .then((client) => simulation.append(client, text, { payload: text.padEnd(bytes), via: id }))
       .then((index) => this.#outcomes.set(text, index))
       .then(() => simClient.kill());
+    await this.until(`node ${id} appends "${text}"`, () => this.node(id).lastIndex > lastIndex);
+  }
+
+  /**
+   * Works like `send`, but the client can reach only node `id`, and retries there for the rest of
+   * the run. It therefore learns if that node commits the entry in a later term.
+   */
+  async sendPersistently(id: NodeId, text: string, bytes = 0): Promise<void> {
+    this.#maybeStop();
+    const simulation = this.#simulation;
+    const { lastIndex } = this.node(id);
+    const append = async (client: RaftClient): Promise<void> => {
+      await simulation.append(client, text, { payload: text.padEnd(bytes), via: id });
+    };
+    startClient(simulation, this.#machine(id), append, RUN_LIMITS.timeMs);
     await this.until(`node ${id} appends "${text}"`, () => this.node(id).lastIndex > lastIndex);
   }
 

@@ -153,7 +153,8 @@ function finish(run: Run, opening: Opening): DetailedOutcome {
     fingerprint,
     isTruncated,
     showsValue,
-    challenge: challenge === undefined ? null : judgeRun(challenge, recording),
+    challenge:
+      challenge === undefined ? null : judgeRun(challenge, { ...run, recording, violation }),
     result,
     failures,
   };

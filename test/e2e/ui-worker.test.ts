@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
-import { DEFAULT_SEED, SCENARIO_NAMES } from "../../src/playground/lessons.ts";
-import type { Outcome, Run } from "../../src/playground/run.ts";
+import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
+import { initialRunOf, type Outcome, type Run } from "../../src/playground/run.ts";
 import { bundle } from "../../src/ui/bundle.ts";
 import { renderPage } from "../../src/ui/html.ts";
 import { WORKER_ELEMENT_ID } from "../../src/ui/portable/api.ts";
@@ -87,7 +87,7 @@ describe.skipIf(lacksBrowser("the playground's worker"))("Simulator", () => {
     page.on("worker", () => workerCount++);
     for (const scenario of SCENARIO_NAMES) {
       const [{ fingerprint, violations }, expected] = await Promise.all([
-        simulateIn(page, { scenario, seed: DEFAULT_SEED, rulesOff: [], actions: [] }),
+        simulateIn(page, initialRunOf(scenario)),
         fingerprintOfExecutable("--scenario", scenario),
       ]);
       expect([fingerprint, violations], scenario).toEqual([expected, []]);

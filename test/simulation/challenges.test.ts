@@ -2,7 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
-import type { UserAction, Verdict } from "../../src/playground/run.ts";
+import { RULE_NAMES } from "../../src/playground/rules.ts";
+import { initialRunOf, type UserAction, type Verdict } from "../../src/playground/run.ts";
+import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { Player } from "../support/playground.ts";
 
 /** With `RAFT_SEEDS` above 1, the tests also play more than three solutions of each challenge. */
@@ -25,7 +27,9 @@ async function play(name: ScenarioName, moves: string, seed?: number): Promise<P
     else if (type === "drop") await player.act({ type, message: player.message(node!, peer!) });
     else await player.act({ type, node, ...(peer === undefined ? {} : { peer }) } as UserAction);
   }
-  expect(player.outcome.violations).toEqual([]);
+  const { violation, violations } = player.outcome;
+  const isAllowed = violation !== null && player.run.rulesOff.length > 0;
+  expect(violations).toEqual(isAllowed ? [violation.description] : []);
   return player;
 }
 
@@ -176,7 +180,150 @@ describe.each(ATTEMPTS)(
   },
 );
 
+const COMMIT = "until The client learns";
+
+/** Further attempts at the challenges of `SOLUTIONS`. A miss never fails such a challenge. */
+const RULE_ATTEMPTS: Partial<
+  Record<ScenarioName, { solutions: string[]; misses: [moves: string, advice: string][] }>
+> = {
+  "double-vote": {
+    solutions: [
+      "crash 1; crash 2; restart 2",
+      "crash 2; until asks; restart 2",
+      "isolate 2; crash 2; restart 2; heal 2 3",
+    ],
+    misses: [
+      ["crash 2; wait; restart 2", "no longer a candidate"],
+      ["reconnect 1; crash 2; restart 2", "no longer a candidate"],
+      ["pause 2; resume 2; until rejects the vote; crash 2; restart 2", "will not ask again"],
+    ],
+  },
+  "outdated-leader": {
+    solutions: [
+      "crash 1; wait; reconnect 2",
+      "isolate 1; heal 2 3",
+      "pause 1; reconnect 2; timeout 2",
+    ],
+    misses: [
+      ["reconnect 2", "stop the leader before node 2 returns"],
+      ["crash 1", "node 2 must be running and reach a voter"],
+      ["heal 2 3", "Its followers vote for no other node"],
+      ["crash 1; reconnect 2; timeout 3", 'Every node has "ant"'],
+    ],
+  },
+  "mismatched-logs": {
+    solutions: [
+      "crash 2; wait; restart 1",
+      "isolate 2; restart 1",
+      "crash 2; restart 2; wait; restart 1",
+    ],
+    misses: [
+      ["restart 1", "change the leader before node 1 returns"],
+      ["crash 2", "Node 1 can be one of them"],
+      ["crash 2; restart 2", "Let it reach node 1"],
+    ],
+  },
+  "early-commit": {
+    solutions: [
+      "restart 1; until Leader 1 commits; isolate 1; restart 2",
+      `restart 1; ${COMMIT}; pause 1; wait; restart 2`,
+      `restart 1; ${COMMIT}; crash 1; wait; restart 2`,
+    ],
+    misses: [
+      ["restart 2", "keep node 2 down"],
+      ["restart 1", "Node 3 has an entry of a newer term"],
+      ["restart 1; wait; restart 2", "has replaced its only rival"],
+      [`restart 1; ${SECOND_COPY}; crash 1`, "stop node 1 a step later"],
+      [`restart 1; ${COMMIT}; crash 1`, "node 3 would vote for it"],
+    ],
+  },
+  "unsynced-entry": {
+    solutions: [
+      "send 1; until Leader 1 commits; crash 2; isolate 1; restart 2",
+      "send 1; until without waiting; crash 2; wait; crash 1; wait; restart 2",
+      `send 1; wait; send 1; ${COMMIT}; crash 2; crash 1; restart 2`,
+    ],
+    misses: [
+      ["crash 1", "send an entry to it first"],
+      [`send 1; ${COMMIT}; crash 1`, "has reached a second disk"],
+      [`send 1; ${COMMIT}; crash 2`, "Stop node 1"],
+      [`send 1; ${COMMIT}; crash 2; restart 2`, "has reached a second disk"],
+    ],
+  },
+};
+
+describe.each(SOLUTIONS)("the challenge $name", (solution) => {
+  const { name, rule, property, violatingStep, savingStep } = solution;
+  const { solutions, misses } = RULE_ATTEMPTS[name]!;
+
+  /** Checks that the violation solves the challenge, and that restoring the rule prevents it. */
+  async function expectSolvedOnlyWithoutRule(player: Player): Promise<void> {
+    const { violation } = player.outcome;
+    expect(violation?.property).toBe(property);
+    // Two leaders are a violation before either of them can commit anything.
+    if (property !== "Election Safety") expect(violation!.loss).toMatch(/^A client was told/);
+    const verdict = verdictOf(player);
+    expect(verdict).toMatchObject({ status: "solved", stepId: violation!.stepId });
+    expect(verdict.sentence).toMatch(violatingStep);
+
+    const { rescue, skippedActions, outcome } = await player.flip();
+    expect([rescue?.rule, skippedActions, outcome.violations]).toEqual([rule, 0, []]);
+    expect(verdictOf(player).status).toBe("open");
+    expect(verdictOf(player).text).toMatch(/^The rule is on, so the /);
+  }
+
+  it("starts with its rule off, is open until the user acts, and has three short hints", async () => {
+    const player = await Player.open(name);
+    const { goal, hints } = player.outcome.challenge!;
+    expect([player.run.rulesOff, player.outcome.failures]).toEqual([[rule], []]);
+    expect(verdictOf(player).status).toBe("open");
+    expect(hints).toHaveLength(3);
+    expect([goal, ...hints].filter(({ length }) => length > MAX_LENGTHS.goalOrHint)).toEqual([]);
+  });
+
+  it("has the same opening with the rule on, and then says which switch to use", async () => {
+    const [off, on] = [await Player.open(name), await Player.open(name, undefined, [])];
+    expect(on.outcome.failures).toEqual([]);
+    expect(on.step.note).toEqual(off.step.note);
+    expect(on.goToEnd().step.sentence).toBe(off.goToEnd().step.sentence);
+    expect(verdictOf(on).text).toContain("switch off");
+  });
+
+  it("is solved by its last hint with every seed, but not with the rule restored", async () => {
+    for (let seed = 1; seed <= Math.max(SEEDS, 3); seed++) {
+      const player = await playSolution(solution, seed);
+      await expectSolvedOnlyWithoutRule(player);
+      expect(player.step.sentence, `seed ${seed}`).toMatch(savingStep);
+      expect(verdictOf(player).stepId).toBe(player.step.id);
+    }
+  });
+
+  it.each(solutions)("is solved, but not with the rule restored, by: %s", async (moves) => {
+    await expectSolvedOnlyWithoutRule(await play(name, moves));
+  });
+
+  it.each(misses)("is not solved by: %s", async (moves, advice) => {
+    const player = await play(name, moves);
+    expect(player.outcome.violation).toBeNull();
+    const verdict = verdictOf(player);
+    expect([verdict.status, verdict.text]).toEqual(["open", expect.stringContaining(advice)]);
+  });
+
+  it("does not count a violation while another rule is off too", async () => {
+    const player = await playSolution(solution);
+    await player.flip(rule, rule === "durable-vote" ? "previous-entry" : "durable-vote");
+    expect(verdictOf(player).status).toBe("failed");
+    expect(verdictOf(player).text).toContain("the only rule that is off");
+  });
+});
+
 describe("the challenges", () => {
+  it("include one for each rule, whose solutions are listed in the order of the menu", () => {
+    const names = SCENARIO_NAMES.filter((name) => initialRunOf(name).rulesOff.length > 0);
+    expect(SOLUTIONS.map(({ name }) => name)).toEqual(names);
+    expect(SOLUTIONS.map(({ rule }) => rule)).toEqual(RULE_NAMES);
+  });
+
   it("are all played above, in the order of the menu", () => {
     const names = SCENARIO_NAMES.filter((name) => LESSONS[name].section === "Challenges");
     expect(ATTEMPTS.map(({ name }) => name)).toEqual(names);

@@ -62,6 +62,10 @@ const UNREPAIRED: readonly ScenarioName[] = [
   "figure-8e",
   "lost-entry",
   "overwritten-majority",
+  "double-vote",
+  "outdated-leader",
+  "mismatched-logs",
+  "early-commit",
 ];
 
 describe.each(SCENARIO_NAMES)("the scenario %s", (name) => {

@@ -2,10 +2,15 @@
 
 import type { ScenarioName } from "../../playground/lessons.ts";
 import { bareMajority } from "../challenges/bare-majority.ts";
+import { doubleVote } from "../challenges/double-vote.ts";
+import { earlyCommit } from "../challenges/early-commit.ts";
 import { lostEntry } from "../challenges/lost-entry.ts";
+import { mismatchedLogs } from "../challenges/mismatched-logs.ts";
+import { outdatedLeader } from "../challenges/outdated-leader.ts";
 import { overwrittenMajority } from "../challenges/overwritten-majority.ts";
 import { riggedElection } from "../challenges/rigged-election.ts";
 import { twoLeaders } from "../challenges/two-leaders.ts";
+import { unsyncedEntry } from "../challenges/unsynced-entry.ts";
 import type { Scenario } from "../script.ts";
 import { election } from "./election.ts";
 import { figure7 } from "./figure-7.ts";
@@ -32,6 +37,11 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
   "lost-entry": lostEntry,
   "rigged-election": riggedElection,
   "overwritten-majority": overwrittenMajority,
+  "double-vote": doubleVote,
+  "outdated-leader": outdatedLeader,
+  "mismatched-logs": mismatchedLogs,
+  "early-commit": earlyCommit,
+  "unsynced-entry": unsyncedEntry,
   "sandbox-3": sandbox(3),
   "sandbox-5": sandbox(5),
 };

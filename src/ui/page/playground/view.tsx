@@ -25,6 +25,7 @@ import type { ShownRun } from "./shown-run.ts";
 const NEXT_LABELS = {
   Lessons: "Next lesson",
   Challenges: "Next challenge",
+  "Break a rule": "Next challenge",
   "Free play": "Free play",
 };
 
