@@ -44,6 +44,7 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
 
   it("draw a pre-vote and its tally dashed, and a vote and its tally solid", async () => {
     const page = await openElection();
+    await page.getByRole("button", { name: "Pre-votes" }).click();
     const reply = '.arrow-label[data-phase="sent"]';
     const tally = '[data-role$="candidate"] .node-badge';
     const describeLabel = async (label: string) => {
@@ -76,7 +77,7 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
     }
   });
 
-  it("show the whole text of entries, and name their term once", async () => {
+  it("show the whole text of entries, and the term of each", async () => {
     const fixture = await startCluster(1);
     const texts = ["command", "pay ana 10", "put config/db = 10.0.0.7"];
     await (await fixture.client()).send([...Array<string>(8).fill("ant"), ...texts]);
@@ -87,6 +88,6 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
         .filter((box) => box.scrollHeight <= box.clientHeight + 2)
         .filter((box) => box.scrollWidth <= box.clientWidth)
         .map((box) => box.textContent)`);
-    expect(shown.filter((text) => text !== "ant")).toEqual(["term 1", ...texts]);
+    expect(shown.slice(-2 * texts.length)).toEqual(texts.flatMap((text) => [text, "term 1"]));
   });
 });

@@ -228,6 +228,8 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     const running = createFixture().start(args);
     const [url] = await running.waitForLine(/^http:\/\/127\.0\.0\.1:[^\s#]+/);
     const page = await browser.open(`${url}#token=abc&step=7`);
+    // The address also counts the steps that are folded away.
+    await page.getByRole("button", { name: "Pre-votes" }).click();
     expect(await positionOf(page)).toBe(7);
     await page.keyboard.press("ArrowRight");
     await page.waitForURL(/#step=8$/);

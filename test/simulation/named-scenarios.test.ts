@@ -166,6 +166,17 @@ describe("the recordings of the scenarios", () => {
     expect(disks(events)).toEqual(["1 3", "1 3", "1 3", "1 3 5", "1 3 5"]);
   });
 
+  it("figure-8: loses a committed entry without the rule of §5.4.2, and its notes say so", async () => {
+    const { outcome, future } = await Player.open("figure-8", 1, ["own-term-commit"]);
+    expect(outcome.failures).toEqual([]);
+    expect(outcome.violation).toMatchObject({
+      property: "Leader Completeness",
+      lostEntry: { index: 2, term: 2 },
+    });
+    expect(future).toContain("and has committed it");
+    expect(future).not.toMatch(/does not commit|never committed/);
+  });
+
   it("figure-8e: commits the entry, after which a majority rejects node 5 for its log", async () => {
     const events = await eventsOf("figure-8e");
     const untilCommit = before(events, "Figure 8 (e): committed");

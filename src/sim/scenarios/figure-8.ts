@@ -94,14 +94,14 @@ export async function runPhasesAToC(script: Script, outlook: string): Promise<vo
   script.note(
     "Figure 8 (b): a rival entry",
     "Index 2 now holds two different entries: one of term 2, and one of term 3 on node 5.",
-    "Neither is on a majority, so neither is committed. Next, node 5 crashes, and node 1 is elected again.",
+    "Neither is on a majority, so neither is committed. Entry 1 stays committed, even if a restarted node does not know that. Next, node 5 crashes, and node 1 is elected again.",
   );
   await replaceLeader(script, 5, 1);
   await script.untilLeader(1, 4);
 
   script.note(
     "Figure 8 (c): a third copy",
-    "Node 1 leads term 4, and goes on copying its log.",
+    "Node 1 leads term 4, and goes on copying its log. Unlike in the paper, node 2 will get entry 3 too.",
     "Next, nodes 4 and 5 get nothing, and node 3 gets only entry 2. Entry 3 reaches node 3 too early and waits in its memory, but a crash erases it, and the second attempt is lost.",
   );
   script.drop(({ type }, _from, to) => type === "append" && to >= 4);
