@@ -111,6 +111,28 @@ describe("raft simulate --replay", () => {
     expect(output).toContain("No safety property was violated.");
   });
 
+  it("repeats a run with a rule off, and does not call its violation a bug", async () => {
+    const { link, outcome } = await Player.open("figure-8", 1, ["own-term-commit"]);
+    const output = (await simulate(`--replay ${link}`)).replaceAll("\n", " ");
+    expect(output).toContain("Switched off: A leader counts replicas only for entries of its own");
+    expect(output).toContain(`VIOLATION: ${outcome.violations[0]} ${outcome.violation!.loss}`);
+    expect(output).not.toMatch(/bug in raft|FAILED/);
+    expect(JSON.parse(await simulate(`--replay ${link} --json`))).toMatchObject({
+      rulesOff: ["own-term-commit"],
+      violation: { property: "Leader Completeness", loss: outcome.violation!.loss },
+      fingerprint: outcome.fingerprint,
+      safe: false,
+    });
+  });
+
+  it("rejects a link to which a switch was added", async () => {
+    const { link } = await Player.open("figure-8");
+    const edited = link.replace("figure-8", "figure-8+no-own-term-commit");
+    const result = await createFixture().run(argsOf(`--replay ${edited}`));
+    expect(result).toMatchObject({ code: 2, stdout: "" });
+    expect(result.stderr).toContain("goes differently");
+  });
+
   it("rejects a link that has lost its last action", async () => {
     const { link } = await crashLeader();
     const result = await createFixture().run(argsOf(`--replay ${link.replace(/\/[^/]*$/, "")}`));

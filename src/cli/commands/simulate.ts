@@ -10,6 +10,7 @@ import { labeled } from "../../diagnostics/format.ts";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../playground/lessons.ts";
 import { findMismatch, type Link, parseLink } from "../../playground/link.ts";
 import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../../playground/run.ts";
+import type { Violation } from "../../playground/safety.ts";
 import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
 import { type DetailedOutcome, simulate } from "../../sim/simulate.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
@@ -21,7 +22,13 @@ import { parseFraction, parseOrigin } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { UsageError } from "../exit-codes.ts";
 import { checkOutputFile, hasOtherContents, writeOutputFile } from "../host/user-file.ts";
-import { formatChallenge, formatScenario, formatSteps } from "../output/scenario-text.ts";
+import {
+  formatChallenge,
+  formatLoss,
+  formatRulesOff,
+  formatScenario,
+  formatSteps,
+} from "../output/scenario-text.ts";
 import { SimulationLines } from "../output/simulation-lines.ts";
 import type { PageOptions } from "../ui/serve-page.ts";
 
@@ -102,6 +109,11 @@ export const simulateCommand: RaftCommand = {
         "scenario, actions, failures",
         "Only with --scenario or --replay, in place of the fields from nodes to reorder: the scenario's name (or those fields as an object), the user's actions, and the situations that the scenario expected but did not reach",
       ],
+      ["rulesOff", "Only with --scenario or --replay: the rules that are switched off in the run"],
+      [
+        "violation",
+        "Only with --scenario or --replay: null, or the violated property of Figure 3 as {property, nodes, term, lostEntry, loss}. `loss` says what a user has lost",
+      ],
       [
         "challenge",
         "Only with --scenario or --replay: solved, failed or open, or null if the scenario is no challenge",
@@ -122,7 +134,7 @@ export const simulateCommand: RaftCommand = {
     items: SCENARIO_NAMES.map((name) => [name, LESSONS[name].summary]),
   },
   notes: [
-    "Runs the real node and client code with a simulated clock, network and disks. It needs no cluster. If an event violates a safety property from Figure 3 of the Raft paper, the exit code is 1. For --ui, --html and --replay, see `raft help playground`.",
+    "Runs the real node and client code with a simulated clock, network and disks. It needs no cluster. If an event violates a safety property from Figure 3 of the Raft paper, the exit code is 1, unless the scenario or the link has switched off a rule of Raft. For --ui, --html and --replay, see `raft help playground`.",
     "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. entries=[8..12] means the entries at indexes 8 to 12. Repeated heartbeats and messages to a crashed node are hidden, and so is any other message after three repeats.",
     "The messages differ from the paper's Figure 2 in three ways. A node sends PreVote before an election. A heartbeat has no prevLogIndex, so its leaderCommit never exceeds the follower's matchIndex. A rejection of AppendEntries has hintIndex and hintTerm, which name the follower's last entry that could match.",
   ],
@@ -171,7 +183,7 @@ async function printRun(
 ): Promise<CompletedRun> {
   if (typeof choice === "string") {
     const run = initialRunOf(choice);
-    return printOutcome(run, await simulate(run), formatScenario, output, context);
+    return printOutcome(run, await simulateRun(run, context), formatScenario, output, context);
   }
   if ("run" in choice) {
     const outcome = await simulateLink(choice, context);
@@ -332,19 +344,12 @@ async function runWithRandomFaults(
  *
  * @throws {UsageError} If the run is impossible, or differs from the one that made the link.
  */
-async function simulateLink(
-  link: Link,
-  { clock, signal }: CommandContext,
-): Promise<DetailedOutcome> {
+async function simulateLink(link: Link, context: CommandContext): Promise<DetailedOutcome> {
   try {
-    const outcome = await simulate(link.run, async () => {
-      // Yield to the event loop, so that the process can handle Ctrl-C.
-      await new Promise<void>((resolve) => clock.defer(resolve));
-      signal.throwIfAborted();
-    });
-    // If the replay has violated a safety property, report that violation. Otherwise check that it
-    // had the same outcome as when the link was created.
-    const mismatch = outcome.violations.length > 0 ? null : findMismatch(link, outcome);
+    const outcome = await simulateRun(link.run, context);
+    // If the replay has found a bug, report that bug. Otherwise check that it had the same outcome
+    // as when the link was created.
+    const mismatch = hasFoundBug(link.run, outcome) ? null : findMismatch(link, outcome);
     if (mismatch !== null) throw new InvalidRun(mismatch);
     return outcome;
   } catch (error) {
@@ -353,14 +358,41 @@ async function simulateLink(
   }
 }
 
+/** Simulates a run until it ends or the user interrupts it. */
+async function simulateRun(run: Run, { clock, signal }: CommandContext): Promise<DetailedOutcome> {
+  if (run.rulesOff.length === 0)
+    return simulate(run, async () => {
+      // Yield to the event loop, so that the process can handle Ctrl-C.
+      await new Promise<void>((resolve) => clock.defer(resolve));
+      signal.throwIfAborted();
+    });
+  // The code in this process has no switches.
+  const { BundledSimulator } = await import("../../ui/bundled-simulator.ts");
+  const simulator = new BundledSimulator();
+  try {
+    return (await simulator.request(run, signal)).outcome as DetailedOutcome;
+  } finally {
+    simulator.close();
+  }
+}
+
+/** Reports whether a check has failed for another reason than a rule that is switched off. */
+function hasFoundBug({ rulesOff }: Run, { violation, violations }: DetailedOutcome): boolean {
+  return violations.length > (rulesOff.length > 0 && violation !== null ? 1 : 0);
+}
+
 /** Prints the outcome of a scenario or a link, as JSON or with `formatRecording`. */
 async function printOutcome(
   run: Run,
-  { recording, result, failures, challenge }: DetailedOutcome,
+  outcome: DetailedOutcome,
   formatRecording: typeof formatScenario,
   { json, trace }: OutputOptions,
   context: CommandContext,
 ): Promise<CompletedRun> {
+  const { recording, result, violation, challenge } = outcome;
+  // A scenario expects its situations only if all rules are on.
+  const failures = run.rulesOff.length === 0 ? outcome.failures : [];
+  const isBug = hasFoundBug(run, outcome) || failures.length > 0;
   let text: string;
   if (json) {
     const formatter = new SimulationLines(true);
@@ -371,16 +403,19 @@ async function printOutcome(
       ...run,
       failures,
       challenge: status,
+      violation: violation && violationJson(violation),
       ...resultJson(result),
       ...(trace && events),
     });
   } else {
-    const verdict = formatVerdict(result, failures, formatCommandLine(context));
+    const loss = isBug ? null : (violation?.loss ?? null);
+    const verdict = formatVerdict(result, failures, formatCommandLine(context), loss);
+    const rules = run.rulesOff.length === 0 ? [] : [formatRulesOff(run.rulesOff)];
     const task = challenge === null ? [] : [formatChallenge(challenge)];
-    text = [formatRecording(recording, trace), ...task, verdict].join("\n\n");
+    text = [formatRecording(recording, trace), ...rules, ...task, verdict].join("\n\n");
   }
   await context.terminal.writeOutput(`${text}\n`);
-  return { run, exitCode: result.violations.length + failures.length > 0 ? 1 : 0 };
+  return { run, exitCode: isBug ? 1 : 0 };
 }
 
 function formatTruncationWarning(truncatedAtMs: number): string {
@@ -411,13 +446,17 @@ function formatCounts(options: DemonstrationOptions, result: SimulationResult): 
  * Formats the outcome of the safety checks, and the command that repeats the run.
  *
  * @param failures - The situations that a scenario did not reach.
+ * @param loss - What a user has lost, if a rule that is switched off explains the violation.
  */
 function formatVerdict(
   result: SimulationResult,
   failures: readonly string[],
   command: string,
+  loss: string | null = null,
 ): string {
   const { violations, lastIndex } = result;
+  const repetition = `To repeat this run:\n    ${command}`;
+  if (loss !== null) return `${formatLoss(violations[0]!, loss)}\n${repetition}`;
   return [
     ...(result.finished ? [] : ["The run was interrupted."]),
     lastIndex === null
@@ -428,7 +467,7 @@ function formatVerdict(
     violations.length + failures.length === 0
       ? "No safety property was violated."
       : "This is a bug in raft. Please report it, and include the command below.",
-    `To repeat this run:\n    ${command}`,
+    repetition,
   ].join("\n");
 }
 
@@ -440,6 +479,10 @@ const FAULT_LABELS: Readonly<Record<keyof SimulationResult["faults"], string>> =
   duplicated: "Datagrams duplicated",
   delayed: "Datagrams delayed",
 };
+
+function violationJson({ property, nodes, term, lostEntry, loss }: Violation): object {
+  return { property, nodes, term, lostEntry, loss };
+}
 
 function resultJson({ simulatedMs, ...results }: SimulationResult): object {
   return { ...results, simulatedMs, safe: results.violations.length === 0 };

@@ -1,6 +1,7 @@
 /** Formats the recording of a scenario or a link for the terminal, with the logs side by side. */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
+import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { ChallengeState } from "../../playground/run.ts";
 import { formatEntryText } from "../../trace/entry-text.ts";
 import type { DownCause, NodeState, Recording } from "../../trace/events.ts";
@@ -100,6 +101,21 @@ export function formatChallenge({ goal, verdicts }: ChallengeState): string {
     open: "Not solved. To work on it, add the option --ui.",
   }[status];
   return `${wrap(`Challenge: ${goal}`)}\n${wrap(verdict)}`;
+}
+
+/** Lists the rules that are switched off in a run. */
+export function formatRulesOff(names: readonly RuleName[]): string {
+  const lines = names.map((name) => {
+    const { statement, section } = RULES[name];
+    return wrap(`Switched off: ${statement.replace(/\.$/, "")} (${section}).`);
+  });
+  return lines.join("\n");
+}
+
+/** Formats a violation that a missing rule has caused, and what a user has lost by it. */
+export function formatLoss(description: string, loss: string): string {
+  const cause = "This run lacks a rule of Raft. A real node always follows every rule.";
+  return `VIOLATION: ${description}\n${wrap(loss)}\n${cause}`;
 }
 
 /** Formats the logs as a table with one column per node and one row per index. */
