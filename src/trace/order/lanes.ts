@@ -30,6 +30,8 @@ export interface LinkedEvent<Event extends TraceEvent = TraceEvent> {
   isResend: boolean;
   /** True for the last event that `raft ui` fetched from a process before it went down. */
   isLastFetched: boolean;
+  /** The candidate that the node has voted for in its term, if it no longer knows that. */
+  forgottenVote: NodeId | null;
 }
 
 /** An event that a node recorded, together with its links. */
@@ -60,6 +62,7 @@ export function splitIntoLanes(events: readonly TraceEvent[]): Lanes {
     if (node === null) lane.sort((a, b) => a.timeMs - b.timeMs);
     else placeOutages(lane);
     linkNeighbors(lane);
+    markForgottenVotes(lane);
   }
   return lanes;
 }
@@ -77,6 +80,7 @@ function createLinkedEvent(event: TraceEvent, position: number): LinkedEvent {
     likelyCause: null,
     isResend: false,
     isLastFetched: false,
+    forgottenVote: null,
   };
 }
 
@@ -130,5 +134,18 @@ function linkNeighbors(lane: readonly LinkedEvent[]): void {
       if (linked.event.skipped === 0) linked.before = previous.event.state;
     }
     previous = linked;
+  }
+}
+
+/** Finds the votes that a node forgets in a restart if the playground has switched off its rule. */
+function markForgottenVotes(lane: readonly LinkedEvent[]): void {
+  let voted: NodeState | null = null;
+  for (const linked of lane) {
+    if (!isNodeEvent(linked)) continue;
+    const { type, state } = linked.event;
+    if (voted?.term === state.term && (linked.before ?? state).votedFor === null)
+      linked.forgottenVote = voted.votedFor;
+    // A node sends nothing until its vote is synced. A scenario begins with a "change".
+    if (state.votedFor !== null && (type === "send" || type === "change")) voted = state;
   }
 }

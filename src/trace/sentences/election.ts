@@ -181,6 +181,8 @@ export function describeDecision({ main }: NodeGroup, { cluster }: SentenceConte
     const result = vote.result === "granted" ? "votes for it" : "rejects the vote";
     return `Leader ${node} sees that node ${vote.candidate} has started term ${vote.term}, so it steps down, and ${result} (§5.1).`;
   }
+  if (vote.result === "granted" && !vote.isPreVote && main.forgottenVote !== null)
+    return `Node ${node} votes for node ${vote.candidate}, because it has forgotten that it already voted in term ${vote.term}.`;
   if (vote.result === "granted") return describeGrant(vote);
   const request = vote.isPreVote ? "pre-vote" : "vote";
   if (vote.result === "rejected") {

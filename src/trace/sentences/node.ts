@@ -83,6 +83,10 @@ function describeStart({ main }: NodeGroup): Sentence {
       many: "start as followers with empty logs (§5.2).",
     };
   }
+  if (main.forgottenVote !== null) {
+    const choice = main.forgottenVote === node ? "itself" : `node ${main.forgottenVote}`;
+    return `Node ${node} restarts with term ${state.term}, but has forgotten that it voted for ${choice} in that term.`;
+  }
   const log = state.lastIndex === 0 ? "an empty log" : `its log up to entry ${state.lastIndex}`;
   const logs = state.lastIndex === 0 ? "empty logs" : `their logs up to entry ${state.lastIndex}`;
   const reason = "The commit index is not stored, so";
