@@ -1,13 +1,6 @@
 /** Defines how mutation testing describes a bug. */
 
-/** A replacement of text in one source file. */
-export interface Edit {
-  /** The path of the file, relative to the repository root and with forward slashes. */
-  readonly file: string;
-  /** The code to replace. It must occur exactly once in the file. */
-  readonly find: string;
-  readonly replace: string;
-}
+import type { Edit } from "../../src/playground/rules.ts";
 
 /** A bug, together with the edit that inserts it into the source code. */
 export interface Bug extends Edit {

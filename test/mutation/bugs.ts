@@ -3,6 +3,7 @@
  * plausibly make, written as a patch of the source code, with the suites that must detect it.
  */
 
+import { RULES } from "../../src/playground/rules.ts";
 import type { Bug } from "./bug.ts";
 import { CLEANING_BUGS } from "./cleaning-bugs.ts";
 import { STORE_BUGS } from "./store-bugs.ts";
@@ -54,9 +55,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "commit-older-term",
     description: "A leader commits an entry of an older term by counting replicas (Figure 8).",
-    file: "src/raft/commit.ts",
-    find: "if (index <= state.commitIndex || state.log.termAt(index) !== state.hardState.term) return;",
-    replace: "if (index <= state.commitIndex) return;",
+    ...RULES["own-term-commit"].edits[0]!,
     detectedBy: ["test/unit/raft/commit.test.ts"],
   },
   {

@@ -4,7 +4,7 @@
  *     RAFT_BUG=commit-older-term bun --preload ./test/mutation/preload.ts src/cli/main.ts ...
  */
 
-import { readFileSync } from "node:fs";
+import { applyEdits, editingPlugin } from "../../build/source-edits.ts";
 import { editsOf } from "./bug.ts";
 import { BUGS } from "./bugs.ts";
 
@@ -13,19 +13,7 @@ const bug = BUGS.find((candidate) => candidate.name === name);
 if (bug === undefined) throw new Error(`RAFT_BUG must name a bug in bugs.ts, but is ${name}`);
 const edits = editsOf(bug);
 
-Bun.plugin({
-  name: "mutation",
-  setup(build) {
-    for (const file of new Set(edits.map((edit) => edit.file))) {
-      build.onLoad({ filter: new RegExp(`${file.replaceAll("/", "[\\\\/]")}$`) }, ({ path }) => ({
-        loader: "ts",
-        contents: edits
-          .filter((edit) => edit.file === file)
-          .reduce(
-            (text, edit) => text.replace(edit.find, () => edit.replace),
-            readFileSync(path, "utf8"),
-          ),
-      }));
-    }
-  },
-});
+const files = edits.map(({ file }) => file);
+const editsIn = (file: string) => edits.filter((edit) => edit.file === file);
+
+await Bun.plugin(editingPlugin(files, (source, file) => applyEdits(source, editsIn(file))));

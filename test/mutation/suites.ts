@@ -7,7 +7,8 @@ import { symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Bug, type Edit, editsOf } from "./bug.ts";
+import { applyEdits } from "../../build/source-edits.ts";
+import { type Bug, editsOf } from "./bug.ts";
 
 /** The absolute path of the repository root. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -127,7 +128,7 @@ async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
     for (const edit of editsOf(bug)) {
       const file = join(directory, edit.file);
-      writeFileSync(file, applyEdit(edit, readFileSync(file, "utf8")));
+      writeFileSync(file, applyEdits(readFileSync(file, "utf8"), [edit]));
     }
     const suiteResults: SuiteResult[] = [];
     for (const suite of bug.detectedBy) {
@@ -141,20 +142,6 @@ async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
   } finally {
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   }
-}
-
-/**
- * Returns the text of a file with the edit applied.
- *
- * @throws {Error} If the code to replace does not occur exactly once.
- */
-export function applyEdit({ file, find, replace }: Edit, text: string): string {
-  const occurrences = text.split(find).length - 1;
-  if (occurrences !== 1)
-    throw new Error(
-      `expected this code once in ${file}, but found it ${occurrences} times: ${find}`,
-    );
-  return text.replace(find, () => replace);
 }
 
 /** Runs a suite in the patched copy. Returns null if the suite cannot run on this machine. */

@@ -5,16 +5,17 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { applyEdits } from "../../build/source-edits.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { editsOf } from "../mutation/bug.ts";
 import { BUGS } from "../mutation/bugs.ts";
-import { applyEdit, root, SIMULATOR_FLAGS } from "../mutation/suites.ts";
+import { root, SIMULATOR_FLAGS } from "../mutation/suites.ts";
 
 describe.each(BUGS)("a deliberate bug for mutation testing ($name)", (bug) => {
   it.each(editsOf(bug))(
     "has a patch that applies cleanly to the current source (file: $file)",
     (edit) => {
-      const text = applyEdit(edit, readFileSync(join(root, edit.file), "utf8"));
+      const text = applyEdits(readFileSync(join(root, edit.file), "utf8"), [edit]);
       new Bun.Transpiler({ loader: "ts" }).transformSync(text);
     },
   );
