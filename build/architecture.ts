@@ -236,6 +236,11 @@ const RESTRICTIONS: readonly Restriction[] = [
     paths: ["ui/worker/"],
   },
   {
+    message: "Only the page and `raft simulate` may load the copy of the simulator with switches.",
+    except: ["ui/html.ts", "cli/commands/simulate.ts"],
+    paths: ["ui/bundled-simulator.ts"],
+  },
+  {
     message: "Node 20 lacks this function.",
     within: [""],
     except: [

@@ -22,7 +22,7 @@ export interface Defense {
 }
 
 /** A rule of Raft that has a switch. */
-export interface Rule {
+export interface SwitchableRule {
   /** The name of the switch, in at most 30 characters. */
   readonly title: string;
   /** The rule, as one sentence without its section. */
@@ -47,7 +47,7 @@ export type RuleName =
   | "sync-before-ack";
 
 /** The rules by name, in the order in which the page lists them. */
-export const RULES: Readonly<Record<RuleName, Rule>> = {
+export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
   "durable-vote": {
     title: "Remember the vote",
     statement: "A node remembers its vote across a restart.",

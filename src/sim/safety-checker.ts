@@ -19,7 +19,7 @@ import { termAt } from "../trace/node-state.ts";
 type LogTerms = Pick<NodeState, "termRuns" | "lastIndex">;
 
 /** A violation of a safety property. */
-export interface Finding {
+export interface SafetyFinding {
   readonly property: SafetyProperty;
   /** The property, a colon, and a clause that says what is wrong. */
   readonly description: string;
@@ -67,7 +67,7 @@ export class SafetyChecker {
   readonly leaders = new Map<Term, NodeLog>();
   /** The number of checks of each property so far. Each check replaces the object. */
   checks: CheckCounts = {};
-  readonly #onViolation: (description: string, finding: Finding) => void;
+  readonly #onViolation: (description: string, finding: SafetyFinding) => void;
   readonly #lastStates = new WeakMap<Core, CheckedState>();
   /** The checksum of every entry that has been the last entry of some log, by index and term. */
   readonly #lastEntryChecksums = new Map<string, number>();
@@ -87,7 +87,7 @@ export class SafetyChecker {
    *   log counts as committed from the start.
    */
   constructor(
-    onViolation: (description: string, finding: Finding) => void,
+    onViolation: (description: string, finding: SafetyFinding) => void,
     predecessor: BootstrapRecord["predecessor"] = null,
   ) {
     this.#onViolation = onViolation;
@@ -127,7 +127,7 @@ export class SafetyChecker {
     property: SafetyProperty,
     clause: string,
     actual: NodeLog,
-    details: Partial<Pick<Finding, "nodes" | "index" | "expected">> = {},
+    details: Partial<Pick<SafetyFinding, "nodes" | "index" | "expected">> = {},
   ): void {
     const description = `${property}: ${clause}`;
     const defaults = { nodes: [actual.id], term: actual.term, index: 0, expected: UNKNOWN_TERMS };

@@ -15,7 +15,7 @@ import { SimCluster, type ClusterPlan, SMALL_CLUSTER_SETTINGS } from "./cluster.
 import { type Contents, DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";
 import type { ArrivalCheck, NetworkFault } from "./network.ts";
-import { type Finding, SafetyChecker } from "./safety-checker.ts";
+import { type SafetyFinding, SafetyChecker } from "./safety-checker.ts";
 
 /** A trace event, or an event outside the Raft algorithm, which a `Recording` does not include. */
 export type SimulationEvent =
@@ -90,7 +90,7 @@ export class Simulation {
   /** A description of each safety violation so far. */
   readonly violations: string[] = [];
   /** The first violation of a property of Figure 3, or null. */
-  finding: Finding | null = null;
+  finding: SafetyFinding | null = null;
   /** The text of each acknowledged entry, by log index. */
   readonly acknowledged = new Map<LogIndex, string>();
   /** The time by which all delays from `hold` have passed, apart from the delay of the link. */

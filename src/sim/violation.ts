@@ -6,7 +6,7 @@ import type { EntryLabel } from "../trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 import { formatNodeSet, quote } from "../trace/sentences/phrases.ts";
 import type { Replay, Scene } from "../trace/steps.ts";
-import type { Finding } from "./safety-checker.ts";
+import type { SafetyFinding } from "./safety-checker.ts";
 
 /** An entry that a node should have, but does not. */
 interface LostEntry extends Pick<EntryLabel, "index" | "term"> {
@@ -22,7 +22,7 @@ interface LostEntry extends Pick<EntryLabel, "index" | "term"> {
  * @param acknowledged - The text of each entry that a client was told is safe, by its index.
  */
 export function explainViolation(
-  finding: Finding,
+  finding: SafetyFinding,
   eventCount: number,
   { steps, labelOf }: Replay,
   acknowledged: ReadonlyMap<LogIndex, string>,
@@ -55,7 +55,7 @@ export function explainViolation(
  * acknowledged entry before any other client's entry, and that before an internal one.
  */
 function findLostEntry(
-  { expected, actual, index: lastIndex }: Finding,
+  { expected, actual, index: lastIndex }: SafetyFinding,
   labelOf: Replay["labelOf"],
   acknowledged: ReadonlyMap<LogIndex, string>,
 ): LostEntry | null {
@@ -81,7 +81,7 @@ function copiesOf({ index, term }: Omit<MarkedEntry, "node">, scene: Scene): Mar
 }
 
 /** Describes a violation that concerns no particular entry. */
-function describeLostGuarantee({ property, nodes, term, description }: Finding): string {
+function describeLostGuarantee({ property, nodes, term, description }: SafetyFinding): string {
   const lost = "Users can no longer rely on a single log";
   if (property !== "Election Safety") return `${lost} (${description}).`;
   return `${lost}: ${formatNodeSet(nodes)} have both won term ${term}, so each could store a different entry at the same index.`;
@@ -89,7 +89,7 @@ function describeLostGuarantee({ property, nodes, term, description }: Finding):
 
 /** @param other - The entry that the node has at the index of the lost one, if any. */
 function describeLoss(
-  { property, nodes: [node], term }: Finding,
+  { property, nodes: [node], term }: SafetyFinding,
   { index, text, isAcknowledged }: LostEntry,
   other: EntryLabel | undefined,
 ): string {

@@ -51,7 +51,7 @@ export class BundledSimulator {
 
   /** Ends the worker, even during a run. */
   close(): void {
-    void this.#worker.terminate();
+    this.#worker.terminate();
     URL.revokeObjectURL(this.#url);
   }
 }

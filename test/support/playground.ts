@@ -168,7 +168,8 @@ export async function playRandomly(
   return player;
 }
 
-function pickAction(player: Player, random: Random): UserAction {
+/** Picks an action that is possible at the player's step. Each type is equally likely. */
+export function pickAction(player: Player, random: Random): UserAction {
   const { scene } = player.step;
   const ids = scene.nodes.map(({ id }) => id);
   const onNodes = ids.flatMap((node): UserAction[] => [

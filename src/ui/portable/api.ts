@@ -22,7 +22,7 @@ export const WORKER_ELEMENT_ID = "worker-code";
 /** A request to the playground's worker. */
 export type WorkerRequest = Run | Flip;
 
-/** The response of the playground's worker. It is "done" for a `Run`, and "flipped" for a `Flip`. */
+/** The response of the playground's worker: "done" for a `Run`, and "flipped" for a `Flip`. */
 export type WorkerReply =
   | { readonly type: "done"; readonly outcome: Outcome }
   | ({ readonly type: "flipped" } & FlippedRun)

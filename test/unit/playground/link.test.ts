@@ -10,6 +10,7 @@ import {
   type Link,
   parseLink,
 } from "../../../src/playground/link.ts";
+import { RULE_NAMES } from "../../../src/playground/rules.ts";
 import { RUN_LIMITS } from "../../../src/playground/run.ts";
 
 const START = `${version}/election/1/0123abcd`;
@@ -42,6 +43,16 @@ describe("parseLink", () => {
     );
   });
 
+  it("restores any set of switches, which only a link can repeat", () => {
+    fc.assert(
+      fc.property(fc.subarray([...RULE_NAMES], { minLength: 1 }), (rulesOff) => {
+        const run = { ...linkWith().run, rulesOff };
+        const argument = formatCommand(run, "0123abcd").split("--replay ")[1]!;
+        expect(parseLink(argument)).toMatchObject({ ok: true, value: { run } });
+      }),
+    );
+  });
+
   it("accepts the longest run", () => {
     const texts = Array<string>(RUN_LIMITS.actions).fill("€".repeat(RUN_LIMITS.textLength));
     expect(parseLink(formatFragment(linkWith(...texts))).ok).toBe(true);
@@ -53,6 +64,15 @@ describe("parseLink", () => {
     ["too long", `#run=${"x".repeat(1_000_000)}`],
     ["more than 200 actions", START + "/4.0.crash.1".repeat(201)],
     ['no scenario "constructor"', `${version}/constructor/1/0123abcd`],
+    [
+      'no switch "no-quorum". The switches are no-durable-vote, no-up-to-date-log,',
+      `${version}/election+no-quorum/1/0123abcd`,
+    ],
+    ['no switch ""', `${version}/election+/1/0123abcd`],
+    [
+      'the switch "no-durable-vote" more than once',
+      `${version}/election+no-durable-vote+no-durable-vote/1/0123abcd`,
+    ],
     ["the number of nodes", `${version}/random_99_1_0_0_0_0_0/1/0123abcd`],
     ["a fault rate", `${version}/random_3_1_0_0_NaN_0_0/1/0123abcd`],
     ["its fingerprint", `${version}/election/1/`],

@@ -7,6 +7,10 @@ import { describe, expect, it } from "vitest";
 import { SafetyChecker } from "../../../src/sim/safety-checker.ts";
 import { FakeReplica } from "../../support/simulator/fake-replica.ts";
 
+/** Returns the term runs of a log whose entries have the given terms. */
+const runsOf = (...terms: number[]) =>
+  terms.flatMap((term, at) => (term === terms[at - 1] ? [] : [{ firstIndex: at + 1, term }]));
+
 const asLeader = { role: "leader" } as const;
 
 describe("SafetyChecker", () => {
@@ -16,6 +20,18 @@ describe("SafetyChecker", () => {
       "Log Matching: two logs contain an entry with index 2 and term 1, but are not identical up to that entry",
       { checksums: [11, 12] },
       { checksums: [11, 22] },
+    ],
+    [
+      "Log Matching: two logs contain an entry with index 3 and term 3, but are not identical up to that entry",
+      { checksums: [11, 12, 13], termRuns: runsOf(1, 2, 3) },
+      // This follower has copied the leader's checksum after a different entry.
+      { checksums: [11, 22, 13], termRuns: runsOf(1, 1, 3) },
+    ],
+    [
+      "Leader Completeness: leader 1 lacks the committed entry at index 2",
+      { ...asLeader, checksums: [11], term: 2 },
+      // The old leader commits only after the election of its successor.
+      { ...asLeader, checksums: [11, 12], commitIndex: 2 },
     ],
     [
       "Leader Completeness: leader 2 lacks the committed entry at index 2",
