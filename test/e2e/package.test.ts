@@ -356,7 +356,7 @@ describe("the lab course", () => {
   it.for(exerciseTitles({ needsPackage: true }))(
     "shows the real output of %s",
     async (title, context) => {
-      await runExercise(title, context, project);
+      await runExercise(title, context, { project });
     },
   );
 });

@@ -29,7 +29,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "lab",
-    description: "A lab course: six exercises with a real cluster",
+    description: "A lab course: seven exercises for students",
     load: () => import("../../docs/lab.md", { with: { type: "text" } }),
   },
   {

@@ -55,23 +55,28 @@ export function exerciseTitles(filter: { readonly needsPackage: boolean }): stri
 }
 
 /**
- * Performs one exercise and the reset after it.
+ * Performs one exercise and, if it starts a cluster, the reset after it.
  *
  * Terms and indexes must be exactly as documented. A busy machine can cause an additional election
  * that changes them. If the exercise fails after such a disturbance, it starts again with a longer
  * election timeout, as the guide advises. A wrong guide fails in every attempt.
  *
  * @param context - The context of the test, which ends the processes even if the test times out.
- * @param project - A project with the npm package, if the exercise needs it.
+ * @param options.project - A project with the npm package, if the exercise needs it.
+ * @param options.pasted - The text that the student pastes into a command, by its placeholder.
  * @throws If a command fails or its output differs from the guide.
  */
 export async function runExercise(
   title: string,
   { onTestFinished, signal }: TestContext,
-  project?: ProjectFixture,
+  { project, pasted = {} }: { project?: ProjectFixture; pasted?: Record<string, string> } = {},
 ): Promise<void> {
-  const exercise = sectionOf(LAB_GUIDE, title);
-  const steps = parseSteps(exercise + sectionOf(LAB_GUIDE, "Reset"));
+  const exercise = sectionOf(LAB_GUIDE, title).replaceAll(
+    /\b[A-Z]+_LINK\b/g,
+    (name) => pasted[name] ?? name,
+  );
+  const reset = exercise.includes("raft up") ? sectionOf(LAB_GUIDE, "Reset") : "";
+  const steps = parseSteps(exercise + reset);
   project?.write(FOLDER, solvedPrograms(exercise));
   // Beside other tests, a vote can take longer than the default election timeout, which costs a
   // term. An exercise that crashes several leaders has too many elections to rely on the default.
