@@ -1,4 +1,4 @@
-/** The challenge `double-vote`: a node that forgets its vote elects two leaders in a term (§5.2). */
+/** The challenge `double-vote`: a forgotten vote elects two leaders in one term (§5.2). */
 
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
