@@ -95,7 +95,11 @@ class Narrator {
     this.list.advancePast(events.at(-1)!);
     if (type === "start" || hasChanged(before, events.at(-1)!.event.state)) this.list.forget(node);
     if (topic === null) return;
-    if (topic === "start" && this.#hasJustCrashed(group) && before?.lastIndex === first.event.state.lastIndex)
+    if (
+      topic === "start" &&
+      this.#hasJustCrashed(group) &&
+      before?.lastIndex === first.event.state.lastIndex
+    )
       return this.list.extendLast(describeReboot(node, before?.role === "leader"));
     if (topic === "victory") this.#missingMajority = null;
     const sentence = DESCRIBERS[topic](group, this.#context);
@@ -110,10 +114,11 @@ class Narrator {
       this.#maybeExplainMissingMajority(group);
   }
 
-  /** Checks whether a script has crashed a node in the last step, and restarts it at that instant. */
+  /** Checks whether a script has crashed the node in the last step, at the same instant. */
   #hasJustCrashed({ main }: NodeGroup): boolean {
     const last = this.list.steps.at(-1);
-    if (this.#crash?.node !== main.event.node || this.#crash.step !== last || last?.actor === null) return false;
+    if (this.#crash?.node !== main.event.node || this.#crash.step !== last || last?.actor === null)
+      return false;
     return last?.landmark === "fault" && last.timeMs === main.timeMs && !this.list.hasPendingAction;
   }
 

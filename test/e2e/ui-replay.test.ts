@@ -47,7 +47,8 @@ const LAYOUT = `JSON.stringify({
 const CELLS_WITHOUT_TERM = `[...document.querySelectorAll(".cell > .entry")].filter((entry) => {
   const [box, term, digits] = [entry, ...entry.querySelectorAll(".entry-term, .entry-term b")]
     .map((element) => element.getBoundingClientRect());
-  return term.width < 4 || digits.left < box.left || digits.right > box.right || digits.bottom > box.bottom + 2;
+  return term.width < 4 || digits.left < box.left || digits.right > box.right ||
+    digits.bottom > box.bottom + 2;
 }).map((entry) => entry.title)`;
 
 describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () => {
