@@ -6,7 +6,13 @@ import { obstacleTo } from "../../src/playground/branch.ts";
 import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
 import { formatCommand } from "../../src/playground/link.ts";
 import { RULE_NAMES, type RuleName } from "../../src/playground/rules.ts";
-import type { Outcome, Run, TimedAction, UserAction } from "../../src/playground/run.ts";
+import {
+  initialRunOf,
+  type Outcome,
+  type Run,
+  type TimedAction,
+  type UserAction,
+} from "../../src/playground/run.ts";
 import { safetyAt, type Violation } from "../../src/playground/safety.ts";
 import { createRandomStream, pick } from "../../src/sim/random-streams.ts";
 import { termAt } from "../../src/trace/node-state.ts";
@@ -50,12 +56,7 @@ const BLIND_TYPES = [
 export async function fuzzSwitches(seed: number): Promise<readonly CheckedRun[]> {
   const random = createRandomStream(seed, "switches");
   const rulesOff = RULE_NAMES.filter((_, bit) => ((seed >> bit) & 1) === 1);
-  const scenario = pick<Run["scenario"]>(random, [
-    ...SCENARIO_NAMES,
-    "sandbox-3",
-    RANDOM_FAULTS,
-    RANDOM_FAULTS,
-  ]);
+  const scenario = pickScenario(rulesOff, random);
   const player = await Player.open(scenario, seed, rulesOff);
   const checked = [checkOutcome(player.run, player.outcome)];
   player.position = Math.floor(random() * player.steps.length);
@@ -74,6 +75,15 @@ export async function fuzzSwitches(seed: number): Promise<readonly CheckedRun[]>
   const isViolated = checked.at(-1)!.violation !== null;
   const others = isViolated && random() < 0.7 ? [] : RULE_NAMES.filter(() => random() < 0.5);
   return [...checked, await checkFlip(run, others)];
+}
+
+/** Often picks the challenge of a rule that is off, because it begins close to a violation. */
+function pickScenario(rulesOff: readonly RuleName[], random: Random): Run["scenario"] {
+  const challenges = SCENARIO_NAMES.filter((name) =>
+    initialRunOf(name).rulesOff.some((rule) => rulesOff.includes(rule)),
+  );
+  if (challenges.length > 0 && random() < 0.5) return pick(random, challenges);
+  return random() < 0.2 ? RANDOM_FAULTS : pick(random, SCENARIO_NAMES);
 }
 
 function isOver({ outcome, step }: Player): boolean {
