@@ -14,7 +14,7 @@ export interface FoldedReplay extends Replay {
 /**
  * Leaves out each pre-vote that leads to an election. Of any other pre-vote, the first request and
  * the refusals remain in plain words, because they explain why a timeout starts no election.
- * The user's actions and the last step always remain.
+ * The user's actions, the step at which a rule saves the data, and the last step always remain.
  *
  * @param keptPosition - The position of a step that must remain, because the user is looking at it.
  */
@@ -26,18 +26,18 @@ export function foldPreVotes(replay: Replay, keptPosition: number | null = null)
   let hiddenLandmark: Step["landmark"] = null;
   for (const [position, step] of replay.steps.entries()) {
     for (const id of asking) if (roleOf(step, id) !== "pre-candidate") asking.delete(id);
-    const isAction = step.landmark === "action";
-    let shown: Step | null = isAction ? step : withoutPreVoteArrows(step);
+    const isPinned = step.landmark === "action" || step.landmark === "rescue";
+    let shown: Step | null = isPinned ? step : withoutPreVoteArrows(step);
     if (step.preVote !== null) {
       const { candidate, part } = step.preVote;
       const isFirstRequest = part === "request" && !asking.has(candidate);
       if (isFirstRequest) asking.add(candidate);
-      const isNeeded = isAction || !leadsToElection(replay.steps, position, candidate);
+      const isNeeded = isPinned || !leadsToElection(replay.steps, position, candidate);
       if (isFirstRequest && isNeeded)
         shown = { ...step, sentence: describeFoldedRequest(candidate) };
       else if (part === "refusal" && isNeeded)
         shown = { ...step, sentence: rewordRefusal(step.sentence, candidate) };
-      else if (isAction || position === keptPosition || position === replay.steps.length - 1)
+      else if (isPinned || position === keptPosition || position === replay.steps.length - 1)
         shown = step;
       else shown = null;
     }

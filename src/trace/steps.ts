@@ -29,8 +29,11 @@ export interface Step {
   readonly sentence: string;
   /** The messages of this step in the notation of Figure 2, as `--trace` prints them. */
   readonly details: readonly string[];
-  /** The reason why the timeline can jump to this step, or null if it is an ordinary step. */
-  readonly landmark: "election" | "fault" | "note" | "action" | null;
+  /**
+   * The reason why the timeline can jump to this step, or null if it is an ordinary step. The
+   * playground adds "violation", and "rescue" for the step at which a restored rule prevents one.
+   */
+  readonly landmark: "election" | "fault" | "note" | "action" | "violation" | "rescue" | null;
   /** The scenario's explanation of the current phase. Null if there is none. */
   readonly note: { readonly title: string; readonly text: string } | null;
   /** The last entries of the candidate and its voters, if the step compares their logs (§5.4.1). */

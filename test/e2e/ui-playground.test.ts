@@ -7,6 +7,7 @@ import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { version } from "../../package.json";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
+import { buildReplay } from "../../src/trace/replay.ts";
 import {
   BrowserFixture,
   expectPresentable,
@@ -329,17 +330,26 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await page.getByRole("alert").textContent()).toContain("has failed: out of memory");
   });
 
-  it("reports a violated safety property, and a run that has reached its limit", async () => {
-    const violations = ["Election Safety: term 1 has two leaders"];
+  it("reports a violation with all rules on as a bug, and a run at its limit", async () => {
     const recording = recordingOf({ events: [startEvent(1, {})] });
+    const { id: stepId, moment } = buildReplay(recording).steps[0]!;
+    const description = "Election Safety: term 1 has two leaders";
+    const violation = {
+      ...({ property: "Election Safety", description, stepId, moment } as const),
+      ...{ nodes: [1], term: 1, lostEntry: null, entries: [], loss: "There are two logs." },
+    };
     const page = await openHtml(
-      renderWithReply(replyWith({ recording, violations, isTruncated: true })),
+      renderWithReply(
+        replyWith({ recording, violation, violations: [description], isTruncated: true }),
+      ),
     );
     const user = new PlaygroundDriver(page);
     await user.press("Next step");
     expect(await page.getByRole("status").textContent()).toContain("size limit");
+    expect(await region(page, "Result").textContent()).toContain("this is a bug in raft");
+    expect(await region(page, "Result").getByRole("button").count()).toBe(0);
     await user.press(/Election Safety is violated.*Log Matching holds.*A check has failed/);
-    expect(await page.getByRole("dialog").textContent()).toContain(violations[0]);
+    expect(await page.getByRole("dialog").textContent()).toContain(description);
     await expectPresentable(page);
   });
 

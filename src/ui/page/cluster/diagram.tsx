@@ -25,7 +25,7 @@ import {
   placeNodes,
   pointOn,
 } from "./geometry.ts";
-import { type PictureSelection, selectable } from "./selection.ts";
+import { type Marks, type PictureSelection, selectable } from "./selection.ts";
 
 /** A node is drawn with this radius, and then scaled to the radius of the layout. */
 const NODE_RADIUS = 60;
@@ -50,6 +50,7 @@ interface ClusterDiagramProps {
   /** The messages of earlier steps that are still in flight. */
   readonly inFlight?: readonly SentMessage[];
   readonly showsClient?: boolean;
+  readonly marks?: Marks | null;
   /** The selection, if the user can select nodes and messages. */
   readonly selection?: PictureSelection;
   /** True if the user can also select links. */
@@ -99,6 +100,7 @@ export function ClusterDiagram(props: ClusterDiagramProps): VNode {
             host={hostOf(node)}
             value={props.values?.get(node.id)}
             isActor={node.id === actor}
+            mark={props.marks?.nodes.includes(node.id) ? props.marks.label : null}
           />
         ))}
       </svg>
@@ -220,22 +222,26 @@ function InFlight({
   return <g>{messages.map(marker)}</g>;
 }
 
-function Node(
-  props: PartProps & {
-    node: NodeView;
-    scene: Scene;
-    host: string | null;
-    value: string | undefined;
-    isActor: boolean;
-  },
-): VNode {
-  const { node, scene, layout, host } = props;
+interface NodeProps extends PartProps {
+  readonly node: NodeView;
+  readonly scene: Scene;
+  readonly host: string | null;
+  readonly value: string | undefined;
+  readonly isActor: boolean;
+  /** What is wrong with the node, if a violation concerns it. */
+  readonly mark: string | null;
+}
+
+function Node(props: NodeProps): VNode {
+  const { node, scene, layout, host, mark } = props;
   const { x, y } = layout.centers.get(node.id)!;
   const value =
     props.value === undefined ? null : `value: ${formatEntryText(props.value, MAX_VALUE_LENGTH)}`;
-  const description = [describeNode(node, scene, host), value].filter(Boolean).join(", ");
+  const description = [describeNode(node, scene, host), value, mark && `violation: ${mark}`]
+    .filter(Boolean)
+    .join(", ");
   const role = formatRole(node);
-  const badge = formatBadge(node, scene);
+  const badge = mark === null ? formatBadge(node, scene) : `! ${mark}`;
   const timer = node.down === null ? node.state?.timer : null;
   const term = node.state === null ? "" : `term ${formatNumber(node.state.term)}`;
   return (
@@ -244,6 +250,7 @@ function Node(
       data-node={node.id}
       data-role={role}
       data-down={node.down !== null}
+      data-marked={mark !== null}
       transform={`translate(${x} ${y}) scale(${layout.radius / NODE_RADIUS})`}
     >
       <title>{description}</title>
@@ -254,7 +261,8 @@ function Node(
           {...selectable(props.selection, { kind: "node", node: node.id }, description)}
         />
       )}
-      {props.isActor && <circle class="node-halo" r={NODE_RADIUS + 7} />}
+      {props.isActor && mark === null && <circle class="node-halo" r={NODE_RADIUS + 7} />}
+      {mark !== null && <circle class="node-mark" r={NODE_RADIUS + 2.5} />}
       <circle class="node-body" r={RING_RADIUS} pathLength={100} />
       {timer && (
         <circle

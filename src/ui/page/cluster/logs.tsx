@@ -16,7 +16,7 @@ import {
   overwrittenTermAt,
   statusAt,
 } from "./log-window.ts";
-import { type PictureSelection, selectable } from "./selection.ts";
+import { type Marks, type PictureSelection, selectable } from "./selection.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
@@ -28,6 +28,7 @@ interface LogTableProps {
   readonly actor?: NodeId | null;
   /** The entries to frame, because a vote compares them. */
   readonly compared?: readonly ComparedEntry[];
+  readonly marks?: Marks | null;
   /** An index that must be visible. By default, the columns follow the end of the leader's log. */
   readonly focus?: LogIndex | null;
   /** The highest index that any scene will have, so that the columns keep their width. */
@@ -77,6 +78,7 @@ export function LogTable(props: LogTableProps): VNode {
                     class="log-node"
                     data-role={formatRole(node)}
                     data-down={node.down !== null}
+                    data-marked={props.marks?.nodes.includes(node.id)}
                   >
                     <span class="visually-hidden">Node </span>
                     {node.id}
@@ -91,6 +93,7 @@ export function LogTable(props: LogTableProps): VNode {
                   labelOf={labelOf}
                   columns={columns}
                   selection={props.selection}
+                  marks={props.marks ?? null}
                   comparedIndex={compared.find((entry) => entry.node === node.id)?.index}
                 />
               </tr>
@@ -112,10 +115,11 @@ export function formatColumnIndex(index: LogIndex): string {
 interface CellsProps extends RowProps {
   readonly columns: readonly LogIndex[];
   readonly comparedIndex: LogIndex | undefined;
+  readonly marks: Marks | null;
   readonly selection: PictureSelection | undefined;
 }
 
-function Cells({ node, labelOf, columns, comparedIndex, selection }: CellsProps): VNode {
+function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: CellsProps): VNode {
   const summary = summarizeHiddenLog(node, columns);
   if (summary !== null) {
     return (
@@ -142,10 +146,25 @@ function Cells({ node, labelOf, columns, comparedIndex, selection }: CellsProps)
           <div class="cell" data-compared={index === comparedIndex}>
             <Cell node={node} labelOf={labelOf} index={index} />
           </div>
+          {marks && <CellMark {...{ node, index, marks }} />}
           {buttonAt(index)}
         </td>
       ))}
     </>
+  );
+}
+
+/** Frames a cell that a violation concerns. The cell of a node that is wrong gets a sign too. */
+function CellMark(props: { node: NodeView; index: LogIndex; marks: Marks }): VNode | null {
+  const { node, index, marks } = props;
+  if (!marks.entries.some((cell) => cell.node === node.id && cell.index === index)) return null;
+  const isWrong = marks.nodes.includes(node.id);
+  const isEmpty = index > node.state!.lastIndex && overwrittenTermAt(node, index) === undefined;
+  const label = isWrong ? `violation: ${marks.label}` : "the entry that the violation concerns";
+  return (
+    <div class="cell-mark" data-is-wrong={isWrong} role="img" aria-label={label}>
+      {isEmpty && <span>missing</span>}
+    </div>
   );
 }
 

@@ -13,6 +13,15 @@ export type Subject =
   /** An arrow of the current step, or an earlier message that is still in flight. */
   | { readonly kind: "message"; readonly envelope: Arrow | SentMessage };
 
+/** The parts of the picture that a violation of a safety property concerns. */
+export interface Marks {
+  readonly nodes: readonly NodeId[];
+  /** What is wrong with those nodes, in at most 14 characters. */
+  readonly label: string;
+  /** The cells of the logs. A cell is empty if the fault is that the node lacks the entry. */
+  readonly entries: readonly { readonly node: NodeId; readonly index: LogIndex }[];
+}
+
 /** The selected part of the picture, and the function that changes it. */
 export interface PictureSelection {
   readonly subject: Subject | null;

@@ -53,6 +53,13 @@ interface ActionBarProps {
 export function ActionBar(props: ActionBarProps): VNode | null {
   const { subject, step } = props;
   if (subject.kind === "entry") return null;
+  if (step.landmark === "violation") {
+    return (
+      <div class="action-bar">
+        <p>The run has ended at a violation. Go back to an earlier step to act.</p>
+      </div>
+    );
+  }
   return (
     <div class="action-bar" role="group" aria-label="Actions">
       {subject.kind === "node" && <NodeActions {...props} node={subject.node} />}

@@ -2,13 +2,14 @@
 
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { ScenarioName } from "../../../playground/lessons.ts";
+import { isIntroduction, type ScenarioName } from "../../../playground/lessons.ts";
 import { initialRunOf, type Run } from "../../../playground/run.ts";
 import { EmptyReplay } from "../replay/view.tsx";
 import { App } from "../shell/app.tsx";
 import { Dialog, ShortcutButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { LessonMenu, useFinishedLessons } from "./lesson-menu.tsx";
+import { RulesDialog } from "./rules.tsx";
 import { type PlaygroundState, RunHistory } from "./run-history.ts";
 import { ShareDialog } from "./share.tsx";
 import { Simulator } from "./simulator.ts";
@@ -22,11 +23,12 @@ const INSTRUCTIONS = (
     <b>Click a node, link, message or entry</b>, or reach it with Tab and Enter, to see its fields
     and actions. The underlined letter of an action is its key. An action happens right after the
     step that you see, and replaces all later steps. Take as many actions as you like, and then
-    press Play. Undo brings the replaced steps back.
+    press Play. Undo brings the replaced steps back. <b>Rules</b> lets you switch off a rule of
+    Raft, to see which data it protects.
   </p>
 );
 
-type DialogName = "lessons" | "share";
+type DialogName = "lessons" | "rules" | "share";
 
 /** Shows the run in the address, or else `firstRun`. */
 export function PlaygroundPage({ firstRun }: { readonly firstRun: Run }): VNode {
@@ -60,6 +62,7 @@ export function PlaygroundPage({ firstRun }: { readonly firstRun: Run }): VNode 
           isHeld={isBusy || dialog !== null || problem !== null}
           onFinish={markFinished}
           onOpenLesson={openLesson}
+          onOpenRules={() => setDialog("rules")}
         />
       )}
       {dialog === "lessons" && (
@@ -67,6 +70,15 @@ export function PlaygroundPage({ firstRun }: { readonly firstRun: Run }): VNode 
           current={shown?.run.scenario}
           finished={finished}
           onOpen={openLesson}
+          onClose={close}
+        />
+      )}
+      {dialog === "rules" && (
+        <RulesDialog
+          shown={shown!}
+          rulesOff={runs.rulesOff}
+          isBusy={isBusy}
+          onChange={(rulesOff) => runs.switchOff(rulesOff)}
           onClose={close}
         />
       )}
@@ -96,7 +108,9 @@ function Toolbar({ shown, isBusy, runs, onOpenDialog }: RunControlProps): VNode 
   const startOver = { keys: ["o"], label: "Start over", run: () => runs.startOver() };
   const share = { keys: ["k"], label: "Share", run: () => shown && onOpenDialog("share") };
   const lessons = { keys: ["l"], label: "Lessons", run: () => onOpenDialog("lessons") };
-  useShortcuts([undo, startOver, share, lessons]);
+  const rules = { keys: ["b"], label: "Rules", run: () => onOpenDialog("rules") };
+  const hasRules = shown !== null && !isIntroduction(shown.run.scenario);
+  useShortcuts([undo, startOver, ...(hasRules ? [rules] : []), share, lessons]);
   // A click leaves the focus where it is, so that Space plays and does not undo a second action.
   return (
     <div
@@ -105,7 +119,8 @@ function Toolbar({ shown, isBusy, runs, onOpenDialog }: RunControlProps): VNode 
       onMouseDown={(event) => event.preventDefault()}
     >
       <ShortcutButton shortcut={undo} class="quiet" isDisabled={!runs.canUndo} />
-      <ShortcutButton shortcut={startOver} class="quiet" isDisabled={!shown?.run.actions.length} />
+      <ShortcutButton shortcut={startOver} class="quiet" isDisabled={!runs.canStartOver} />
+      {hasRules && <ShortcutButton shortcut={rules} class="quiet" />}
       <ShortcutButton shortcut={share} class="quiet" isDisabled={shown === null} />
       <ShortcutButton shortcut={lessons} />
     </div>

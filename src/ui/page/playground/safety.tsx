@@ -8,15 +8,20 @@ import { Dialog, Icon } from "../shell/controls.tsx";
 
 interface SafetyChecksProps {
   readonly properties: readonly SafetyStatus[];
-  /** All violations in the run, including those of other checks than the five properties. */
-  readonly violations: readonly string[];
+  /** The description of each failed check that is none of the five properties. */
+  readonly otherFailures: readonly string[];
+  readonly hasAllRules: boolean;
 }
 
 /** Lists the properties on one button, which opens their explanation. */
-export function SafetyChecks({ properties, violations }: SafetyChecksProps): VNode {
+export function SafetyChecks({ properties, otherFailures, hasAllRules }: SafetyChecksProps): VNode {
   const [isOpen, setOpen] = useState(false);
   const total = properties.reduce((sum, { checks }) => sum + checks, 0);
-  const isViolated = violations.length > 0;
+  const failures = [
+    ...properties.flatMap(({ violation }) => violation?.description ?? []),
+    ...otherFailures,
+  ];
+  const isViolated = failures.length > 0;
   return (
     <>
       <button
@@ -36,8 +41,8 @@ export function SafetyChecks({ properties, violations }: SafetyChecksProps): VNo
         <Dialog title="Safety properties" class="safety-details" onClose={() => setOpen(false)}>
           <p>
             Raft guarantees these five properties (Figure 3 of the paper). The simulator checks them
-            as the nodes change. You can stop the cluster, but nothing that you do here should break
-            one of them.
+            as the nodes change. You can stop the cluster, but while all rules are on, nothing that
+            you do here should break one of them.
           </p>
           <dl>
             {properties.map((property) => (
@@ -52,8 +57,10 @@ export function SafetyChecks({ properties, violations }: SafetyChecksProps): VNo
           </dl>
           {isViolated && (
             <p data-is-violated>
-              You have found a bug in raft. Please report it with the link from Share.{" "}
-              {violations.join(" ")}
+              {failures.join(". ")}.{" "}
+              {hasAllRules
+                ? "You have found a bug in raft. Please report it with the link from Share."
+                : "A rule is off, so this is what Raft would do without it."}
             </p>
           )}
         </Dialog>

@@ -27,7 +27,8 @@ export function ShareDialog({ fragment, command, onOpen, onClose }: ShareDialogP
   return (
     <Dialog title="Share this run" class="share" onClose={onClose}>
       <p class="muted">
-        The link contains the scenario, your actions and this step. Nothing is uploaded.
+        The link contains the scenario, the rules that are off, your actions and this step. Nothing
+        is uploaded.
       </p>
       <CopyField label="Link" text={new URL(fragment, location.href).href} />
       <CopyField label="Command for a terminal" text={command} />

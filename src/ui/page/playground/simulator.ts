@@ -1,7 +1,7 @@
 /** Runs simulations in a Web Worker, so that the page always responds. */
 
-import type { Outcome, Run } from "../../../playground/run.ts";
-import { WORKER_ELEMENT_ID, type WorkerReply } from "../../portable/api.ts";
+import type { Flip, FlippedRun, Outcome, Run } from "../../../playground/run.ts";
+import { WORKER_ELEMENT_ID, type WorkerReply, type WorkerRequest } from "../../portable/api.ts";
 
 /** The real time after which a run is stopped. */
 const TIME_LIMIT_MS = 60_000;
@@ -9,6 +9,9 @@ const TIME_LIMIT_MS = 60_000;
 const USE_TERMINAL = 'replay the link in a terminal with "raft simulate --replay LINK".';
 const TOO_SLOW = `The simulation was stopped, because it did not finish within ${TIME_LIMIT_MS / 1_000} seconds. Choose a shorter run, or ${USE_TERMINAL}`;
 const NO_WORKER = `The simulator cannot start, because this browser does not let the page run a Web Worker. Open the page in a tab of its own in a current browser, or ${USE_TERMINAL}`;
+
+/** The reply to a request that has succeeded. */
+type Result = Extract<WorkerReply, { outcome: Outcome }>;
 
 /** The page's handle on the simulator. */
 export class Simulator {
@@ -25,13 +28,22 @@ export class Simulator {
    *   if the simulator fails or cannot start.
    */
   async run(run: Run, signal?: AbortSignal): Promise<Outcome> {
+    return (await this.#request(run, signal)).outcome;
+  }
+
+  /** Repeats the actions of a run with another set of rules. It stops and fails like `run`. */
+  async flip(flip: Flip, signal?: AbortSignal): Promise<FlippedRun> {
+    return (await this.#request(flip, signal)) as FlippedRun;
+  }
+
+  async #request(request: WorkerRequest, signal?: AbortSignal): Promise<Result> {
     signal?.throwIfAborted();
     const worker = this.#takeWorker();
     try {
-      const outcome = await runIn(worker, run, signal);
+      const result = await runIn(worker, request, signal);
       this.#idleWorker?.terminate();
       this.#idleWorker = worker;
-      return outcome;
+      return result;
     } catch (error) {
       worker.terminate();
       throw error;
@@ -55,16 +67,15 @@ function createWorkerUrl(): string {
   return URL.createObjectURL(new Blob([code], { type: "text/javascript" }));
 }
 
-function runIn(worker: Worker, run: Run, signal?: AbortSignal): Promise<Outcome> {
+function runIn(worker: Worker, request: WorkerRequest, signal?: AbortSignal): Promise<Result> {
   const listeners = new AbortController();
   const options = { signal: listeners.signal };
   let timer: number | undefined;
-  return new Promise<Outcome>((resolve, reject) => {
+  return new Promise<Result>((resolve, reject) => {
     const fail = (message: string): void => reject(new Error(message));
     const handleReply = ({ data: reply }: MessageEvent<WorkerReply>): void => {
-      if (reply.type === "done") resolve(reply.outcome);
-      else if (reply.type !== "flipped")
-        fail(reply.type === "invalid" ? reply.reason : formatFailure(reply.reason));
+      if ("outcome" in reply) resolve(reply);
+      else fail(reply.type === "invalid" ? reply.reason : formatFailure(reply.reason));
     };
     const handleError = (event: ErrorEvent): void => {
       event.preventDefault();
@@ -76,7 +87,7 @@ function runIn(worker: Worker, run: Run, signal?: AbortSignal): Promise<Outcome>
     signal?.addEventListener("abort", () => reject(signal.reason as Error), options);
     timer = setTimeout(() => fail(TOO_SLOW), TIME_LIMIT_MS);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers take none.
-    worker.postMessage(run);
+    worker.postMessage(request);
   }).finally(() => {
     clearTimeout(timer);
     listeners.abort();

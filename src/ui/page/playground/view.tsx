@@ -9,6 +9,7 @@ import {
   SCENARIO_NAMES,
   type ScenarioName,
 } from "../../../playground/lessons.ts";
+import type { Verdict } from "../../../playground/run.ts";
 import { safetyAt } from "../../../playground/safety.ts";
 import type { Subject } from "../cluster/selection.ts";
 import type { Playback } from "../replay/playback.ts";
@@ -16,7 +17,9 @@ import { StepView } from "../replay/view.tsx";
 import { Icon } from "../shell/controls.tsx";
 import { ActionBar } from "./action-bar.tsx";
 import { ChallengePanel } from "./challenge.tsx";
+import { highlightOf, RescueBanner } from "./climax.tsx";
 import { useFoldedPlayback } from "./folding.tsx";
+import { RulesOff } from "./rules.tsx";
 import type { RunHistory } from "./run-history.ts";
 import { SafetyChecks } from "./safety.tsx";
 import type { ShownRun } from "./shown-run.ts";
@@ -38,6 +41,7 @@ interface PlaygroundViewProps {
   /** Called when the user has reached the end of a lesson, or the solution of a challenge. */
   readonly onFinish: (scenario: ScenarioName) => void;
   readonly onOpenLesson: (scenario: ScenarioName) => void;
+  readonly onOpenRules: () => void;
 }
 
 /** Shows one step of a run, and lets the user start another future from there. */
@@ -52,32 +56,39 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   useLayoutEffect(() => runs.setPosition(position), [runs, shown, position]);
 
   const step = replay.steps[position]!;
-  const isAtEnd = position === replay.steps.length - 1;
-  const pastIds = new Set(replay.steps.slice(0, position + 1).map(({ id }) => id));
-  const verdict = outcome.challenge?.verdicts.findLast(({ stepId }) => pastIds.has(stepId));
-  const name = typeof run.scenario === "string" ? run.scenario : null;
-  const isWatched = name !== null && LESSONS[name].section === "Lessons" && isAtEnd;
-  const finished = isWatched || verdict?.status === "solved" ? name : null;
+  const { verdict, finished, next } = progressAt(shown, position);
   useLayoutEffect(() => {
     if (finished !== null) props.onFinish(finished);
   }, [finished]);
-  const next = finished === null ? undefined : SCENARIO_NAMES[SCENARIO_NAMES.indexOf(finished) + 1];
 
   // Only an action keeps the replay playing. After Undo or Start over, the user needs time to act.
   useLayoutEffect(() => {
     if (step.landmark !== "action") playback.pause();
   }, [shown]);
-  // A final verdict describes the picture of its own step, so the replay stops there.
-  const isDecided = verdict !== undefined && verdict.status !== "open";
+  // A final verdict or a rescue describes the picture of its own step, so the replay stops there.
+  const isDecided =
+    (verdict !== undefined && verdict.status !== "open") || step.landmark === "rescue";
   useLayoutEffect(() => {
     if (isDecided) playback.pause();
   }, [isDecided]);
 
   const drawn = step.scene.arrows.map((arrow) => sentMessageOf(outcome, step, arrow));
+  const rescueAt = replay.steps.findIndex(({ landmark }) => landmark === "rescue");
   const simulation = {
     inFlight: messagesInFlight(outcome, step).filter((message) => !drawn.includes(message)),
     showsValue: outcome.showsValue,
     buttons: !isIntroduction(run.scenario) && toggle,
+    highlight: highlightOf(shown, visible.replay.steps[visible.playback.position]!, runs),
+    banners: (
+      <>
+        <RescueBanner
+          shown={shown}
+          stepNumber={numberOf(rescueAt)}
+          onSeek={() => playback.seek(rescueAt)}
+        />
+        <RulesOff rulesOff={run.rulesOff} onOpen={props.onOpenRules} />
+      </>
+    ),
     actionsFor: (subject: Subject) => (
       <ActionBar {...{ subject, outcome, step, isBusy }} onAct={(action) => runs.act(action)} />
     ),
@@ -96,10 +107,40 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
         />
       )}
       {!isIntroduction(run.scenario) && (
-        <SafetyChecks properties={safetyAt(outcome, step)} violations={outcome.violations} />
+        <SafetyChecks
+          properties={safetyAt(outcome, step)}
+          otherFailures={outcome.violations.filter(
+            (text) => text !== outcome.violation?.description,
+          )}
+          hasAllRules={run.rulesOff.length === 0}
+        />
       )}
     </StepView>
   );
+}
+
+/** How far the user has come with a scenario at one step. */
+interface Progress {
+  readonly verdict: Verdict | undefined;
+  /** The scenario, if the user has finished it at this step. */
+  readonly finished: ScenarioName | null;
+  /** The scenario to suggest. */
+  readonly next: ScenarioName | undefined;
+}
+
+function progressAt({ run, outcome, replay: { steps } }: ShownRun, position: number): Progress {
+  const pastIds = new Set(steps.slice(0, position + 1).map(({ id }) => id));
+  const verdict = outcome.challenge?.verdicts.findLast(({ stepId }) => pastIds.has(stepId));
+  const name = run.scenario;
+  if (typeof name !== "string") return { verdict, finished: null, next: undefined };
+  const { section } = LESSONS[name];
+  const { landmark } = steps[position]!;
+  const isWatched =
+    section === "Lessons" && position === steps.length - 1 && landmark !== "violation";
+  const finished = isWatched || verdict?.status === "solved" ? name : null;
+  const isDone = finished !== null || (section === "Break a rule" && landmark === "rescue");
+  const next = isDone ? SCENARIO_NAMES[SCENARIO_NAMES.indexOf(name) + 1] : undefined;
+  return { verdict, finished, next };
 }
 
 /** Suggests the one thing to do next, in a corner of the diagram. */
@@ -109,6 +150,7 @@ function Prompt(
   const { shown, playback, next } = props;
   const { steps } = shown.replay;
   const isAtEnd = playback.position === steps.length - 1;
+  const { landmark } = steps[playback.position]!;
   if (props.isBusy) {
     return (
       <div class="busy">
@@ -122,10 +164,11 @@ function Prompt(
   if (isAtEnd && shown.outcome.isTruncated)
     return <p role="status">The run has reached its size limit. Go back to act.</p>;
   if (next !== undefined) {
+    // At a violation, the replay with the rule on comes first.
     return (
       <button
         type="button"
-        class="primary"
+        class={landmark === "violation" ? undefined : "primary"}
         title={LESSONS[next].title}
         onClick={() => props.onOpenLesson(next)}
       >
@@ -134,7 +177,8 @@ function Prompt(
       </button>
     );
   }
-  if (steps[playback.position]!.landmark === "action" && !playback.isPlaying && !isAtEnd) {
+  if (landmark === "violation") return <p>The run ends here. Go back to act.</p>;
+  if (landmark === "action" && !playback.isPlaying && !isAtEnd) {
     return (
       <button type="button" class="primary" title="Play (Space)" onClick={playback.togglePlaying}>
         See what happens

@@ -15,13 +15,21 @@ const BEFORE_REFERENCE = / (?=\([^()]*§[^()]*\)\.?$)/;
 /** Splits a sentence around the terms that must not be broken at their hyphen. */
 const AROUND_TERMS = /\b(no-op|pre-vote)/;
 
+interface NarrationProps {
+  readonly step: Step;
+  readonly isPlaying: boolean;
+  /** A sentence that takes the place of the step's own, and its color. */
+  readonly highlight: { readonly headline: string; readonly tone: string } | null;
+}
+
 /** Shows the sentence of a step and its messages. Screen readers announce it while paused. */
-export function Narration({ step, isPlaying }: { step: Step; isPlaying: boolean }): VNode {
-  const [sentence, reference] = step.sentence.split(BEFORE_REFERENCE);
-  const box = useFittedText<HTMLParagraphElement>(step.sentence);
+export function Narration({ step, isPlaying, highlight }: NarrationProps): VNode {
+  const text = highlight?.headline ?? step.sentence;
+  const [sentence, reference] = text.split(BEFORE_REFERENCE);
+  const box = useFittedText<HTMLParagraphElement>(text);
   const hidden = step.details.length - MAX_DETAILS;
   return (
-    <section class="narration" aria-label="Current step">
+    <section class="narration" data-tone={highlight?.tone} aria-label="Current step">
       <p class="sentence" ref={box} aria-live={isPlaying ? "off" : "polite"} aria-atomic="true">
         <span>
           {sentence!.split(AROUND_TERMS).map((part, at) =>

@@ -1,7 +1,7 @@
 /** Shows a replay: the cluster and its logs at one step, and a sentence that explains it. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { useMemo } from "preact/hooks";
+import { useLayoutEffect, useMemo } from "preact/hooks";
 import type { LogIndex } from "../../../base/types.ts";
 import type { SentMessage } from "../../../playground/run.ts";
 import type { Replay, Step } from "../../../trace/steps.ts";
@@ -9,7 +9,7 @@ import { storedValuesOf } from "../cluster/describe.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
 import { focusOf } from "../cluster/log-window.ts";
 import { LogTable } from "../cluster/logs.tsx";
-import type { Subject } from "../cluster/selection.ts";
+import type { Marks, Subject } from "../cluster/selection.ts";
 import { Inspector } from "../inspector/inspector.tsx";
 import { useSelection } from "../inspector/use-selection.ts";
 import { Controls } from "./controls.tsx";
@@ -42,6 +42,16 @@ function Player({ replay, startOf }: ReplayViewProps): VNode {
   return <StepView replay={replay} playback={playback} />;
 }
 
+/** The presentation of a step that is the point of the whole run. */
+export interface Highlight {
+  readonly tone: "danger" | "good";
+  /** The sentence that takes the place of the step's own. */
+  readonly headline: string;
+  readonly marks: Marks | null;
+  /** The panel that takes the place of the context. */
+  readonly panel: VNode;
+}
+
 interface StepViewProps {
   readonly replay: Replay;
   readonly playback: Playback;
@@ -51,6 +61,9 @@ interface StepViewProps {
     readonly inFlight: readonly SentMessage[];
     /** True to show the value that each node stores. */
     readonly showsValue: boolean;
+    readonly highlight: Highlight | null;
+    /** The lines below the diagram. */
+    readonly banners: ComponentChildren;
     /** Returns the inspector's buttons for a subject. */
     readonly actionsFor: (subject: Subject) => ComponentChildren;
     /** Further buttons for the row of the playback. */
@@ -69,10 +82,16 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   // The nodes keep their previous state until the message has arrived on the screen.
   const previous = (steps[position - 1] ?? step).scene;
   const scene = isArriving ? { ...step.scene, nodes: previous.nodes } : step.scene;
-  const focus = focusOf(previous, step.scene);
+  const highlight = simulation?.highlight ?? null;
+  const marks = isArriving ? null : (highlight?.marks ?? null);
+  const focus = highlight?.marks?.entries[0]?.index ?? focusOf(previous, step.scene);
   const inFlight = simulation?.inFlight ?? [];
   const selection = useSelection(scene, inFlight, playback.pause);
   const { subject } = selection;
+  // The inspector would hide the panel of the highlight. The user can open it again.
+  useLayoutEffect(() => {
+    if (highlight !== null) selection.select(null);
+  }, [highlight?.headline]);
   const { actor, compared } = step;
   const values = simulation?.showsValue ? storedValuesOf(scene, labelOf) : undefined;
   const showsClient = simulation?.showsValue === true || Boolean(scene.client);
@@ -83,16 +102,17 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
         subject === null && step.note !== null && step.note !== steps[position - 1]?.note
       }
     >
-      <Narration step={step} isPlaying={playback.isPlaying} />
+      <Narration step={step} isPlaying={playback.isPlaying} highlight={highlight} />
       <section class="panel replay-diagram" aria-label="Cluster" tabIndex={-1}>
         <ClusterDiagram
-          {...{ scene, actor, selection, inFlight, values, showsClient }}
+          {...{ scene, actor, selection, inFlight, values, showsClient, marks }}
           selectsLinks={simulation !== undefined}
           stepId={step.id}
         />
+        {simulation?.banners}
       </section>
       {subject === null ? (
-        <Context steps={steps} position={position} />
+        (highlight?.panel ?? <Context steps={steps} position={position} />)
       ) : (
         <Inspector {...{ subject, scene, labelOf }} onClose={() => selection.select(null)}>
           {simulation?.actionsFor(subject)}
@@ -100,7 +120,7 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
       )}
       {children}
       <section class="panel replay-logs" aria-label="Logs">
-        <LogTable {...{ scene, labelOf, actor, compared, highestIndex, focus, selection }} />
+        <LogTable {...{ scene, labelOf, actor, compared, highestIndex, focus, selection, marks }} />
       </section>
       <Controls replay={replay} playback={playback} firstNumber={simulation ? 0 : 1}>
         {simulation?.buttons}

@@ -14,6 +14,8 @@ const ICONS = {
   pause: "M8 5v14M16 5v14",
   check: "M4 13l5 5L20 6",
   close: "M6 6l12 12M18 6L6 18",
+  switchOn: "M8 6h8a6 6 0 0 1 0 12H8A6 6 0 0 1 8 6M16 10a2 2 0 1 0 0 4 2 2 0 0 0 0-4",
+  switchOff: "M8 6h8a6 6 0 0 1 0 12H8A6 6 0 0 1 8 6M8 10a2 2 0 1 0 0 4 2 2 0 0 0 0-4",
   pointer: "M5 3l14 9-6.5 1.5L9 20z",
   theme: "M20 14.5A8.5 8.5 0 1 1 9.5 4a7 7 0 0 0 10.5 10.5z",
   fullScreen: "M4 9V4h5M15 4h5v5M20 15v5h-5M9 20H4v-5",

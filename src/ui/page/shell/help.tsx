@@ -35,9 +35,10 @@ const LEGEND: Definitions = [
     "This node knows that the entry is committed. Followers learn that after the leader. Any node that restarts must learn it again.",
   ],
   ["Framed cells", "The last entries that a voter compares: its own and the candidate's."],
+  ["Red frame", "A node or an entry that a violation concerns. “!” marks what is wrong."],
   [
     "Timeline",
-    "The steps, divided into terms. ● marks an election, ▼ a fault, ■ a note and ◆ your action.",
+    "The steps, divided into terms. ● marks an election, ▼ a fault, ■ a note, ◆ your action, ✖ a violation and ★ the step at which a restored rule prevents it.",
   ],
 ];
 
