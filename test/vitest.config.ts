@@ -78,7 +78,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
  */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
-  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-worker}.test.ts",
+  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-rules,ui-worker}.test.ts",
 ];
 
 const benchmarks = ["test/e2e/bench.test.ts"];

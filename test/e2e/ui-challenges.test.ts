@@ -4,15 +4,25 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { ScenarioName } from "../../src/playground/lessons.ts";
+import { RULES } from "../../src/playground/rules.ts";
 import {
   BrowserFixture,
+  expectPresentable,
   findAccessibilityViolations,
   lacksBrowser,
 } from "../support/browser/browser-fixture.ts";
 import { region } from "../support/browser/live-page.ts";
-import { stepUntil } from "../support/browser/page-contents.ts";
+import { positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
 import { PlaygroundDriver } from "../support/browser/playground-page.ts";
+import { type Move, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
+
+/** The buttons that the solutions of the rules' challenges need. */
+const NODE_BUTTONS: Partial<Record<Move["type"], string>> = {
+  crash: "Crash",
+  restart: "Restart",
+  reconnect: "Reconnect",
+};
 
 /** Goes to the step that matches, and checks that exactly this step decides the challenge. */
 async function expectVerdictAt(
@@ -28,6 +38,14 @@ async function expectVerdictAt(
   const counter = await user.page.getByText(/^Step \d+ of/).textContent();
   const number = /\d+/.exec(counter!)![0];
   expect(await region(user.page, "Challenge").textContent()).toContain(`at step ${number}:`);
+}
+
+async function perform(user: PlaygroundDriver, move: Move): Promise<void> {
+  if (move.type === "until") return stepUntil(user.page, move.sentence);
+  if (move.type === "send") return user.send(move.node, move.text);
+  const label = NODE_BUTTONS[move.type];
+  if (label === undefined || !("node" in move)) throw new Error(`no button for ${move.type}`);
+  return user.actOnNode(move.node, label);
 }
 
 describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
@@ -77,6 +95,53 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
     await user.actOnNode(2, "Restart");
     await expectVerdictAt(user, /Node 3 overwrites entry 2/, "solved");
     expect(await findAccessibilityViolations(page)).toEqual([]);
+  });
+
+  it.each(["mouse", "keyboard"] as const)(
+    "of the rules are solved by %s, and the same actions violate nothing with the rule on",
+    async (device) => {
+      const user = await open(SOLUTIONS[0]!.name, device);
+      const { page } = user;
+      const result = region(page, "Result");
+      // The page can fold a pre-vote into other words than the solution has.
+      await page.keyboard.press("v");
+      for (const { rule, moves, property, violatingStep, savingStep } of SOLUTIONS) {
+        expect(await page.locator(".rule-banner").textContent()).toContain(RULES[rule].title);
+        for (const move of moves) await perform(user, move);
+        await page.keyboard.press("End");
+        const violatedAt = await positionOf(page);
+        expect(await user.verdict()).toBe("solved");
+        expect(await result.getByRole("heading").textContent()).toContain(
+          `${property} is violated`,
+        );
+        expect(await result.textContent()).toMatch(violatingStep);
+        expect(await sentenceOf(page)).toMatch(/client|user/i);
+        expect(await page.locator('.node[data-marked="true"]').count()).toBeGreaterThan(0);
+        if (device === "mouse") await expectPresentable(page);
+
+        await user.press("Replay with the rule on");
+        expect(await result.textContent()).toContain("Here the rule saves the data");
+        expect(await result.textContent()).toMatch(savingStep);
+        expect(await page.locator('.mark[data-kind="rescue"]').count()).toBe(1);
+        if (device === "keyboard") await expectPresentable(page);
+        await page.keyboard.press("End");
+        expect(await page.locator(".safety").textContent()).toContain("checks passed");
+
+        await user.press(/^Rule on again/);
+        await user.press("Back to the violation");
+        expect([await positionOf(page), await user.verdict()]).toEqual([violatedAt, "solved"]);
+        await user.press(/^(Next challenge|Free play)$/);
+      }
+    },
+  );
+
+  it("switch their rule off again at Start over", async () => {
+    const { name, rule } = SOLUTIONS[0]!;
+    const user = await open(name, "keyboard");
+    await user.flip(rule);
+    expect(await user.page.locator(".rule-banner").count()).toBe(0);
+    await user.press("Start over");
+    expect(await user.page.locator(".rule-banner").textContent()).toContain(RULES[rule].title);
   });
 
   it("explain a failure, and offer another try with a hint", async () => {

@@ -3,6 +3,7 @@
 import type { Locator, Page } from "playwright-core";
 import type { NodeId } from "../../../src/base/types.ts";
 import { LESSONS, type ScenarioName } from "../../../src/playground/lessons.ts";
+import { type RuleName, RULES } from "../../../src/playground/rules.ts";
 import { region } from "./live-page.ts";
 
 /** The number of presses of Tab after which an element counts as unreachable. */
@@ -72,6 +73,13 @@ export class PlaygroundDriver {
   async actOnMessage(from: NodeId, to: NodeId, button: string): Promise<void> {
     await this.press(new RegExp(`^Message from node ${from} to node ${to},`));
     await this.press(button);
+  }
+
+  /** Opens the rules, switches one of them on or off, and returns to the run. */
+  async flip(name: RuleName): Promise<void> {
+    await this.press("Rules");
+    await this.#activate(this.page.getByRole("switch", { name: RULES[name].title }));
+    await this.press("Back to the run");
   }
 
   /** Returns the state of the challenge at the current step: "open", "solved" or "failed". */
