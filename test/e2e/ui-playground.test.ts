@@ -353,10 +353,9 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await expectPresentable(page);
   });
 
-  it("shows the client, value and checks of the first lesson, and leads to the next", async () => {
+  it("shows the client and value in the first lesson, and the checks in the next", async () => {
     const { page, user } = await open("one-server");
     const checks = async () => Number.parseInt(await page.getByText("checks passed").innerText());
-    const checksAtStart = await checks();
     await stepUntil(page, /client learns/);
     expect(await page.locator(".client-label, .node-value").allTextContents()).toEqual([
       "committed",
@@ -365,8 +364,10 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await page.keyboard.press("1");
     expect(await page.getByRole("textbox").inputValue()).toBe("x = 6");
     await page.keyboard.press("End");
-    expect(await checks()).toBeGreaterThan(checksAtStart);
     await user.press("Next lesson");
+    const checksAtStart = await checks();
+    await stepUntil(page, /client learns/);
+    expect(await checks()).toBeGreaterThan(checksAtStart);
     await page.reload();
     await user.waitUntilReady();
     await page.keyboard.press("l");
