@@ -177,6 +177,15 @@ describe.each(ATTEMPTS)(
       const verdict = verdictOf(await play(name, moves));
       expect([verdict.status, verdict.text]).toEqual([status, expect.stringContaining(advice)]);
     });
+
+    it("is not solved while a rule is off", async () => {
+      const player = await play(name, hinted);
+      await player.flip("durable-vote");
+      expect(verdictOf(player)).toMatchObject({
+        status: "open",
+        text: "This challenge counts only if all rules are on.",
+      });
+    });
   },
 );
 

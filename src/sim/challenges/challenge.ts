@@ -3,13 +3,16 @@
  * the user's actions, so every way to the goal counts.
  */
 
+import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { ChallengeState, Outcome, Run, Verdict } from "../../playground/run.ts";
 import { buildReplay } from "../../trace/replay.ts";
 import type { Replay, Scene } from "../../trace/steps.ts";
 
 /** A task for the user of the playground. */
 export interface Challenge extends Pick<ChallengeState, "goal" | "hints"> {
-  /** Creates the judge of one run. */
+  /** The only rule that the user may switch off. By default, all rules must be on. */
+  readonly rule?: RuleName;
+  /** Creates the judge of a run in which no other rule is off. */
   readonly createJudge: (labelOf: Replay["labelOf"], run: JudgedRun) => Judge;
 }
 
@@ -20,9 +23,12 @@ export type JudgedRun = Pick<Run, "rulesOff"> & Pick<Outcome, "recording" | "vio
 export type Judge = (scene: Scene, stepId: string) => Pick<Verdict, "status" | "text">;
 
 /** Judges each step of a run, up to the first one at which the challenge is solved or failed. */
-export function judgeRun({ goal, hints, createJudge }: Challenge, run: JudgedRun): ChallengeState {
+export function judgeRun(challenge: Challenge, run: JudgedRun): ChallengeState {
+  const { goal, hints, rule, createJudge } = challenge;
   const { steps, labelOf } = buildReplay(run.recording);
-  const judge = createJudge(labelOf, run);
+  const judge = run.rulesOff.some((name) => name !== rule)
+    ? judgeWithOtherRulesOff(challenge, run)
+    : createJudge(labelOf, run);
   const verdicts: Verdict[] = [];
   for (const { id, scene } of steps) {
     const verdict = judge(scene, id);
@@ -30,6 +36,17 @@ export function judgeRun({ goal, hints, createJudge }: Challenge, run: JudgedRun
     if (verdict.status !== "open") break;
   }
   return { goal, hints, verdicts };
+}
+
+function judgeWithOtherRulesOff({ rule }: Challenge, { violation }: JudgedRun): Judge {
+  const condition =
+    rule === undefined
+      ? "This challenge counts only if all rules are on."
+      : `This challenge counts only if "${RULES[rule].title}" is the only rule that is off.`;
+  return (_scene, stepId) =>
+    stepId === violation?.stepId
+      ? failed(`${violation.property} is violated. ${condition}`)
+      : open(condition);
 }
 
 /** Returns the verdict that the goal can still be reached. */

@@ -6,7 +6,7 @@
 import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { Scene } from "../../trace/steps.ts";
 import { findRescue, type Threat } from "../rescue.ts";
-import { type Challenge, failed, type Judge, type JudgedRun, open, solved } from "./challenge.ts";
+import { type Challenge, type Judge, type JudgedRun, open, solved } from "./challenge.ts";
 
 /** The task of violating a safety property while only `rule` is off. */
 interface RuleChallenge extends Pick<Challenge, "goal" | "hints"> {
@@ -30,8 +30,8 @@ export function ruleChallenge(challenge: RuleChallenge): Challenge {
   return {
     goal,
     hints,
+    rule,
     createJudge(_labelOf, run) {
-      if (run.rulesOff.some((name) => name !== rule)) return judgeWithOtherRulesOff(rule, run);
       if (run.rulesOff.length === 0) return judgeWithRuleOn(challenge, run);
       const describeProgress = challenge.createGuide();
       return (scene, stepId) =>
@@ -51,12 +51,4 @@ function judgeWithRuleOn({ rule, threat, rescue }: RuleChallenge, run: JudgedRun
         : `The rule is on, so no action can reach the goal. To solve the challenge, switch off "${RULES[rule].title}".`,
     );
   };
-}
-
-function judgeWithOtherRulesOff(rule: RuleName, { violation }: JudgedRun): Judge {
-  const condition = `This challenge counts only if "${RULES[rule].title}" is the only rule that is off.`;
-  return (_scene, stepId) =>
-    stepId === violation?.stepId
-      ? failed(`${violation.property} is violated, but another rule is off. ${condition}`)
-      : open(condition);
 }
