@@ -7,6 +7,7 @@ import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { captureState } from "../node/recorder/node-state.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
+import { type RuleName, RULES } from "../playground/rules.ts";
 import { RUN_LIMITS, type UserAction } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
@@ -139,12 +140,16 @@ export class Script {
    *   true of the cluster as it is now.
    * @param text - The explanation, in at most 200 characters. It stays visible without the headline
    *   until the next note. Begin a statement about later steps with "Next".
+   * @param premises - The rules without which the note is untrue even if the run stays the same.
+   *   If one of them is off, the note says that instead.
    */
-  note(title: string, headline: string, text: string): void {
+  note(title: string, headline: string, text: string, premises: readonly RuleName[] = []): void {
     const timeMs = this.#simulation.cluster.nowMs;
     this.#maybeStop();
     if (this.#hasLeftScript) return;
-    this.#recorded.record({ type: "note", timeMs, title, headline, text });
+    const missing = premises.find((rule) => this.#recorded.input.rulesOff.includes(rule));
+    const wording = missing === undefined ? { headline, text } : describeMissingRule(missing);
+    this.#recorded.record({ type: "note", timeMs, title, ...wording });
   }
 
   /**
@@ -369,4 +374,12 @@ export class Script {
   #maybeStop(): void {
     if (this.#recorded.mustStop) throw new ScriptStopped();
   }
+}
+
+function describeMissingRule(name: RuleName): { headline: string; text: string } {
+  const { title, statement } = RULES[name];
+  return {
+    headline: `This part of the lesson relies on the rule "${title}", which is switched off.`,
+    text: `The rule says: ${statement} Switch it on to read the explanation.`,
+  };
 }

@@ -79,6 +79,23 @@ describe("a run with a rule off", () => {
     expect(player.outcome.violations).toEqual([]);
   });
 
+  it.each([
+    ["election", "up-to-date-log", /votes only for|refuses a candidate that lacks/],
+    ["figure-7", "up-to-date-log", /will refuse|cannot win an election/],
+    ["figure-7", "previous-entry", /node 1 goes back/],
+    ["figure-8e", "up-to-date-log", /before it is safe/],
+    ["figure-8e", "own-term-commit", /were not enough/],
+    ["partitioned-leader", "sync-before-ack", /only once a majority has it on disk/],
+    ["three-servers", "sync-before-ack", /have it on disk/],
+  ] as const)("has no note in %s that relies on %s", async (lesson, rule, claim) => {
+    const notesOf = ({ outcome }: Player): string =>
+      JSON.stringify(outcome.recording.events.filter(({ type }) => type === "note"));
+    expect(notesOf(await Player.open(lesson))).toMatch(claim);
+    const notes = notesOf(await Player.open(lesson, 1, [rule]));
+    expect(notes).not.toMatch(claim);
+    expect(notes).toContain("which is switched off");
+  });
+
   it("has another fingerprint, even if it never needs the rule", async () => {
     const runs = [await Player.open("sandbox-3"), await Player.open("sandbox-3", 1, RULE_NAMES)];
     expect(runs[0]!.outcome.fingerprint).not.toBe(runs[1]!.outcome.fingerprint);

@@ -35,6 +35,7 @@ export const election: Scenario = {
       "The voting rule",
       "A node votes only for a candidate whose log is at least as up to date as its own (§5.4.1).",
       "Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Here both logs are the same, so node 3 can vote for node 2.",
+      ["up-to-date-log"],
     );
     await script.untilLeader(2, 2);
 
@@ -58,6 +59,7 @@ export const election: Scenario = {
       "No entry was lost",
       "A committed entry survives a change of leader, because only a node that has it can win an election (§5.4.1).",
       `"ant" was committed on a majority, and a winner needs the votes of a majority. At least one node is in both, and it refuses a candidate that lacks "ant".`,
+      ["up-to-date-log"],
     );
   },
 };

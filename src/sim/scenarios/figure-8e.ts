@@ -23,6 +23,7 @@ export const figure8e: Scenario = {
       "Figure 8 (e): committed",
       "A majority has the entry of term 4, so it is committed, and the entry of term 2 before it is safe.",
       "Next comes the worst case: node 1 crashes, and the timer of node 5 runs out first. Its last entry has term 3, and those of nodes 1, 2 and 3 have term 4.",
+      ["up-to-date-log"],
     );
     await replaceLeader(script, 1, 5);
     // The lesson ends before nodes 2 and 3 hold an election of their own.
@@ -33,6 +34,7 @@ export const figure8e: Scenario = {
       "The commit rule",
       "Node 5 cannot win: every majority includes a node with the entry of term 4 (§5.4.1).",
       "Three copies of entry 2 were not enough, but three copies of entry 3 are. So a leader must count copies only for an entry of its own term, and commit older entries together with it (§5.4.2).",
+      ["up-to-date-log", "own-term-commit"],
     );
   },
 };

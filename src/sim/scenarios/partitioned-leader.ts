@@ -56,6 +56,7 @@ export const partitionedLeader: Scenario = {
       "Only a majority can commit",
       `"bee" is gone, but it was never committed, so no client was told that it was safe.`,
       `A leader commits an entry only once a majority has it on disk. Had "bee" reached one follower before the partition, only a node with "bee" could have won while node 1 was cut off.`,
+      ["up-to-date-log", "sync-before-ack"],
     );
   },
 };

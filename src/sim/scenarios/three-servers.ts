@@ -21,6 +21,7 @@ export const threeServers: Scenario = {
       "Three copies",
       "These three nodes form a cluster. Raft is the set of rules that keeps their logs the same.",
       `The leader sends each entry to the other nodes, its followers. It is committed once more than half of the nodes, a majority, have it on disk: here, two of three. Entry 1, "no-op", is internal.`,
+      ["sync-before-ack"],
     );
     await script.send(1, "x = 5");
     script.check('"x = 5" is acknowledged', (await script.outcome("x = 5")) === 2);
