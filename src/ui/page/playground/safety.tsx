@@ -58,7 +58,7 @@ export function SafetyChecks({ properties, otherFailures, hasAllRules }: SafetyC
           {isViolated && (
             <p data-is-violated>
               {failures.join(". ")}.{" "}
-              {hasAllRules
+              {hasAllRules || otherFailures.length > 0
                 ? "You have found a bug in raft. Please report it with the link from Share."
                 : "A rule is off, so this is what Raft would do without it."}
             </p>
