@@ -23,12 +23,16 @@ export interface Defense {
 
 /** A rule of Raft that has a switch. */
 export interface SwitchableRule {
-  /** The name of the switch, in at most 30 characters. */
+  /** The name of the switch, as a noun phrase of at most 30 characters. */
   readonly title: string;
   /** The rule, as one sentence without its section. */
   readonly statement: string;
   /** The section of the Raft paper, such as "§5.4.1". */
   readonly section: string;
+  /** What the rule does at the step at which it prevents a violation. It follows "Here the rule". */
+  readonly benefit: string;
+  /** A sentence for that step, if the rule only withholds a promise and does not save the entry. */
+  readonly caveat?: string;
   /**
    * The edits that remove the rule. Both sides of an edit are whole lines with whole statements.
    * They either declare the same single constant, or nothing that later lines use.
@@ -49,9 +53,10 @@ export type RuleName =
 /** The rules by name, in the order in which the page lists them. */
 export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
   "durable-vote": {
-    title: "Remember the vote",
+    title: "Persistent vote",
     statement: "A node remembers its vote across a restart.",
     section: "§5.2",
+    benefit: "prevents a second vote",
     edits: [
       {
         file: "src/storage/directory/hard-state.ts",
@@ -62,9 +67,10 @@ export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
     defenses: [],
   },
   "up-to-date-log": {
-    title: "Refuse an older log",
+    title: "Up-to-date log check",
     statement: "A voter refuses a candidate whose log is older than its own.",
     section: "§5.4.1",
+    benefit: "stops an outdated candidate",
     edits: [
       {
         file: "src/raft/election.ts",
@@ -77,9 +83,10 @@ export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
     defenses: [],
   },
   "previous-entry": {
-    title: "Check the previous entry",
+    title: "Previous entry check",
     statement: "A follower accepts entries only if the entry before them matches the leader's.",
     section: "§5.3",
+    benefit: "finds the conflict",
     edits: [
       {
         file: "src/raft/append-entries.ts",
@@ -135,9 +142,11 @@ export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
     ],
   },
   "own-term-commit": {
-    title: "Count only the own term",
+    title: "Current-term commit rule",
     statement: "A leader counts replicas only for entries of its own term.",
     section: "§5.4.2",
+    benefit: "prevents a false promise",
+    caveat: "The entry can still be overwritten.",
     edits: [
       {
         file: "src/raft/commit.ts",
@@ -148,9 +157,12 @@ export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
     defenses: [],
   },
   "sync-before-ack": {
-    title: "Sync before acknowledging",
+    title: "Sync before acknowledgment",
     statement: "A follower syncs an entry to its disk before it acknowledges the entry.",
     section: "Figure 2",
+    benefit: "prevents a false promise",
+    caveat:
+      "The acknowledgment waits for the disk. A crash before then still erases this copy, but the leader has not counted it.",
     edits: [
       {
         file: "src/raft/append-entries.ts",

@@ -73,7 +73,7 @@ export interface FlippedRun {
   readonly rescue: Rescue | null;
 }
 
-/** The step at which a rule saves the data. */
+/** The step at which a rule takes effect. */
 export interface Rescue {
   readonly rule: RuleName;
   /** The ID of a step in the replay of the new run. */

@@ -5,7 +5,7 @@ import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { Moment, Step } from "../trace/steps.ts";
 
 /** The five properties in Figure 3 of the Raft paper, each with a statement for students. */
-const STATEMENTS = {
+export const STATEMENTS = {
   "Election Safety": "No term has more than one leader (§5.2).",
   "Leader Append-Only": "While a node leads, it only adds to the end of its own log (§5.3).",
   "Log Matching":
@@ -37,6 +37,8 @@ export interface MarkedEntry {
 /** The violation of a safety property, as the page shows it. */
 export interface Violation {
   readonly property: SafetyProperty;
+  /** The other properties that are broken at the same step. */
+  readonly otherProperties: readonly SafetyProperty[];
   /** The safety checker's report, which begins with the property. */
   readonly description: string;
   /** The ID of the first step of the run's replay that shows the violation. */
@@ -49,9 +51,11 @@ export interface Violation {
   readonly term: Term;
   /** The entry that the node should have, but does not. Null for Election Safety. */
   readonly lostEntry: Omit<MarkedEntry, "node"> | null;
-  /** The copies of `lostEntry` at that step, and the entry that the node has in its place. */
+  /** The copies of `lostEntry` at that step, and both sides of every conflict with the node. */
   readonly entries: readonly MarkedEntry[];
-  /** What a user has lost, as one sentence. */
+  /** How the property is broken, as one sentence that follows the property's statement. */
+  readonly breach: string;
+  /** What a user has lost, in one or two sentences. */
   readonly loss: string;
 }
 
@@ -72,11 +76,12 @@ export function safetyAt(
 ): readonly SafetyStatus[] {
   const { safety, violation } = outcome;
   const isVisible = violation !== null && violation.moment.events <= moment.events;
+  const broken = isVisible ? [violation.property, ...violation.otherProperties] : [];
   const counts = safety[partitionPoint(safety, ({ events }) => events <= moment.events) - 1];
   return (Object.keys(STATEMENTS) as SafetyProperty[]).map((name) => ({
     name,
     statement: STATEMENTS[name],
     checks: counts?.checks[name] ?? 0,
-    violation: isVisible && violation.property === name ? violation : null,
+    violation: broken.includes(name) ? violation : null,
   }));
 }

@@ -212,6 +212,11 @@ export class Core {
     return hasExpired;
   }
 
+  /** Whether the node neither votes nor campaigns at present. See `setAbstaining`. */
+  get isAbstaining(): boolean {
+    return this.#state.isAbstaining;
+  }
+
   /** Returns the time at which the caller must next call `tick`. */
   nextDeadlineMs(): MonotonicMs {
     return nextDeadlineMs(this.#state);

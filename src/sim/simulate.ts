@@ -141,9 +141,9 @@ function finish(run: Run, opening: Opening): DetailedOutcome {
   const command = formatCommand(run, fingerprint);
   const complete = { title, description, command, events, labels };
   const recording = isIntroduction(run.scenario) ? withoutInternalEntries(complete) : complete;
-  const { finding, acknowledged } = simulation;
+  const { finding } = simulation;
   const violation =
-    finding && explainViolation(finding, recorded.findingAt!, buildReplay(recording), acknowledged);
+    finding && explainViolation(finding, recorded.findingAt!, buildReplay(recording), simulation);
   return {
     recording,
     messages,

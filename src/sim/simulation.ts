@@ -7,7 +7,7 @@ import type { Address } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
-import type { CheckCounts } from "../playground/safety.ts";
+import type { CheckCounts, SafetyProperty } from "../playground/safety.ts";
 import { payloadsOf } from "../protocol/record.ts";
 import { isCut } from "../trace/cuts.ts";
 import type { ObserverEvent, PartitionChange, TracedMessage, TraceEvent } from "../trace/events.ts";
@@ -91,6 +91,8 @@ export class Simulation {
   readonly violations: string[] = [];
   /** The first violation of a property of Figure 3, or null. */
   finding: SafetyFinding | null = null;
+  /** The property of `finding`, and those of any further violations. */
+  readonly violatedProperties = new Set<SafetyProperty>();
   /** The text of each acknowledged entry, by log index. */
   readonly acknowledged = new Map<LogIndex, string>();
   /** The time by which all delays from `hold` have passed, apart from the delay of the link. */
@@ -98,6 +100,7 @@ export class Simulation {
   readonly #details: DetailObserver;
   readonly #onEvent: (event: SimulationEvent) => void;
   readonly #checker = new SafetyChecker((description, finding) => {
+    this.violatedProperties.add(finding.property);
     // One event can violate several properties. The first explains the others.
     if (this.finding !== null) return;
     this.finding = finding;
@@ -176,8 +179,14 @@ export class Simulation {
    */
   expireElectionTimer({ id, node, process }: SimMachine): void {
     process?.deliver(() => {
-      if (node?.expireElectionTimer(process.clock.monotonicMs()) !== true)
-        this.#onEvent({ type: "ignored timeout", timeMs: this.cluster.nowMs, target: id });
+      if (node?.expireElectionTimer(process.clock.monotonicMs()) === true) return;
+      const isAbstaining = node?.replica?.core.isAbstaining ?? true;
+      this.#onEvent({
+        type: "ignored timeout",
+        timeMs: this.cluster.nowMs,
+        target: id,
+        isAbstaining,
+      });
     });
   }
 

@@ -248,7 +248,7 @@ type Observation =
   /** The user of the playground acts, such as "crash node 1". The next event is the effect. */
   | { readonly type: "action"; readonly text: string }
   /** The user has tried to time out a node whose election timer is not running. */
-  | { readonly type: "ignored timeout"; readonly target: NodeId }
+  | { readonly type: "ignored timeout"; readonly target: NodeId; readonly isAbstaining: boolean }
   /** The simulation waits for the user. `isStable` is false if the nodes were still changing. */
   | { readonly type: "idle"; readonly isStable: boolean }
   /** A scenario's explanation of the present state, and of the phase that begins here. */

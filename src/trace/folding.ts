@@ -3,7 +3,7 @@
 import type { NodeId } from "../base/types.ts";
 import { findPeriods } from "./periods.ts";
 import { describeFoldedRequest, rewordRefusal } from "./sentences/election.ts";
-import type { Replay, Step } from "./steps.ts";
+import type { NodeView, Replay, Step } from "./steps.ts";
 
 /** A replay that leaves out some steps of the full one. */
 export interface FoldedReplay extends Replay {
@@ -14,7 +14,7 @@ export interface FoldedReplay extends Replay {
 /**
  * Leaves out each pre-vote that leads to an election. Of any other pre-vote, the first request and
  * the refusals remain in plain words, because they explain why a timeout starts no election.
- * The user's actions, the step at which a rule saves the data, and the last step always remain.
+ * The user's actions, the step at which a rule takes effect, and the last step always remain.
  *
  * @param keptPosition - The position of a step that must remain, because the user is looking at it.
  */
@@ -45,7 +45,7 @@ export function foldPreVotes(replay: Replay, keptPosition: number | null = null)
       hiddenLandmark ??= step.landmark;
       continue;
     }
-    steps.push({ ...shown, landmark: shown.landmark ?? hiddenLandmark });
+    steps.push({ ...markPreCandidates(shown), landmark: shown.landmark ?? hiddenLandmark });
     positions.push(position);
     hiddenLandmark = null;
   }
@@ -65,6 +65,16 @@ function leadsToElection(steps: readonly Step[], position: number, id: NodeId): 
 
 function roleOf({ scene }: Step, id: NodeId) {
   return scene.nodes.find((node) => node.id === id)?.state?.role;
+}
+
+/** Marks the pre-candidates of a step, so that the page can name their role in the paper's words. */
+function markPreCandidates(step: Step): Step {
+  const isPreCandidate = ({ state }: NodeView) => state?.role === "pre-candidate";
+  if (!step.scene.nodes.some(isPreCandidate)) return step;
+  const nodes = step.scene.nodes.map((node): NodeView =>
+    isPreCandidate(node) ? { ...node, isPreVoteFolded: true } : node,
+  );
+  return { ...step, scene: { ...step.scene, nodes } };
 }
 
 /** Removes the replies with which a pre-vote ends from the step that starts the election. */

@@ -87,6 +87,8 @@ export interface ClientArrow {
 
 /** One node as the page draws it, in the live view or at one step of a replay. */
 export interface NodeView {
+  /** True for a pre-candidate in a replay whose pre-votes are folded away. */
+  readonly isPreVoteFolded?: true;
   readonly id: NodeId;
   /** The latest known state, also if the node is down. Null if no state is known. */
   readonly state: NodeState | null;

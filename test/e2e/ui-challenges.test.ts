@@ -5,6 +5,7 @@ import { pathToFileURL } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { ScenarioName } from "../../src/playground/lessons.ts";
 import { RULES } from "../../src/playground/rules.ts";
+import { STATEMENTS } from "../../src/playground/safety.ts";
 import {
   BrowserFixture,
   expectPresentable,
@@ -105,7 +106,7 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
       const result = region(page, "Result");
       // The page can fold a pre-vote into other words than the solution has.
       await page.keyboard.press("v");
-      for (const { rule, moves, property, violatingStep, savingStep } of SOLUTIONS) {
+      for (const { rule, moves, property, savingStep } of SOLUTIONS) {
         expect(await page.locator(".rule-banner").textContent()).toContain(RULES[rule].title);
         for (const move of moves) await perform(user, move);
         await page.keyboard.press("End");
@@ -114,13 +115,13 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
         expect(await result.getByRole("heading").textContent()).toContain(
           `${property} is violated`,
         );
-        expect(await result.textContent()).toMatch(violatingStep);
+        expect(await result.textContent()).toContain(`${STATEMENTS[property]} But `);
         expect(await sentenceOf(page)).toMatch(/client|user/i);
         expect(await page.locator('.node[data-marked="true"]').count()).toBeGreaterThan(0);
         if (device === "mouse") await expectPresentable(page);
 
         await user.press("Replay with the rule on");
-        expect(await result.textContent()).toContain("Here the rule saves the data");
+        expect(await result.textContent()).toContain(`Here the rule ${RULES[rule].benefit}`);
         expect(await result.textContent()).toMatch(savingStep);
         expect(await page.locator('.mark[data-kind="rescue"]').count()).toBe(1);
         if (device === "keyboard") await expectPresentable(page);

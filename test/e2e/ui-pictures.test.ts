@@ -53,9 +53,9 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
     };
     await stepUntil(page, /^Node \d would vote for/);
     expect(await describeLabel(reply)).toBe("would vote, dashed");
-    expect(await describeLabel(tally)).toBe("1 of 3 pre-votes, dashed");
+    expect(await describeLabel(tally)).toBe("1 of 2 pre-votes, dashed");
     await stepUntil(page, /^Node \d votes for node/);
-    expect(await describeLabel(tally)).toBe("1 of 3 votes, solid");
+    expect(await describeLabel(tally)).toBe("1 of 2 votes, solid");
     await stepUntil(page, /becomes the leader/);
     expect(await describeLabel('.arrow-label[data-phase="received"]')).toBe("yes, solid");
   });

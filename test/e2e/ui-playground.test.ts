@@ -77,7 +77,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
       ["Resume", /follower/],
       ["Cut off", /cut off/],
       ["Reconnect", /term 1, election timer/],
-      ["Time out", /pre-candidate/],
+      ["Time out", /timed out/],
       ["Crash", /crashed/],
     ] as const) {
       await user.press(button);
@@ -337,6 +337,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     const violation = {
       ...({ property: "Election Safety", description, stepId, moment } as const),
       ...{ nodes: [1], term: 1, lostEntry: null, entries: [], loss: "There are two logs." },
+      ...{ otherProperties: [], breach: "But term 1 has two leaders." },
     };
     const page = await openHtml(
       renderWithReply(

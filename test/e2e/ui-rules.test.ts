@@ -182,7 +182,7 @@ describe.skipIf(lacksBrowser("the switches"))("the switches of the playground", 
     const teacher = await open("election", new URL(link).hash);
     expect(await sentenceOf(teacher.page)).toBe(loss);
     await teacher.user.press("Replay with the rule on");
-    expect(await region(teacher.page, "Result").textContent()).toContain("saves the data");
+    expect(await region(teacher.page, "Result").textContent()).toContain("Here the rule");
   });
 
   it("name the known switches if a link has an unknown one", async () => {

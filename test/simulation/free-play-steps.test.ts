@@ -38,6 +38,14 @@ describe("the sentence of an action", () => {
     expect(player.step.sentence).toMatch(/at least one other link is still cut/);
   });
 
+  it("says why a follower appends a message that it has rejected", async () => {
+    const player = await Player.open("sandbox-3");
+    await player.act({ type: "send", node: 1, text: "ant" });
+    await player.act({ type: "drop", message: player.goTo(/appends "ant"/).message(1, 3) });
+    await player.act({ type: "send", node: 1, text: "bee" });
+    expect(player.future).toMatch(/Node 3 now appends entry 3 \("bee"\): it had rejected/);
+  });
+
   it("says why a node that is alone cannot be timed out", async () => {
     const player = await Player.open("two-leaders");
     await player.act({ type: "isolate", node: 2 });
@@ -46,7 +54,7 @@ describe("the sentence of an action", () => {
       "already timed out",
     );
     await player.goTo(/stops campaigning/).act(timeout);
-    expect(player.step.sentence).toMatch(/cannot time out now.*while it is alone/);
+    expect(player.step.sentence).toMatch(/cannot time out now: it has been out of contact/);
   });
 });
 

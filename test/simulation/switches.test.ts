@@ -9,6 +9,7 @@ import { InvalidRun } from "../../src/playground/run.ts";
 import { safetyAt } from "../../src/playground/safety.ts";
 import { simulate } from "../../src/sim/simulate.ts";
 import { simulateInWorker } from "../support/bundled-simulator.ts";
+import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { Player, playRandomly } from "../support/playground.ts";
 import { checkFlip, fuzzSwitches } from "../support/switch-fuzzing.ts";
 
@@ -48,6 +49,21 @@ describe("a run with a rule off", () => {
       safetyAt(outcome, steps.at(position)!).filter(({ violation }) => violation !== null);
     expect(redAt(-2)).toEqual([]);
     expect(redAt(-1)).toMatchObject([{ name: "Leader Completeness" }]);
+  });
+
+  it("names the term of a lost no-op, and the node that committed it", async () => {
+    const { violation } = (await Player.open("figure-8", 1, ["own-term-commit"])).outcome;
+    const entry = "entry 2 of term 2, which node 1 committed before it crashed.";
+    expect(violation?.breach).toBe(`But node 5 has won term 5 without ${entry}`);
+    expect(violation?.loss).toContain(`Node 5 can now overwrite ${entry}`);
+  });
+
+  it("shows every broken property and every conflicting index", async () => {
+    const { outcome, steps } = await playSolution(SOLUTIONS[2]!);
+    const red = safetyAt(outcome, steps.at(-1)!).filter(({ violation }) => violation !== null);
+    expect(red.map(({ name }) => name)).toEqual(["Log Matching", "State Machine Safety"]);
+    const marked = outcome.violation!.entries.filter(({ node }) => node === 1);
+    expect(marked.map(({ index }) => index)).toEqual([2, 3]);
   });
 
   it("loses an entry if its follower crashes between acknowledgment and sync", async () => {
@@ -109,7 +125,7 @@ describe("a run with a rule off", () => {
 });
 
 describe("a flip", () => {
-  it("points to the step at which the restored rule saves the data, and can be undone", async () => {
+  it("points to the step at which the restored rule takes effect, and can be undone", async () => {
     const player = await electOutdatedNode();
     const { violation } = player.outcome;
     const { rescue, skippedActions } = await player.flip();

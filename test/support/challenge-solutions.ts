@@ -18,7 +18,7 @@ export interface Solution {
   readonly property: SafetyProperty;
   /** The sentence of the step at which the property is violated and the challenge is solved. */
   readonly violatingStep: RegExp;
-  /** The sentence of the step at which the restored rule saves the data. */
+  /** The sentence of the step at which the restored rule takes effect. */
   readonly savingStep: RegExp;
 }
 

@@ -43,7 +43,7 @@ export const figure8: Scenario = {
     script.note(
       "Figure 8 (d): overwritten",
       "The entry of term 2 was on a majority, and is gone. It was never committed, so no promise is broken.",
-      "This is why a leader counts copies only for an entry of its own term, and commits older entries together with that one (§5.4.2). The next lesson, figure-8e, plays the safe ending.",
+      "This is why a leader counts copies only for an entry of its own term, and commits older entries together with that one (§5.4.2). The next lesson, Figure 8 (e), plays the safe ending.",
     );
   },
 };

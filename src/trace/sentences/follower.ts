@@ -13,6 +13,9 @@ import {
   sentMessage,
 } from "./phrases.ts";
 
+/** The number of a follower's earlier events that are searched for a message's first arrival. */
+const BUFFER_SEARCH_LIMIT = 256;
+
 /** Describes what a node does with entries, a snapshot or an order from a leader. */
 export function describeReceipt(group: NodeGroup, context: SentenceContext): Sentence {
   const event = group.main.event as Receipt;
@@ -88,6 +91,8 @@ function describeEntries(
     );
   }
   const entries = formatLabeledEntries(context, state, firstIndex, lastIndex);
+  if (wasBuffered(group, event) && (reply === undefined || !isEarlyAck(reply)))
+    return `Node ${node} now appends ${entries}: it had rejected this message because an earlier entry was missing, but kept it for later.`;
   if (reply === undefined || reply.matchIndex < lastIndex)
     return sentence(`appends ${entries} to its log`, `append ${entries} to their logs`);
   const pronoun = firstIndex === lastIndex ? "it" : "them";
@@ -101,6 +106,19 @@ function describeEntries(
     `appends ${entries}, syncs ${pronoun} to disk and acknowledges ${pronoun}`,
     `append ${entries}, sync ${pronoun} to disk and acknowledge ${pronoun}`,
   );
+}
+
+/** Checks whether the follower has received this very message before, while its log had a gap. */
+function wasBuffered({ main }: NodeGroup, { message }: Receipt<"append">): boolean {
+  let at = main.previous;
+  for (let count = 0; at !== null && count < BUFFER_SEARCH_LIMIT; at = at.previous, count++) {
+    const { event } = at;
+    if (event.type !== "receive" || event.message.type !== "append") continue;
+    const { term, round, prevLogIndex } = event.message;
+    if (term === message.term && round === message.round && prevLogIndex === message.prevLogIndex)
+      return prevLogIndex > event.state.lastIndex;
+  }
+  return false;
 }
 
 /** Describes the deletion of conflicting entries, and says so if a majority had them (Figure 8). */

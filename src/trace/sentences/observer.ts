@@ -79,9 +79,11 @@ export function describeObserved(
     case "action":
       return `You ${event.text}.`;
     case "ignored timeout":
-      return context.cluster.viewOf(event.target)?.state?.role === "leader"
-        ? `Node ${event.target} cannot time out, because it has just become the leader.`
-        : `Node ${event.target} cannot time out now. A node does not campaign while it saves a vote, while it is alone, or just after it was down or alone.`;
+      if (context.cluster.viewOf(event.target)?.state?.role === "leader")
+        return `Node ${event.target} cannot time out, because it has just become the leader.`;
+      return event.isAbstaining
+        ? `Node ${event.target} cannot time out now: it has been out of contact with the cluster, and starts no election until shortly after it is back (not in the paper).`
+        : `Node ${event.target} cannot time out now, because it is still saving its vote to disk.`;
     case "idle":
       return event.isStable
         ? `Nothing more changes until you act: ${describeStableState(context)}.`

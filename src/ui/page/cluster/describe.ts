@@ -5,7 +5,7 @@ import type { NodeId, Term } from "../../../base/types.ts";
 import { isCutOff } from "../../../trace/cuts.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
 import type { EntryLabel } from "../../../trace/events.ts";
-import { termAt } from "../../../trace/node-state.ts";
+import { quorumOf, termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 
 /** The number of colors that the terms take turns with. `tokens.css` defines them. */
@@ -17,9 +17,10 @@ export function termColor(term: Term): number {
 }
 
 /** Returns the role of a node in one or two words, or the reason why it is down. */
-export function formatRole({ id, state, down, isOldLeader }: NodeView): string {
+export function formatRole({ id, state, down, isOldLeader, isPreVoteFolded }: NodeView): string {
   if (down !== null) return down;
   if (state === null) return "unknown";
+  if (isPreVoteFolded) return "timed out";
   if (isOldLeader) return "old leader";
   if (state.role !== "follower" || state.voters.includes(id)) return state.role;
   return state.learners.includes(id) ? "learner" : "non-member";
@@ -31,9 +32,10 @@ export function formatBadge(node: NodeView, scene: Scene): string | null {
   if (node.isLastKnown && state !== null) return "last known";
   if (down !== null || state === null) return null;
   // The core counts a candidate's own vote only once it is on disk, but the vote is already cast.
-  const tally = `${new Set([id, ...state.votes]).size} of ${state.voters.length}`;
+  const needed = quorumOf(state);
+  const tally = `${Math.min(new Set([id, ...state.votes]).size, needed)} of ${needed}`;
   if (state.role === "candidate") return `${tally} votes`;
-  if (state.role === "pre-candidate") return `${tally} pre-votes`;
+  if (state.role === "pre-candidate" && !node.isPreVoteFolded) return `${tally} pre-votes`;
   if (isCutOff(scene, id)) return "cut off";
   // A node retains its vote for the whole term, but the vote is of interest only in its election.
   const isElectionOpen = scene.nodes.some(

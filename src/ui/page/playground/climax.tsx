@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { RULES } from "../../../playground/rules.ts";
-import type { Violation } from "../../../playground/safety.ts";
+import { STATEMENTS, type Violation } from "../../../playground/safety.ts";
 import type { Step } from "../../../trace/steps.ts";
 import { useFittedText } from "../replay/narration.tsx";
 import type { Highlight } from "../replay/view.tsx";
@@ -26,14 +26,13 @@ const NODE_LABELS: Record<Violation["property"], string> = {
 /** Returns how to present `step` if it is the violation or the rescue of a run, and else null. */
 export function highlightOf(shown: ShownRun, step: Step, runs: RunHistory): Highlight | null {
   const { violation } = shown.outcome;
-  if (step.landmark === "violation") return highlightViolation(shown, step, violation!, runs);
+  if (step.landmark === "violation") return highlightViolation(shown, violation!, runs);
   return step.landmark === "rescue" ? highlightRescue(shown, step, runs) : null;
 }
 
 function highlightViolation(
   { run: { rulesOff } }: ShownRun,
-  step: Step,
-  { property, nodes, entries, lostEntry, loss, description }: Violation,
+  { property, nodes, entries, lostEntry, loss, breach, description }: Violation,
   runs: RunHistory,
 ): Highlight {
   const restore = {
@@ -43,7 +42,7 @@ function highlightViolation(
   };
   const text =
     rulesOff.length > 0
-      ? step.sentence
+      ? `The property: ${STATEMENTS[property]} ${breach}`
       : `All rules are on, so this is a bug in raft. Please report it with the link from Share. ${description}`;
   // The cell in which a node lacks the entry is marked too.
   const gaps = lostEntry === null ? [] : nodes.map((node) => ({ node, index: lostEntry.index }));
@@ -64,6 +63,7 @@ function highlightViolation(
 
 function highlightRescue({ flip }: ShownRun, step: Step, runs: RunHistory): Highlight {
   const { rescue, averted } = flip!;
+  const rule = rescue && RULES[rescue.rule];
   const back = { keys: [COMPARE_KEY], label: "Back to the violation", run: () => runs.undo() };
   return {
     tone: "good",
@@ -74,8 +74,10 @@ function highlightRescue({ flip }: ShownRun, step: Step, runs: RunHistory): High
     panel: (
       <ClimaxPanel
         tone="good"
-        title={rescue === null ? `${averted} holds` : "Here the rule saves the data"}
-        text={`${step.sentence} ${describeSkippedActions(flip!)}`}
+        title={rule === null ? `${averted} holds` : `Here the rule ${rule.benefit}`}
+        text={[step.sentence, rule?.caveat, describeSkippedActions(flip!)]
+          .filter(Boolean)
+          .join(" ")}
         action={back}
       />
     ),
@@ -111,7 +113,7 @@ function ClimaxPanel({ tone, title, text, action }: ClimaxPanelProps): VNode {
   );
 }
 
-/** Says at which step a restored rule saves the data, on a button that goes there. */
+/** Says at which step a restored rule takes effect, on a button that goes there. */
 export function RescueBanner(props: {
   readonly shown: ShownRun;
   /** The number that the user sees for the step of the rescue. */
@@ -125,7 +127,7 @@ export function RescueBanner(props: {
       type="button"
       class="rule-banner"
       data-tone="good"
-      title="Go to the step at which the rule saves the data"
+      title="Go to the step at which the rule takes effect"
       onMouseDown={(event) => event.preventDefault()}
       onClick={props.onSeek}
     >

@@ -103,14 +103,23 @@ function RuleCode({ name }: { name: RuleName }): VNode {
         their place.
       </p>
       <Diffs edits={edits} />
-      <h3>Further defenses that go with it: {defenses.length || "none"}</h3>
+      <h3>
+        The switch removes {defenses.length || "no"} other{" "}
+        {defenses.length === 1 ? "check" : "checks"}
+        {defenses.length > 1 && " (scroll down to see all)"}
+      </h3>
       <p class="muted">
         {defenses.length === 0
-          ? "No other check has to be removed to show the damage."
-          : "These checks are not in the paper. They would hide the damage, so the switch removes them too."}
+          ? "Removing the rule is enough to show the damage."
+          : "The real code has defenses that are not in the paper, and that would hide the damage."}
       </p>
-      {defenses.map((defense) => (
+      {defenses.map((defense, at) => (
         <div key={defense.description} class="defense">
+          {defenses.length > 1 && (
+            <b>
+              Check {at + 1} of {defenses.length}
+            </b>
+          )}
           <p>{defense.description}</p>
           <Diffs edits={defense.edits} />
         </div>

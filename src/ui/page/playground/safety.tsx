@@ -18,7 +18,7 @@ export function SafetyChecks({ properties, otherFailures, hasAllRules }: SafetyC
   const [isOpen, setOpen] = useState(false);
   const total = properties.reduce((sum, { checks }) => sum + checks, 0);
   const failures = [
-    ...properties.flatMap(({ violation }) => violation?.description ?? []),
+    ...new Set(properties.flatMap(({ violation }) => violation?.description ?? [])),
     ...otherFailures,
   ];
   const isViolated = failures.length > 0;

@@ -35,7 +35,7 @@ export function showRun(run: Run, outcome: Outcome): ShownRun {
 
 /**
  * Adds the report of a flip to a run. If the flip has averted a violation, the replay opens at the
- * step at which the rule saves the data, or at its end if there is no such step.
+ * step at which the rule takes effect, or at its end if there is no such step.
  */
 export function withFlip(shown: ShownRun, flip: FlipReport | null): ShownRun {
   if (!flip?.averted) return { ...shown, flip };

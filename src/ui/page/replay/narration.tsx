@@ -69,8 +69,8 @@ export function Context({ steps, position }: { steps: readonly Step[]; position:
         {note !== null && <p>{note.text}</p>}
         {note === null && (
           <ol>
-            {previous.map((step) => (
-              <li key={step.id} title={step.sentence}>
+            {previous.map((step, at) => (
+              <li key={step.id} style={{ order: -at }}>
                 {step.sentence}
               </li>
             ))}

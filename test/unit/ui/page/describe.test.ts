@@ -20,13 +20,13 @@ function describeFirst(
 describe("describeNode", () => {
   it("counts the votes of a candidate and the pre-votes of a pre-candidate", () => {
     expect(describeFirst({ role: "candidate", votes: [1, 3] })).toBe(
-      `Node 1: candidate, term 1, 2 of 3 votes, ${TIMER}`,
+      `Node 1: candidate, term 1, 2 of 2 votes, ${TIMER}`,
     );
-    expect(describeFirst({ role: "pre-candidate", votes: [1] })).toContain("1 of 3 pre-votes");
+    expect(describeFirst({ role: "pre-candidate", votes: [1] })).toContain("1 of 2 pre-votes");
   });
 
   it("counts a candidate's own vote while that vote is being written to disk", () => {
-    expect(describeFirst({ role: "candidate", votedFor: 1, votes: [] })).toContain("1 of 3 votes");
+    expect(describeFirst({ role: "candidate", votedFor: 1, votes: [] })).toContain("1 of 2 votes");
   });
 
   it("names a follower's vote only until it knows the leader", () => {
