@@ -11,6 +11,8 @@ import { Player } from "../support/playground.ts";
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 1);
 /** The longest texts that fit into the page's panel at 1280 x 720. */
 const MAX_LENGTHS = { goalOrHint: 200, open: 140, solved: 240, failed: 240 };
+/** An instruction that gives away the next click, which only a hint may do. */
+const ORDER = /(^|\. |, and )(restart|resume|stop|send|keep|let|leave|bring|change) |time it out/i;
 
 /**
  * Plays moves from the end of a scenario. Semicolons separate the moves. A move is an action, such
@@ -37,6 +39,7 @@ async function play(name: ScenarioName, moves: string, seed?: number): Promise<P
 function verdictOf({ outcome, steps }: Player): Verdict & { sentence: string } {
   const { verdicts } = outcome.challenge!;
   expect(verdicts.filter(({ status, text }) => text.length > MAX_LENGTHS[status])).toEqual([]);
+  expect(verdicts.filter(({ status, text }) => status === "open" && ORDER.test(text))).toEqual([]);
   const verdict = verdicts.at(-1)!;
   return { ...verdict, sentence: steps.find(({ id }) => id === verdict.stepId)!.sentence };
 }
@@ -86,9 +89,9 @@ const ATTEMPTS: readonly Attempts[] = [
     ],
     solvingStep: /becomes the leader|Node 1 resumes/,
     misses: [
-      ["crash 1", "open", "Restart node 1"],
+      ["crash 1", "open", "Node 1 is down"],
       ["crash 1; wait; restart 1", "open", "Only node 2 leads"],
-      ["pause 1", "open", "Resume it"],
+      ["pause 1", "open", "it is not running"],
       ["isolate 2; timeout 2", "open", "Only node 1 leads"],
       ["isolate 1; isolate 2", "open", "No node leads"],
     ],
@@ -214,9 +217,9 @@ const RULE_ATTEMPTS: Partial<
       "pause 1; reconnect 2; timeout 2",
     ],
     misses: [
-      ["reconnect 2", "stop the leader before node 2 returns"],
-      ["crash 1", "node 2 must be running and reach a voter"],
-      ["heal 2 3", "Its followers vote for no other node"],
+      ["reconnect 2", 'Every node has "ant"'],
+      ["crash 1", "node 2 reaches no voter"],
+      ["heal 2 3", "still hears from a leader refuses to vote"],
       ["crash 1; reconnect 2; timeout 3", 'Every node has "ant"'],
     ],
   },
@@ -227,9 +230,11 @@ const RULE_ATTEMPTS: Partial<
       "crash 2; restart 2; wait; restart 1",
     ],
     misses: [
-      ["restart 1", "change the leader before node 1 returns"],
+      ["restart 1", "has replaced its wrong entries"],
+      ["timeout 3", "The timeout has changed nothing"],
+      ["timeout 3; wait; crash 2", "An election needs two"],
       ["crash 2", "Node 1 can be one of them"],
-      ["crash 2; restart 2", "Let it reach node 1"],
+      ["crash 2; restart 2", "has accepted nothing from it"],
     ],
   },
   "early-commit": {
@@ -239,10 +244,11 @@ const RULE_ATTEMPTS: Partial<
       `restart 1; ${COMMIT}; crash 1; wait; restart 2`,
     ],
     misses: [
-      ["restart 2", "keep node 2 down"],
+      ["restart 2", "took index 2"],
+      ["restart 2; restart 1", 'sends "ant" again, that is a new entry'],
       ["restart 1", "Node 3 has an entry of a newer term"],
       ["restart 1; wait; restart 2", "has replaced its only rival"],
-      [`restart 1; ${SECOND_COPY}; crash 1`, "stop node 1 a step later"],
+      [`restart 1; ${SECOND_COPY}; crash 1`, "stopped before it could commit"],
       [`restart 1; ${COMMIT}; crash 1`, "node 3 would vote for it"],
     ],
   },
@@ -253,9 +259,9 @@ const RULE_ATTEMPTS: Partial<
       `send 1; wait; send 1; ${COMMIT}; crash 2; crash 1; restart 2`,
     ],
     misses: [
-      ["crash 1", "send an entry to it first"],
+      ["crash 1", "no longer leads term 1"],
       [`send 1; ${COMMIT}; crash 1`, "has reached a second disk"],
-      [`send 1; ${COMMIT}; crash 2`, "Stop node 1"],
+      [`send 1; ${COMMIT}; crash 2`, "will send it again"],
       [`send 1; ${COMMIT}; crash 2; restart 2`, "has reached a second disk"],
     ],
   },
@@ -323,6 +329,28 @@ describe.each(SOLUTIONS)("the challenge $name", (solution) => {
     await player.flip(rule, rule === "durable-vote" ? "previous-entry" : "durable-vote");
     expect(verdictOf(player).status).toBe("failed");
     expect(verdictOf(player).text).toContain("the only rule that is off");
+  });
+});
+
+describe("the progress of a challenge", () => {
+  it.each([
+    ["double-vote", "crash 2", /crashes/, "shows its last vote, which was never on disk"],
+    ["outdated-leader", "crash 1; wait; reconnect 2", /partition ends/, "waits a second"],
+    ["early-commit", "restart 1", /goes back and sends entry 3/, "no entry of the new term yet"],
+    ["early-commit", "restart 1", /Node 3 appends entry 3/, "no longer depends on node 1"],
+    ["unsynced-entry", "send 1", /A client asks/, "has not appended an entry of a client yet"],
+  ] as const)("%s is true after %s at %s", async (name, moves, sentence, text) => {
+    const { steps, position, outcome } = (await play(name, moves)).goTo(sentence);
+    const past = new Set(steps.slice(0, position + 1).map(({ id }) => id));
+    const verdict = outcome.challenge!.verdicts.findLast(({ stepId }) => past.has(stepId));
+    expect(verdict?.text).toContain(text);
+  });
+
+  it("calls early-commit too late from the first step at which it is", async () => {
+    const stopAt = async (sentence: string) =>
+      verdictOf(await play("early-commit", `restart 1; until ${sentence}; crash 1; restart 2`));
+    expect((await stopAt("goes back and sends entry 3")).status).toBe("solved");
+    expect((await stopAt("Node 3 appends entry 3")).status).toBe("open");
   });
 });
 

@@ -56,9 +56,7 @@ function createJudge(labelOf: Replay["labelOf"]): Judge {
     if (working === NODES) return open("All five nodes take part. Click one to crash it.");
     if (working > MAJORITY) return open("One node is out, and the cluster can spare more.");
     if (working < MAJORITY)
-      return open(
-        "Too many nodes are out: the rest are no majority, so they cannot commit. Bring a node back.",
-      );
+      return open("Too many nodes are out: the rest are no majority, so they cannot commit.");
     const leader = nodes.find(
       (node) => node.role === "leader" && reachableFrom(scene, node).length === MAJORITY,
     );

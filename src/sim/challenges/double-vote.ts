@@ -69,7 +69,7 @@ function createGuide(): (scene: Scene) => string {
         to === 3 && message.type === "voteReply" && message.result === "rejected",
     );
     return wasRefused
-      ? "Node 2 has refused node 3, which will not ask again in term 2. Start over, and act before node 3 gets that reply."
+      ? "Node 2 has refused node 3, which will not ask again in term 2. Go back to a step before that refusal."
       : describeProgress(scene);
   };
 }
@@ -79,15 +79,15 @@ function describeProgress(scene: Scene): string {
   if (rival.term < TERM || (voter.term < TERM && voter.down === null))
     return "The election for term 2 is not decided yet.";
   if (rival.term > TERM || rival.role !== "candidate" || rival.down === "crashed")
-    return "Node 3 is no longer a candidate in term 2. Start over. Leave nodes 1 and 3 as they are, and act before time passes.";
+    return "Node 3 is no longer a candidate in term 2, so it cannot win that term anymore. Go back to a step at which it still is.";
   if (voter.down === "crashed")
-    return "Node 2 has lost its memory. Restart it now, before the election timer of node 3 runs out.";
+    return "Node 2 is down. The page shows its last vote, which was never on disk. Node 3 gives up if it reaches no voter for about two seconds.";
   if (voter.votedFor === 1)
     return "Node 2 remembers its vote for node 1, so it would refuse node 3.";
   if (voter.votedFor === 3) return "Node 2 has voted for node 3. The reply is on its way.";
   if (voter.lastIndex > rival.lastIndex || voter.leader !== null)
-    return "Node 2 has heard from leader 1, so it refuses node 3. Start over, and leave node 1 cut off.";
+    return "Node 2 has heard from leader 1, so it refuses node 3. Go back to a step before that message.";
   return reachableFrom(scene, voter).includes(rival.id)
     ? "Node 2 has forgotten its vote. After a restart it waits a second before it votes, but node 3 keeps asking."
-    : "Node 2 has forgotten its vote, but the requests of node 3 must also reach it.";
+    : "Node 2 has forgotten its vote, but the requests of node 3 do not reach it.";
 }

@@ -23,6 +23,7 @@ import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The no-op of node 2, which competes with "ant" for its index. */
 const RIVAL: EntryId = { index: ANT.index, term: 2 };
+const BEE_INDEX = ANT.index + 1;
 /** A size that takes more than one round trip, so that a crash of the sender still stops "bee". */
 const BEE_BYTES = 160_000;
 
@@ -34,7 +35,7 @@ export const earlyCommit: Scenario = {
   challenge: ruleChallenge({
     rule: "own-term-commit",
     threat: { term: 4, nodes: [2], lostEntry: ANT },
-    goal: `Get "ant" committed, and then get a leader elected that does not have it. "ant" is so large that it always travels in a message of its own.`,
+    goal: `Get "ant" committed as entry 2, and then get a leader elected that does not have it.`,
     hints: [
       `This is Figure 8. With the rule off, a leader commits "ant" as soon as two nodes have it. But the log of node 2 ends with a higher term, so node 2 can still win.`,
       `Let node 1 lead again. Go step by step, and stop it when it has committed "ant", before node 3 gets an entry of the new term. Then bring node 2 back.`,
@@ -70,7 +71,7 @@ export const earlyCommit: Scenario = {
     script.note(
       "Your turn",
       `Node 1 has crashed with the only copy of "ant", and node 2 with a no-op of term 2 at the same index.`,
-      `Neither entry is committed. The client of "ant" keeps asking node 1 for the outcome.`,
+      `Neither is committed, so the client keeps sending "ant" again. "ant" fills a message, so it travels without a new leader's no-op. "bee" only delays that no-op, to give you time to act.`,
     );
   },
 };
@@ -85,20 +86,22 @@ function describeProgress(scene: Scene, wasCommitted: boolean): string {
   const [first, second, third] = nodesOf(scene) as [JudgedNode, JudgedNode, JudgedNode];
   const copies = holdersOf(scene, ANT).length;
   if (holdersOf(scene, RIVAL).length === 0)
-    return `"ant" has replaced its only rival. Start over, and keep node 2 down until node 1 has committed "ant" and is stopped.`;
+    return `"ant" has replaced its only rival, the no-op of node 2, so every leader will have it. Start over.`;
   if (copies === 0 || holdersOf(scene, RIVAL).length > 1)
-    return `The no-op of node 2 has spread, and "ant" was never committed. Start over, and keep node 2 down until node 1 has committed "ant".`;
+    return `The no-op of node 2 took index 2 before "ant" was committed there. If the client sends "ant" again, that is a new entry. Start over.`;
   if (isBehind(second, third))
     return `Node 3 has an entry of a newer term, so it will not vote for node 2. Go back to the step at which "ant" is committed.`;
+  if (third.down === null && third.lastIndex === BEE_INDEX && third.durableIndex < BEE_INDEX)
+    return `"bee" has reached node 3, and the no-op of the new term is right behind it. That no longer depends on node 1. Go back a step.`;
   const isLeading =
     first.role === "leader" && first.term > RIVAL.term && reachableFrom(scene, first).length > 1;
   if (wasCommitted)
     return isLeading
-      ? `"ant" is committed, but node 2 could still win. Stop node 1 now, before node 3 gets an entry of the new term.`
+      ? `"ant" is committed, but node 3 has no entry of the new term yet. Leader 1 is still copying its log.`
       : `"ant" is committed, and node 1 is out of the way. The log of node 2 ends with a higher term, so node 3 would vote for it.`;
   if (isLeading)
-    return `Node 1 leads again, and will copy its log. Go step by step until it commits "ant".`;
+    return `Node 1 leads again, and will copy its log. It has not committed "ant" yet.`;
   return copies > 1
-    ? `"ant" is on a majority, but node 1 stopped before it could commit it. Go back, and stop node 1 a step later.`
-    : `Only node 1 has "ant". It must lead again to copy and commit it, and it needs the vote of node 3.`;
+    ? `"ant" is on a majority, but node 1 stopped before it could commit it.`
+    : `Only node 1 has "ant", and only a leader can copy and commit an entry.`;
 }

@@ -20,7 +20,7 @@ export const mismatchedLogs: Scenario = {
   challenge: ruleChallenge({
     rule: "previous-entry",
     threat: { term: 3, nodes: [1], lostEntry: CAT },
-    goal: `Make node 1 accept a new entry while it keeps "bee" at index 3, where "cat" is committed.`,
+    goal: `Make node 1 accept an entry after index 3 while it keeps "bee" at that index, where "cat" is committed. Any entry counts, even a leader's no-op.`,
     hints: [
       "A follower replaces only the entries that a leader sends. With the rule off, it does not notice a conflict before them.",
       "Leader 2 would send node 1 everything from index 2 on. A new leader assumes that all logs match its own, and begins at the end of its log.",
@@ -30,7 +30,7 @@ export const mismatchedLogs: Scenario = {
       "Two logs end with the same entry but differ before it, and the leader believes that they match. Their nodes would apply different commands. Checking the previous entry makes the leader go back to the conflict (§5.3).",
     rescue:
       "the follower rejected an entry that did not fit its log, and the leader has to go back to the conflict",
-    createGuide: () => describeProgress,
+    createGuide,
   }),
   async run(script) {
     await electNode1(script);
@@ -62,17 +62,32 @@ export const mismatchedLogs: Scenario = {
   },
 };
 
-function describeProgress(scene: Scene): string {
+function createGuide(): (scene: Scene) => string {
+  // The refusal is a single step, but its explanation must stay until the user tries something else.
+  let wasRefused = false;
+  return (scene) => {
+    wasRefused ||= scene.arrows.some(
+      ({ from, message }) =>
+        from === 2 && message.type === "preVoteReply" && message.result === "deferred",
+    );
+    wasRefused &&= nodesOf(scene)[1]?.down === null;
+    return describeProgress(scene, wasRefused);
+  };
+}
+
+function describeProgress(scene: Scene, wasRefused: boolean): string {
   if (!holdersOf(scene, ANT).includes(1))
-    return "The leader began at index 2, so node 1 has replaced its wrong entries. Start over, and change the leader before node 1 returns.";
+    return "The leader began at index 2, so node 1 has replaced its wrong entries. Start over.";
   const nodes = nodesOf(scene);
   const leader = nodes.find(
     (node) => node.id !== 1 && node.role === "leader" && reachableFrom(scene, node).length > 1,
   );
   if (leader?.term === CAT.term)
-    return "Leader 2 knows that node 1 lacks its entries from index 2 on. If it reaches node 1, it repairs the log.";
+    return wasRefused
+      ? "The timeout has changed nothing. A node first asks for pre-votes, and gets none while leader 2 is healthy (thesis §9.6)."
+      : "Leader 2 knows that node 1 lacks its entries from index 2 on. If it reaches node 1, it repairs the log.";
   if (leader !== undefined)
-    return `Leader ${leader.id} is new, and does not know where the log of node 1 differs. Let it reach node 1.`;
+    return `Leader ${leader.id} is new, and does not know where the log of node 1 differs. Node 1 has accepted nothing from it yet.`;
   return nodes.some((node) => reachableFrom(scene, node).length > 1)
     ? `The nodes can elect a new leader. Node 1 cannot win without "cat", but it can vote, a second after its restart.`
     : "An election needs two running nodes that can reach each other. Node 1 can be one of them.";

@@ -53,15 +53,15 @@ function describeProgress(scene: Scene): string {
   if (!isCommitted(scene, ANT) && holdersOf(scene, ANT).length < 2)
     return `"ant" is not committed yet.`;
   if (holdersOf(scene, ANT).includes(OUTDATED))
-    return `Every node has "ant" now, so every leader will have it. Start over, and stop the leader before node 2 returns.`;
+    return `Every node has "ant" now, so every leader will have it. Start over.`;
   const nodes = nodesOf(scene);
   const leader = nodes.find(
     (node) => node.role === "leader" && reachableFrom(scene, node).length > 1,
   );
   if (leader !== undefined)
-    return `Leader ${leader.id} has "ant", and copies it to every node that it reaches. Its followers vote for no other node.`;
+    return `Leader ${leader.id} has "ant", and copies it to every node that it reaches. A node that still hears from a leader refuses to vote (thesis §4.2.3).`;
   const outdated = nodes.find(({ id }) => id === OUTDATED)!;
   return reachableFrom(scene, outdated).length > 1
-    ? "Node 2 can reach a voter. It wins if it asks first, and you can time it out to make sure."
-    : "No leader reaches a follower. To win the election, node 2 must be running and reach a voter.";
+    ? "Node 2 can reach a voter, and wins if it asks first. A node that was just down or alone waits a second before it campaigns or votes."
+    : "No leader reaches a follower, but node 2 reaches no voter either.";
 }

@@ -45,14 +45,12 @@ function judge(scene: Scene): ReturnType<Judge> {
   const paused = leaders.find(({ down }) => down === "paused");
   if (paused !== undefined)
     return leaders.length > 1
-      ? open(
-          `Almost: node ${paused.id} still believes that it leads, but it is not running. Resume it.`,
-        )
+      ? open(`Almost: node ${paused.id} still believes that it leads, but it is not running.`)
       : open(`Leader ${paused.id} is paused, so it will not notice if the other nodes replace it.`);
   const crashed = nodes.find(({ down }) => down === "crashed");
   if (crashed !== undefined)
     return open(
-      `A crashed node neither leads nor votes, and you need all three nodes. Restart node ${crashed.id}, and try something else.`,
+      `A crashed node neither leads nor votes, and you need all three nodes. Node ${crashed.id} is down.`,
     );
   if (older === undefined)
     return open(

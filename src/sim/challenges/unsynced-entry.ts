@@ -65,18 +65,18 @@ function createGuide(): (scene: Scene) => string {
 function describeProgress(scene: Scene, commitIndex: LogIndex): string {
   const [first, second, third] = nodesOf(scene) as [JudgedNode, JudgedNode, JudgedNode];
   if (first.term > 1 || ((first.role !== "leader" || first.down === "crashed") && commitIndex <= 1))
-    return "Node 1 no longer leads term 1. Start over, and send an entry to it first.";
+    return "Node 1 no longer leads term 1, and no committed entry has been lost. Start over.";
   if (commitIndex <= 1)
     return first.lastIndex > 1
-      ? "The entry is not committed yet. Go step by step until node 2 has acknowledged it."
-      : "The log has no client entry yet. Send one to leader 1.";
+      ? "The entry is not committed yet, because leader 1 has no acknowledgment of it."
+      : "Leader 1 has not appended an entry of a client yet.";
   if (Math.max(second.durableIndex, third.durableIndex) >= commitIndex)
-    return "The entry has reached a second disk, so it is safe. Go back to its commit, and stop both nodes 1 and 2 there.";
+    return "The entry has reached a second disk, so it is safe. Go back to a step at which it was on only one.";
   if (second.down !== "crashed" && second.lastIndex >= commitIndex)
     return "The entry is committed, but node 2 has it only in memory. Its sync will end soon.";
   if (reachableFrom(scene, first).length > 1 || (first.down === null && second.down !== null))
-    return "The committed entry is only on node 1. Stop node 1, or it will send the entry again.";
+    return "The committed entry is only on node 1, which still runs and will send it again to any node that it reaches.";
   return reachableFrom(scene, second).includes(third.id)
     ? "Nodes 2 and 3 are a majority without the entry. After a restart, a node waits a second before it votes."
-    : "The committed entry is only on node 1. Nodes 2 and 3 can elect a leader if both run and reach each other.";
+    : "The committed entry is only on node 1. The other two nodes cannot hold an election at the moment.";
 }
