@@ -164,6 +164,8 @@ export interface ChallengeState {
   readonly goal: string;
   /** The hints, from a nudge to the full solution. */
   readonly hints: readonly string[];
+  /** The ID of the step from which the user may act. Null if the script has ended before it. */
+  readonly turnStepId: string | null;
   /** Each change of the verdict, oldest first. Only the last one can be "solved" or "failed". */
   readonly verdicts: readonly Verdict[];
 }

@@ -124,6 +124,9 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
         expect(await result.textContent()).toContain(`Here the rule ${RULES[rule].benefit}`);
         expect(await result.textContent()).toMatch(savingStep);
         expect(await page.locator('.mark[data-kind="rescue"]').count()).toBe(1);
+        expect(await region(page, "Challenge").textContent()).toMatch(
+          /^The same run with the rule on.*The rule is on, so the /,
+        );
         if (device === "keyboard") await expectPresentable(page);
         await page.keyboard.press("End");
         expect(await page.locator(".safety").textContent()).toContain("checks passed");
@@ -135,6 +138,20 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
       }
     },
   );
+
+  it("offer no action before the user's turn, and lead there", async () => {
+    const user = await open("double-vote", "mouse");
+    const { page } = user;
+    const turn = await positionOf(page);
+    await page.keyboard.press("Home");
+    await user.press(/^Node 2:/);
+    await page.getByText(/You can act from step \d+ on/).waitFor();
+    expect(await page.getByRole("group", { name: "Actions" }).count()).toBe(0);
+    await user.press("Go to your turn");
+    expect(await positionOf(page)).toBe(turn);
+    await user.actOnNode(2, "Crash");
+    expect(await page.locator(".prompt").textContent()).toContain("Act again now");
+  });
 
   it("switch their rule off again at Start over", async () => {
     const { name, rule } = SOLUTIONS[0]!;

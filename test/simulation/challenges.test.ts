@@ -354,6 +354,19 @@ describe("the progress of a challenge", () => {
   });
 });
 
+describe.each([...ATTEMPTS, ...SOLUTIONS])("the preparation of $name", ({ name }) => {
+  it("ends with the user's turn, and an earlier action fails the challenge", async () => {
+    const player = await Player.open(name);
+    const { turnStepId, verdicts } = player.outcome.challenge!;
+    expect([turnStepId, verdicts.at(-1)!.stepId]).toEqual(Array(2).fill(player.steps.at(-1)!.id));
+    if (player.steps.length === 1) return;
+    expect(verdicts[0]!.text).toContain("still being prepared");
+    await player.act({ type: "crash", node: 3 });
+    expect(verdictOf(player)).toMatchObject({ status: "failed", stepId: player.step.id });
+    expect(verdictOf(player).text).toContain("before the situation was prepared");
+  });
+});
+
 describe("the challenges", () => {
   it("include one for each rule, whose solutions are listed in the order of the menu", () => {
     const names = SCENARIO_NAMES.filter((name) => initialRunOf(name).rulesOff.length > 0);

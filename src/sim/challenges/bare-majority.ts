@@ -5,7 +5,7 @@ import type { Replay } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { type Judge, open, solved } from "./challenge.ts";
 import { holdersOf, nodesOf, reachableFrom } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 const NODES = 5;
 const MAJORITY = 3;
@@ -28,7 +28,7 @@ export const bareMajority: Scenario = {
     await electNode1(script);
     script.startRecording();
     script.note(
-      "Your turn",
+      YOUR_TURN,
       "All five nodes are running, and node 1 is their leader.",
       "On the page, click a node to crash it or to send it an entry. You can go back to any step and try something else.",
     );

@@ -7,6 +7,11 @@ import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { ChallengeState, Outcome, Run, Verdict } from "../../playground/run.ts";
 import { buildReplay } from "../../trace/replay.ts";
 import type { Replay, Scene } from "../../trace/steps.ts";
+import { YOUR_TURN } from "./setup.ts";
+
+const PREPARING = "The situation is still being prepared. Your turn comes afterward.";
+const ACTED_TOO_EARLY =
+  "You acted before the situation was prepared, so the preparation ended there. Start over, which takes you to your turn.";
 
 /** A task for the user of the playground. */
 export interface Challenge extends Pick<ChallengeState, "goal" | "hints"> {
@@ -26,16 +31,22 @@ export type Judge = (scene: Scene, stepId: string) => Pick<Verdict, "status" | "
 export function judgeRun(challenge: Challenge, run: JudgedRun): ChallengeState {
   const { goal, hints, rule, createJudge } = challenge;
   const { steps, labelOf } = buildReplay(run.recording);
-  const judge = run.rulesOff.some((name) => name !== rule)
+  const turnAt = steps.findIndex(({ note }) => note?.title === YOUR_TURN);
+  const hasOtherRulesOff = run.rulesOff.some((name) => name !== rule);
+  const judge = hasOtherRulesOff
     ? judgeWithOtherRulesOff(challenge, run)
     : createJudge(labelOf, run);
   const verdicts: Verdict[] = [];
-  for (const { id, scene } of steps) {
-    const verdict = judge(scene, id);
+  for (const [at, { id, scene, actionCount }] of steps.entries()) {
+    // The judge also sees the preparation, because it may keep state.
+    let verdict = judge(scene, id);
+    // With other rules off, the script may never reach the user's turn.
+    if (!hasOtherRulesOff && (turnAt === -1 || at < turnAt))
+      verdict = actionCount > 0 ? failed(ACTED_TOO_EARLY) : open(PREPARING);
     if (verdict.text !== verdicts.at(-1)?.text) verdicts.push({ ...verdict, stepId: id });
     if (verdict.status !== "open") break;
   }
-  return { goal, hints, verdicts };
+  return { goal, hints, turnStepId: steps[turnAt]?.id ?? null, verdicts };
 }
 
 function judgeWithOtherRulesOff({ rule }: Challenge, { violation }: JudgedRun): Judge {

@@ -4,7 +4,7 @@ import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { type JudgedNode, nodesOf, reachableFrom } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The term for which nodes 1 and 3 compete. */
 const TERM = 2;
@@ -54,7 +54,7 @@ export const doubleVote: Scenario = {
     script.check("node 3 is a candidate", script.hasRole(3, "candidate"));
     script.checkLogs("1 2", "1", "1");
     script.note(
-      "Your turn",
+      YOUR_TURN,
       "Node 1 has won term 2 with the vote of node 2, and is cut off. Node 3 is still a candidate in term 2.",
       "The network has lost the vote request of node 3. Time stands still until you act. Then node 3 will ask node 2 again.",
     );

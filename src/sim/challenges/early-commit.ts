@@ -19,7 +19,7 @@ import {
   nodesOf,
   reachableFrom,
 } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The no-op of node 2, which competes with "ant" for its index. */
 const RIVAL: EntryId = { index: ANT.index, term: 2 };
@@ -69,7 +69,7 @@ export const earlyCommit: Scenario = {
     script.crash(1);
     script.crash(2);
     script.note(
-      "Your turn",
+      YOUR_TURN,
       `Node 1 has crashed with the only copy of "ant", and node 2 with a no-op of term 2 at the same index.`,
       `Neither is committed, so the client keeps sending "ant" again. "ant" fills a message, so it travels without a new leader's no-op. "bee" only delays that no-op, to give you time to act.`,
     );

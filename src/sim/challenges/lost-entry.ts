@@ -4,7 +4,7 @@ import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { failed, type Judge, open, solved } from "./challenge.ts";
 import { holdersOf, isCommitted, nodesOf } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The user gets an entry deleted that only the leader has stored. */
 export const lostEntry: Scenario = {
@@ -29,7 +29,7 @@ export const lostEntry: Scenario = {
     script.checkLogs("1 1", "1", "1");
     script.startRecording();
     script.note(
-      "Your turn",
+      YOUR_TURN,
       `Leader 1 has "ant" on disk, but the network has lost the copies for nodes 2 and 3.`,
       `Time stands still until you act. Then node 1 will send "ant" again, if it can.`,
     );

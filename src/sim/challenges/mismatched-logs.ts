@@ -7,7 +7,7 @@ import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { type EntryId, holdersOf, nodesOf, reachableFrom } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The committed entry of leader 2. Node 1 has "bee" at its index. */
 const CAT: EntryId = { index: 3, term: 2 };
@@ -55,7 +55,7 @@ export const mismatchedLogs: Scenario = {
     await script.untilCommitted(2);
     script.checkLogs("1 1 1", "1 2 2", "1 2 2");
     script.note(
-      "Your turn",
+      YOUR_TURN,
       `"cat" is committed at index 3, and its client has been told. Node 1 has crashed with "bee" at that index.`,
       "Entries 2 and 3 of node 1 were never committed, so a leader should replace them. Time stands still until you act.",
     );

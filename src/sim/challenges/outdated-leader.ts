@@ -4,7 +4,7 @@ import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { holdersOf, isCommitted, nodesOf, reachableFrom } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The node that misses "ant". If it ties with node 3 in a pre-vote, its lower ID goes first. */
 const OUTDATED = 2;
@@ -42,7 +42,7 @@ export const outdatedLeader: Scenario = {
     await script.untilHeartbeat();
     script.checkLogs("1 1", "1", "1 1");
     script.note(
-      "Your turn",
+      YOUR_TURN,
       `"ant" is committed on nodes 1 and 3, and its client has been told that it is safe. Node 2 has missed it.`,
       "Time stands still until you act. Node 2 has the shortest election timer.",
     );

@@ -16,7 +16,7 @@ import {
   type JudgedNode,
   nodesOf,
 } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 const MAJORITY = 2;
 /** The no-op of node 2, which competes with "ant" for its index. */
@@ -55,7 +55,7 @@ export const overwrittenMajority: Scenario = {
     );
     script.crash(1);
     script.note(
-      "Your turn",
+      YOUR_TURN,
       `Node 1 has crashed with the only copy of "ant". Leader 2 has a no-op at the same index, and is about to send it again.`,
       "Neither entry is committed. Time stands still until you act.",
     );

@@ -4,7 +4,7 @@ import type { Term } from "../../base/types.ts";
 import type { Scenario } from "../script.ts";
 import { type Judge, open, solved } from "./challenge.ts";
 import { isBehind, nodesOf } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The node that has to win. */
 const FAVORITE = 3;
@@ -28,7 +28,7 @@ export const riggedElection: Scenario = {
     await electNode1(script);
     script.startRecording();
     script.note(
-      "Your turn",
+      YOUR_TURN,
       "Node 1 leads, and all logs are the same, so any node could win the next election.",
       "A voter compares the last entries of two logs. The higher term is more up to date. If the terms are equal, the longer log is.",
     );

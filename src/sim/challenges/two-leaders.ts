@@ -4,7 +4,7 @@ import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { type Judge, open, solved } from "./challenge.ts";
 import { nodesOf, reachableFrom } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The user keeps a leader from learning that it has been replaced. */
 export const twoLeaders: Scenario = {
@@ -25,7 +25,7 @@ export const twoLeaders: Scenario = {
     await electNode1(script);
     script.startRecording();
     script.note(
-      "Your turn",
+      YOUR_TURN,
       "Node 1 leads term 1, and its heartbeats keep the other nodes from starting an election.",
       "On the page, click a node or a link to see what you can do to it.",
     );

@@ -5,7 +5,7 @@ import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { type JudgedNode, nodesOf, reachableFrom } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /**
  * The duration of a sync on node 2. It leaves the user several steps in which to act, but is below
@@ -46,7 +46,7 @@ export const unsyncedEntry: Scenario = {
     );
     script.perform({ type: "cut", node: 1, peer: 3 });
     script.note(
-      "Your turn",
+      YOUR_TURN,
       "Leader 1 cannot reach node 3, so each commit depends on node 2 and its slow disk.",
       `Node 2 needs ${SLOW_SYNC_MS} ms for a sync, and a message takes ${FORGIVING_TIMING.linkDelayMs} ms. Time stands still until you act.`,
     );

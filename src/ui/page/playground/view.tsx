@@ -22,7 +22,7 @@ import { useFoldedPlayback } from "./folding.tsx";
 import { RulesOff } from "./rules.tsx";
 import type { RunHistory } from "./run-history.ts";
 import { SafetyChecks } from "./safety.tsx";
-import type { ShownRun } from "./shown-run.ts";
+import type { FlipReport, ShownRun } from "./shown-run.ts";
 
 /** The label of the button that opens the next scenario, by that scenario's section. */
 const NEXT_LABELS = {
@@ -74,6 +74,8 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
 
   const drawn = step.scene.arrows.map((arrow) => sentMessageOf(outcome, step, arrow));
   const rescueAt = replay.steps.findIndex(({ landmark }) => landmark === "rescue");
+  const turnAt = replay.steps.findIndex(({ id }) => id === outcome.challenge?.turnStepId);
+  const goToTurn = position < turnAt ? () => playback.seek(turnAt) : null;
   const simulation = {
     inFlight: messagesInFlight(outcome, step).filter((message) => !drawn.includes(message)),
     showsValue: outcome.showsValue,
@@ -89,20 +91,26 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
         <RulesOff rulesOff={run.rulesOff} onOpen={props.onOpenRules} />
       </>
     ),
-    actionsFor: (subject: Subject) => (
-      <ActionBar {...{ subject, outcome, step, isBusy }} onAct={(action) => runs.act(action)} />
-    ),
+    actionsFor: (subject: Subject) =>
+      goToTurn === null ? (
+        <ActionBar {...{ subject, outcome, step, isBusy }} onAct={(action) => runs.act(action)} />
+      ) : (
+        <div class="action-bar">
+          <p>The challenge is still being prepared. You can act from step {numberOf(turnAt)} on.</p>
+        </div>
+      ),
   };
   return (
     <StepView {...visible} simulation={simulation}>
       <div class="prompt">
-        <Prompt {...props} playback={playback} next={next} />
+        <Prompt {...props} playback={playback} next={next} goToTurn={goToTurn} />
       </div>
       {outcome.challenge && (
         <ChallengePanel
           challenge={outcome.challenge}
           verdict={verdict}
           verdictStep={numberOf(replay.steps.findIndex(({ id }) => id === verdict?.stepId))}
+          replayed={replayedSolutionOf(shown)}
           onRetry={() => runs.startOver()}
         />
       )}
@@ -143,10 +151,21 @@ function progressAt({ run, outcome, replay: { steps } }: ShownRun, position: num
   return { verdict, finished, next };
 }
 
+/** Returns the report of the flip if a run repeats the violation of a rule's challenge safely. */
+function replayedSolutionOf({ run: { scenario, rulesOff }, flip }: ShownRun): FlipReport | null {
+  const needsRuleOff = typeof scenario === "string" && LESSONS[scenario].section === "Break a rule";
+  return needsRuleOff && rulesOff.length === 0 && flip?.averted ? flip : null;
+}
+
+interface PromptProps extends PlaygroundViewProps {
+  readonly playback: Playback;
+  readonly next: ScenarioName | undefined;
+  /** Goes to the step at which the user may act. Null unless a challenge is still being prepared. */
+  readonly goToTurn: (() => void) | null;
+}
+
 /** Suggests the one thing to do next, in a corner of the diagram. */
-function Prompt(
-  props: PlaygroundViewProps & { playback: Playback; next: ScenarioName | undefined },
-): VNode {
+function Prompt(props: PromptProps): VNode {
   const { shown, playback, next } = props;
   const { steps } = shown.replay;
   const isAtEnd = playback.position === steps.length - 1;
@@ -178,11 +197,28 @@ function Prompt(
     );
   }
   if (landmark === "violation") return <p>The run ends here. Go back to act.</p>;
-  if (landmark === "action" && !playback.isPlaying && !isAtEnd) {
+  if (props.goToTurn !== null) {
     return (
-      <button type="button" class="primary" title="Play (Space)" onClick={playback.togglePlaying}>
-        See what happens
+      <button type="button" class="primary" onClick={props.goToTurn}>
+        Go to your turn
       </button>
+    );
+  }
+  if (landmark === "action" && !playback.isPlaying && !isAtEnd) {
+    // A challenge often needs several actions at the same moment.
+    const isChallenge = shown.outcome.challenge !== null;
+    return (
+      <>
+        {isChallenge && <div>Act again now, or</div>}
+        <button
+          type="button"
+          class={isChallenge ? undefined : "primary"}
+          title="Play (Space)"
+          onClick={playback.togglePlaying}
+        >
+          See what happens
+        </button>
+      </>
     );
   }
   return (
