@@ -336,8 +336,8 @@ describe("the progress of a challenge", () => {
   it.each([
     ["double-vote", "crash 2", /crashes/, "shows its last vote, which was never on disk"],
     ["outdated-leader", "crash 1; wait; reconnect 2", /partition ends/, "waits a second"],
-    ["early-commit", "restart 1", /goes back and sends entry 3/, "no entry of the new term yet"],
-    ["early-commit", "restart 1", /Node 3 appends entry 3/, "no longer depends on node 1"],
+    ["early-commit", "restart 1", /Node 3 rejects entry 4/, "no entry of the new term yet"],
+    ["early-commit", "restart 1", /goes back and sends entry 3/, "comes too late"],
     ["unsynced-entry", "send 1", /A client asks/, "has not appended an entry of a client yet"],
   ] as const)("%s is true after %s at %s", async (name, moves, sentence, text) => {
     const { steps, position, outcome } = (await play(name, moves)).goTo(sentence);
@@ -349,8 +349,8 @@ describe("the progress of a challenge", () => {
   it("calls early-commit too late from the first step at which it is", async () => {
     const stopAt = async (sentence: string) =>
       verdictOf(await play("early-commit", `restart 1; until ${sentence}; crash 1; restart 2`));
-    expect((await stopAt("goes back and sends entry 3")).status).toBe("solved");
-    expect((await stopAt("Node 3 appends entry 3")).status).toBe("open");
+    expect((await stopAt("Node 3 rejects entry 4")).status).toBe("solved");
+    expect((await stopAt("goes back and sends entry 3")).status).toBe("open");
   });
 });
 

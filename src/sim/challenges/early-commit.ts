@@ -7,6 +7,7 @@
  */
 
 import { TARGET_APPEND_BYTES } from "../../node/replica/replication.ts";
+import { isCut } from "../../trace/cuts.ts";
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
@@ -23,7 +24,6 @@ import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
 
 /** The no-op of node 2, which competes with "ant" for its index. */
 const RIVAL: EntryId = { index: ANT.index, term: 2 };
-const BEE_INDEX = ANT.index + 1;
 /** A size that takes more than one round trip, so that a crash of the sender still stops "bee". */
 const BEE_BYTES = 160_000;
 
@@ -79,10 +79,26 @@ export const earlyCommit: Scenario = {
 function createGuide(): (scene: Scene) => string {
   // A restart makes a node forget its commit index.
   let wasCommitted = false;
-  return (scene) => describeProgress(scene, (wasCommitted ||= isCommitted(scene, ANT)));
+  let isNoOpInFlight = false;
+  return (scene) => {
+    wasCommitted ||= isCommitted(scene, ANT);
+    // The last part of "bee" leaves node 1 at the moment at which node 1 learns that node 3 has
+    // rejected the no-op. The no-op then arrives again, directly behind "bee".
+    isNoOpInFlight ||=
+      wasCommitted &&
+      scene.arrows.some(
+        ({ from, phase, message }) =>
+          from === 3 &&
+          phase === "received" &&
+          message.type === "appendReply" &&
+          message.result === "conflict",
+      );
+    isNoOpInFlight &&= !isCut(scene.cuts, 1, 3) && nodesOf(scene)[2]?.down !== "crashed";
+    return describeProgress(scene, wasCommitted, isNoOpInFlight);
+  };
 }
 
-function describeProgress(scene: Scene, wasCommitted: boolean): string {
+function describeProgress(scene: Scene, wasCommitted: boolean, isNoOpInFlight: boolean): string {
   const [first, second, third] = nodesOf(scene) as [JudgedNode, JudgedNode, JudgedNode];
   const copies = holdersOf(scene, ANT).length;
   if (holdersOf(scene, RIVAL).length === 0)
@@ -91,8 +107,8 @@ function describeProgress(scene: Scene, wasCommitted: boolean): string {
     return `The no-op of node 2 took index 2 before "ant" was committed there. If the client sends "ant" again, that is a new entry. Start over.`;
   if (isBehind(second, third))
     return `Node 3 has an entry of a newer term, so it will not vote for node 2. Go back to the step at which "ant" is committed.`;
-  if (third.down === null && third.lastIndex === BEE_INDEX && third.durableIndex < BEE_INDEX)
-    return `"bee" has reached node 3, and the no-op of the new term is right behind it. That no longer depends on node 1. Go back a step.`;
+  if (isNoOpInFlight)
+    return `The rest of the log, with the no-op of the new term, is on its way to node 3. A crash of node 1 comes too late to stop it.`;
   const isLeading =
     first.role === "leader" && first.term > RIVAL.term && reachableFrom(scene, first).length > 1;
   if (wasCommitted)
