@@ -3,9 +3,9 @@
 import { termAt } from "../../trace/node-state.ts";
 import type { Replay } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
-import { type Judge, open, solved } from "./challenge.ts";
+import { type Judge, open, solved, YOUR_TURN } from "./challenge.ts";
 import { holdersOf, nodesOf, reachableFrom } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 const NODES = 5;
 const MAJORITY = 3;

@@ -7,7 +7,9 @@ import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { ChallengeState, Outcome, Run, Verdict } from "../../playground/run.ts";
 import { buildReplay } from "../../trace/replay.ts";
 import type { Replay, Scene } from "../../trace/steps.ts";
-import { YOUR_TURN } from "./setup.ts";
+
+/** The title of the last note of every script. The user may act from that step on. */
+export const YOUR_TURN = "Your turn";
 
 const PREPARING = "The situation is still being prepared. Your turn comes afterward.";
 const ACTED_TOO_EARLY =

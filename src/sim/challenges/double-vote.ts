@@ -2,9 +2,10 @@
 
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
+import { YOUR_TURN } from "./challenge.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { type JudgedNode, nodesOf, reachableFrom } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The term for which nodes 1 and 3 compete. */
 const TERM = 2;

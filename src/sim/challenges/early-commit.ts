@@ -10,6 +10,7 @@ import { TARGET_APPEND_BYTES } from "../../node/replica/replication.ts";
 import { isCut } from "../../trace/cuts.ts";
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
+import { YOUR_TURN } from "./challenge.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import {
   type EntryId,
@@ -20,7 +21,7 @@ import {
   nodesOf,
   reachableFrom,
 } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The no-op of node 2, which competes with "ant" for its index. */
 const RIVAL: EntryId = { index: ANT.index, term: 2 };

@@ -2,9 +2,9 @@
 
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
-import { failed, type Judge, open, solved } from "./challenge.ts";
+import { failed, type Judge, open, solved, YOUR_TURN } from "./challenge.ts";
 import { holdersOf, isCommitted, nodesOf } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The user gets an entry deleted that only the leader has stored. */
 export const lostEntry: Scenario = {

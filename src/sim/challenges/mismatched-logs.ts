@@ -5,9 +5,10 @@
 
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
+import { YOUR_TURN } from "./challenge.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { type EntryId, holdersOf, nodesOf, reachableFrom } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The committed entry of leader 2. Node 1 has "bee" at its index. */
 const CAT: EntryId = { index: 3, term: 2 };
@@ -63,7 +64,7 @@ export const mismatchedLogs: Scenario = {
 };
 
 function createGuide(): (scene: Scene) => string {
-  // The refusal is a single step, but its explanation must stay until the user tries something else.
+  // The refusal is a single step, but its explanation must stay while leader 2 runs.
   let wasRefused = false;
   return (scene) => {
     wasRefused ||= scene.arrows.some(

@@ -2,9 +2,10 @@
 
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
+import { YOUR_TURN } from "./challenge.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { holdersOf, isCommitted, nodesOf, reachableFrom } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The node that misses "ant". If it ties with node 3 in a pre-vote, its lower ID goes first. */
 const OUTDATED = 2;

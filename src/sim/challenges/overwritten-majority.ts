@@ -7,7 +7,7 @@
 
 import { TARGET_APPEND_BYTES } from "../../node/replica/replication.ts";
 import type { Scenario } from "../script.ts";
-import { failed, type Judge, open, solved } from "./challenge.ts";
+import { failed, type Judge, open, solved, YOUR_TURN } from "./challenge.ts";
 import {
   type EntryId,
   holdersOf,
@@ -16,7 +16,7 @@ import {
   type JudgedNode,
   nodesOf,
 } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 const MAJORITY = 2;
 /** The no-op of node 2, which competes with "ant" for its index. */

@@ -2,9 +2,9 @@
 
 import type { Term } from "../../base/types.ts";
 import type { Scenario } from "../script.ts";
-import { type Judge, open, solved } from "./challenge.ts";
+import { type Judge, open, solved, YOUR_TURN } from "./challenge.ts";
 import { isBehind, nodesOf } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The node that has to win. */
 const FAVORITE = 3;

@@ -13,9 +13,6 @@ export const FORGIVING_TIMING = {
   linkDelayMs: 5,
 } as const;
 
-/** The title of the last note of every script. The user may act from that step on. */
-export const YOUR_TURN = "Your turn";
-
 /** The first entry that a client sends after `electNode1`. The challenges call it "ant". */
 export const ANT: EntryId = { index: 2, term: 1 };
 

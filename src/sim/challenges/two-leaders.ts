@@ -2,9 +2,9 @@
 
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
-import { type Judge, open, solved } from "./challenge.ts";
+import { type Judge, open, solved, YOUR_TURN } from "./challenge.ts";
 import { nodesOf, reachableFrom } from "./scene.ts";
-import { electNode1, FORGIVING_TIMING, YOUR_TURN } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /** The user keeps a leader from learning that it has been replaced. */
 export const twoLeaders: Scenario = {

@@ -160,7 +160,7 @@ function replayedSolutionOf({ run: { scenario, rulesOff }, flip }: ShownRun): Fl
 interface PromptProps extends PlaygroundViewProps {
   readonly playback: Playback;
   readonly next: ScenarioName | undefined;
-  /** Goes to the step at which the user may act. Null unless a challenge is still being prepared. */
+  /** Goes to the step at which the user may act. Null unless a challenge is being prepared. */
   readonly goToTurn: (() => void) | null;
 }
 
