@@ -29,7 +29,7 @@ export interface SwitchableRule {
   readonly statement: string;
   /** The section of the Raft paper, such as "§5.4.1". */
   readonly section: string;
-  /** What the rule does at the step at which it prevents a violation. It follows "Here the rule". */
+  /** What the rule does when it prevents a violation. It follows "Here the rule". */
   readonly benefit: string;
   /** A sentence for that step, if the rule only withholds a promise and does not save the entry. */
   readonly caveat?: string;

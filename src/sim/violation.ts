@@ -84,7 +84,7 @@ function findLostEntries(
   return lost;
 }
 
-/** Returns each entry that is committed in one of `steps`, with the first node that committed it. */
+/** Returns each entry that is committed in `steps`, with the first node that committed it. */
 function findCommits(steps: readonly Step[]): MarkedEntry[] {
   const commits = new Map<string, MarkedEntry>();
   for (const { id, state } of new Set(steps.flatMap(({ scene }) => scene.nodes))) {

@@ -67,7 +67,7 @@ function roleOf({ scene }: Step, id: NodeId) {
   return scene.nodes.find((node) => node.id === id)?.state?.role;
 }
 
-/** Marks the pre-candidates of a step, so that the page can name their role in the paper's words. */
+/** Marks the pre-candidates of a step, so that the page can avoid that term. */
 function markPreCandidates(step: Step): Step {
   const isPreCandidate = ({ state }: NodeView) => state?.role === "pre-candidate";
   if (!step.scene.nodes.some(isPreCandidate)) return step;
