@@ -36,7 +36,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
   supervisor: ["client", ...FOUNDATION],
   recovery: ["kv", "node", "client", "storage", "state", ...FOUNDATION],
-  library: ["node", "client", "transport", ...FOUNDATION],
+  library: ["service", "node", "client", "lookup", "transport", ...FOUNDATION],
   http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
   ui: ["sim", "playground", "service", "client", ...FOUNDATION],
   sim: ["playground", "node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
@@ -45,6 +45,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
     ...[
       "playground",
+      "library",
       "kv",
       "ui",
       "recovery",

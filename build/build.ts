@@ -15,23 +15,13 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } fr
 import { renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { executableNameOf, hostTarget, TARGETS } from "../src/os/npm.ts";
 import { signMacExecutable } from "./mac-signature.ts";
 import { checkStartupFiles } from "./startup-files.ts";
 
 const root = resolve(import.meta.dir, "..");
 const OUT_DIRECTORY = join(root, "build", "out");
 const MAIN_ENTRY = join(root, "src", "cli", "main.ts");
-
-/** The platforms of a release. Bun's name for each target is the same with `bun-` before it. */
-export const TARGETS = [
-  "linux-x64",
-  "linux-arm64",
-  "linux-x64-musl",
-  "linux-arm64-musl",
-  "darwin-arm64",
-  "darwin-x64",
-  "windows-x64",
-];
 
 /** How long the compiled executable may take to print its version. */
 const VERSION_TIMEOUT_MS = 20_000;
@@ -217,15 +207,12 @@ function sourceCommit(): string {
 }
 
 function canRunOnHost(target: string): boolean {
-  const system = process.platform === "win32" ? "windows" : process.platform;
-  // Check which C library this process uses, because a glibc system can have musl installed too.
-  const isMusl =
-    system === "linux" && readFileSync("/proc/self/maps", "utf8").includes("/ld-musl-");
-  return target === `${system}-${process.arch}${isMusl ? "-musl" : ""}`;
+  return target === hostTarget();
 }
 
-function defaultOutputPath(): string {
-  return join(OUT_DIRECTORY, process.platform === "win32" ? "raft.exe" : "raft");
+/** Returns the path at which `npm run build` creates the executable for this machine. */
+export function defaultOutputPath(): string {
+  return join(OUT_DIRECTORY, executableNameOf(hostTarget()));
 }
 
 function megabytes(file: string): number {

@@ -1,16 +1,18 @@
 /**
- * Compiles the npm package into build/out/package. `npm pack` runs this script first.
+ * Compiles the client into build/out/package, and `startNode` and the `raft` command into
+ * build/out/server-package. tarballs.ts runs this script, and packs the results.
  *
- * The JavaScript is bundled, so that the package has no dependencies. As a dependency, msgpackr
- * would also install its native addon, which we never load.
+ * The JavaScript is bundled, so that the client has no dependencies. As a dependency, msgpackr
+ * would also install its native addon, which we never load. The server imports `RaftError` from the
+ * client, and repeats whatever else it needs, because keys and options are plain data.
  *
  * The bundle is CommonJS, because Jest and Node.js before 20.19 cannot require an ES module. The ES
  * modules only re-export it, and the entry points share their common code. `RaftError` is therefore
  * one class, however a program loads it.
  *
- * Bundlers get a second copy that consists of ES modules, through the export condition "module",
- * which they apply to both `import` and `require`. If esbuild put the CommonJS code into an ES
- * module, that module would fail at its first `require("node:...")`.
+ * Bundlers get a second copy of the client that consists of ES modules, through the export
+ * condition "module", which they apply to both `import` and `require`. If esbuild put the CommonJS
+ * code into an ES module, that module would fail at its first `require("node:...")`.
  *
  * The declarations are bundled too. This leaves only the types that the public API mentions, and
  * none of the internal ones that need the types of Bun or Node.js.
@@ -18,13 +20,14 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
-import { build, type InputOptions } from "rolldown";
+import { build, type InputOptions, type OutputChunk, type Plugin } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
 import manifest from "../package.json";
 import { formatLicenses, readLicenses } from "./licenses.ts";
 
 const root = resolve(import.meta.dir, "..");
-const OUT_DIRECTORY = join(root, "build", "out", "package");
+const CLIENT_DIRECTORY = join(root, "build", "out", "package");
+const SERVER_DIRECTORY = join(root, "build", "out", "server-package");
 
 /** The names of the entry points that package.json exports. Each has the source `src/NAME.ts`. */
 const ENTRY_NAMES = Object.values(manifest.exports).flatMap((target) =>
@@ -32,7 +35,6 @@ const ENTRY_NAMES = Object.values(manifest.exports).flatMap((target) =>
 );
 
 const OUTPUT = {
-  dir: OUT_DIRECTORY,
   entryFileNames: "[name].cjs",
   chunkFileNames: "chunk-[hash].cjs",
   minifyInternalExports: false,
@@ -42,69 +44,104 @@ const OUTPUT = {
 const TARGET = "node20.15";
 const RUNTIME_MODULES = /^(node|bun):/;
 
-/** Bundles the JavaScript, and returns the paths of the files that it includes. */
-async function bundleJavaScript(): Promise<readonly string[]> {
-  const input: InputOptions = {
-    cwd: root,
-    input: entryFiles(".ts"),
-    external: RUNTIME_MODULES,
-    platform: "node",
-    transform: { target: TARGET },
-  };
+const INPUT: InputOptions = {
+  cwd: root,
+  external: RUNTIME_MODULES,
+  platform: "node",
+  transform: { target: TARGET },
+};
+
+/** Makes the server throw the client's own `RaftError`, so that `instanceof` recognizes it. */
+const importErrorsFromClient: Plugin = {
+  name: "import-errors-from-client",
+  resolveId: (source, importer = root) =>
+    resolve(importer, "..", source) === join(root, "src", "client", "errors.ts")
+      ? { id: manifest.name, external: true }
+      : null,
+};
+
+async function bundleClient(): Promise<void> {
+  const input = { ...INPUT, input: entryFiles(ENTRY_NAMES, ".ts") };
   const esModuleNames = { entryFileNames: "[name].mjs", chunkFileNames: "chunk-[hash].mjs" };
   // The polyfill uses `import.meta`, which would fail in a user's CommonJS bundle.
-  await build({ ...input, output: { ...OUTPUT, ...esModuleNames, polyfillRequire: false } });
-  const { output } = await build({ ...input, output: { ...OUTPUT, format: "cjs", strict: true } });
-  for (const file of output)
-    if (file.type === "chunk" && file.isEntry) writeEsModule(file.name, file.exports);
-  return output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
+  const output = { ...OUTPUT, ...esModuleNames, dir: CLIENT_DIRECTORY, polyfillRequire: false };
+  await build({ ...input, output });
+  await bundleCommonJs(input, CLIENT_DIRECTORY);
+}
+
+async function bundleServer(): Promise<void> {
+  const input = { ...INPUT, input: entryFiles(["server"], ".ts") };
+  await bundleCommonJs({ ...input, plugins: [importErrorsFromClient] }, SERVER_DIRECTORY);
+  // The command is a bundle of its own, because it starts sooner without the client.
+  const file = join(SERVER_DIRECTORY, "raft.cjs");
+  await build({
+    ...INPUT,
+    input: "src/library/launcher.ts",
+    output: { file, format: "cjs", strict: true, postBanner: "#!/usr/bin/env node" },
+  });
+}
+
+/** Writes the CommonJS bundle, its ES modules, and the licenses of the libraries in it. */
+async function bundleCommonJs(input: InputOptions, dir: string): Promise<void> {
+  const built = await build({ ...input, output: { ...OUTPUT, dir, format: "cjs", strict: true } });
+  const chunks = built.output.filter((file) => file.type === "chunk");
+  for (const chunk of chunks) if (chunk.isEntry) writeEsModule(chunk, dir);
+  const licenses = readLicenses(chunks.flatMap(({ moduleIds }) => moduleIds));
+  writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), formatLicenses(licenses));
 }
 
 /** Returns the path of each entry point's file with the given extension, by the entry's name. */
-function entryFiles(extension: string): Record<string, string> {
-  return Object.fromEntries(ENTRY_NAMES.map((name) => [name, `src/${name}${extension}`]));
+function entryFiles(names: readonly string[], extension: string): Record<string, string> {
+  return Object.fromEntries(names.map((name) => [name, `src/${name}${extension}`]));
 }
 
 /** Writes the ES module that re-exports a CommonJS entry point, and that module's declarations. */
-function writeEsModule(name: string, exports: readonly string[]): void {
+function writeEsModule({ name, exports }: OutputChunk, directory: string): void {
   const source = `from "./${name}.cjs";\n`;
-  writeFileSync(join(OUT_DIRECTORY, `${name}.js`), `export { ${exports.join(", ")} } ${source}`);
-  writeFileSync(join(OUT_DIRECTORY, `${name}.d.ts`), `export * ${source}`);
+  writeFileSync(join(directory, `${name}.js`), `export { ${exports.join(", ")} } ${source}`);
+  writeFileSync(join(directory, `${name}.d.ts`), `export * ${source}`);
 }
 
 /** Generates the declarations without the members that are marked as internal, and bundles them. */
-async function bundleDeclarations(): Promise<void> {
+async function generateDeclarations(): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "raft-declarations-"));
   try {
     const tsc = [process.execPath, "run", "tsc", "-p", "build/tsconfig.package.json"];
     const run = Bun.spawnSync([...tsc, "--outDir", directory], { cwd: root });
     if (run.exitCode !== 0) throw new Error(`tsc failed:\n${run.stdout}${run.stderr}`);
-    await build({
-      cwd: directory,
-      input: entryFiles(".d.ts"),
-      external: RUNTIME_MODULES,
-      treeshake: { moduleSideEffects: false },
-      // The inputs are declarations already, so the generator has nothing to do.
-      plugins: [
-        dts({ cwd: directory, tsconfig: false, generator: "oxc", dtsOnly: true }),
-        {
-          name: "typescript-before-5.7",
-          // Typed arrays had no type parameter then. This argument is the default anyway.
-          renderChunk: (code) => code.replaceAll("Array<ArrayBufferLike>", "Array"),
-        },
-      ],
-      output: {
-        ...OUTPUT,
-        // Many projects compile against libraries without `Error.cause` or `Symbol.asyncDispose`.
-        postBanner: '/// <reference lib="es2022" />\n/// <reference lib="esnext.disposable" />',
-      },
-    });
+    await bundleDeclarations(directory, ENTRY_NAMES, CLIENT_DIRECTORY);
+    await bundleDeclarations(directory, ["server"], SERVER_DIRECTORY);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-rmSync(OUT_DIRECTORY, { recursive: true, force: true });
-const licenses = readLicenses(await bundleJavaScript());
-writeFileSync(join(OUT_DIRECTORY, "THIRD-PARTY-LICENSES.txt"), formatLicenses(licenses));
-await bundleDeclarations();
+async function bundleDeclarations(cwd: string, names: readonly string[], dir: string) {
+  await build({
+    cwd,
+    input: entryFiles(names, ".d.ts"),
+    external: RUNTIME_MODULES,
+    treeshake: { moduleSideEffects: false },
+    // The inputs are declarations already, so the generator has nothing to do.
+    plugins: [
+      dts({ cwd, tsconfig: false, generator: "oxc", dtsOnly: true }),
+      {
+        name: "typescript-before-5.7",
+        // Typed arrays had no type parameter then. This argument is the default anyway.
+        renderChunk: (code) => code.replaceAll("Array<ArrayBufferLike>", "Array"),
+      },
+    ],
+    output: {
+      ...OUTPUT,
+      dir,
+      // Many projects compile against libraries without `Error.cause` or `Symbol.asyncDispose`.
+      postBanner: '/// <reference lib="es2022" />\n/// <reference lib="esnext.disposable" />',
+    },
+  });
+}
+
+for (const directory of [CLIENT_DIRECTORY, SERVER_DIRECTORY])
+  rmSync(directory, { recursive: true, force: true });
+await bundleClient();
+await bundleServer();
+await generateDeclarations();

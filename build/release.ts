@@ -14,20 +14,24 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { version } from "../package.json";
+import { executableNameOf, TARGETS } from "../src/os/npm.ts";
 import { runBuildScript } from "../src/ui/bundle.ts";
-import { buildTarget, parseTargets, TARGETS } from "./build.ts";
+import { buildTarget, parseTargets } from "./build.ts";
 import { DEBIAN_ARCHITECTURES, writeDebianTree } from "./debian-package.ts";
+import { packExecutable, packLibraries } from "./tarballs.ts";
 
 const root = resolve(import.meta.dir, "..");
 const RELEASE_TARGETS = [...TARGETS, "npm"];
 
 /** Matches the files of any release, so that a new run deletes nothing else in its directory. */
-const RELEASE_FILE = /^(raft(-|_|-lan-)\d+\.\d+\.\d+.*\.(tar\.gz|zip|deb|tgz)|SHA256SUMS)$/;
+const RELEASE_FILE =
+  /^(raft(-|_|-lan-([a-z][\w-]*-)?)\d+\.\d+\.\d+.*\.(tar\.gz|zip|deb|tgz)|SHA256SUMS)$/;
 
 const HELP = `Usage: npm run release -- [--targets LIST] [--out DIR]
 
-Creates an archive for each platform, the Debian packages, the npm tarball and
-SHA256SUMS. Needs Git, GNU tar, zip and dpkg-deb. Publishes nothing.
+Creates an archive and an npm tarball for each platform, the Debian packages,
+and SHA256SUMS. The target "npm" is the tarballs of raft-lan and
+raft-lan-server. Needs Git, GNU tar, zip and dpkg-deb. Publishes nothing.
 
   --targets LIST  Comma-separated targets (default: all)
   --out DIR       The directory, in which earlier release files are replaced
@@ -60,7 +64,7 @@ async function main(): Promise<void> {
   const licenses = runBuildScript("executable-licenses.ts");
   for (const [index, target] of targets.entries()) {
     console.log(`[${index + 1}/${targets.length}] ${target}`);
-    if (target === "npm") run(root, "npm", "pack", "--loglevel=error", "--pack-destination", out);
+    if (target === "npm") packLibraries(out);
     else await packPlatform(target, licenses, out);
   }
   const sums = listFiles().map(
@@ -80,13 +84,13 @@ function checkPrograms(target: string): void {
       );
 }
 
-/** Compiles one platform, and writes its archive and its Debian package, if any, into `out`. */
+/** Compiles one platform, and writes its archive, npm tarball and any Debian package into `out`. */
 async function packPlatform(target: string, licenses: string, out: string): Promise<void> {
   const name = `raft-${version}-${target}`;
   const isWindows = target.startsWith("windows");
   const staging = mkdtempSync(join(tmpdir(), "raft-release-"));
   try {
-    const executable = join(staging, name, isWindows ? "raft.exe" : "raft");
+    const executable = join(staging, name, executableNameOf(target));
     buildTarget(target, executable);
     chmodSync(executable, 0o755);
     writeFileSync(join(staging, name, "LICENSES.txt"), licenses);
@@ -95,6 +99,8 @@ async function packPlatform(target: string, licenses: string, out: string): Prom
     console.log("Compressing the archive");
     if (isWindows) run(staging, "zip", "-qrX", join(out, `${name}.zip`), name);
     else run(staging, "tar", "--owner=0", "--group=0", "-czf", join(out, `${name}.tar.gz`), name);
+    console.log("Compressing the npm tarball");
+    packExecutable({ target, executable, licenses }, out);
 
     const architecture = DEBIAN_ARCHITECTURES[target];
     if (architecture === undefined) return;

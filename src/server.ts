@@ -1,9 +1,10 @@
 /**
- * The entry point `raft-lan/server`, which runs a node inside the calling process. A node needs
- * Bun. On Node.js this module loads, but `startNode` fails with `UNSUPPORTED_RUNTIME`.
+ * The entry point of the package `raft-lan-server`, which runs a node as a child of the calling
+ * process, on Node.js and on Bun. Keys and `RaftError` come from the package `raft-lan`.
  */
 
+export type { RunningNode } from "./library/node-process.ts";
 export { startNode, type StartOptions } from "./library/start-node.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";
 export { StartError, type StartErrorCode } from "./node/start-error.ts";
-export { DEFAULT_TIMINGS, type RunningNode } from "./node/types.ts";
+export { DEFAULT_TIMINGS } from "./node/types.ts";

@@ -73,6 +73,17 @@ jobs:
         run: |
           ${{ matrix.unpack }} dist/raft-*-${{ matrix.target }}.*
           bun build/smoke.ts ./raft-*/${{ matrix.file }}
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - name: Run the command and a node from the npm tarballs
+        shell: bash
+        run: |
+          mkdir project && cd project && npm init --yes
+          npm install --offline ../dist/raft-lan-{,server-,${{ matrix.target }}-}[0-9]*.tgz
+          npx --offline raft-lan-server version
+          sed -n '/^import /,/^await node.stop/p' node_modules/raft-lan-server/README.md >main.mjs
+          node main.mjs
 
   # This job is separate, so that no npm package runs with the permission to publish.
   draft:

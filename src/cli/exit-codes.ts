@@ -109,7 +109,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   DATA_DIR_UNUSABLE: EXIT.rejected,
   UNSUPPORTED_FORMAT: EXIT.rejected,
   PORT_UNAVAILABLE: EXIT.rejected,
-  UNSUPPORTED_RUNTIME: EXIT.rejected,
+  EXECUTABLE_UNAVAILABLE: EXIT.commandNotFound,
   DATA_CORRUPT: EXIT.corrupt,
 };
 

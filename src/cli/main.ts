@@ -4,14 +4,15 @@
  */
 
 import { constants } from "node:os";
-import { dirname } from "node:path";
 import { version } from "../../package.json";
 import { printableJson, quoted, shellQuote } from "../base/text.ts";
 import { advice, labeled } from "../diagnostics/format.ts";
 import { LookupError } from "../lookup/lookup-error.ts";
 import { currentHost } from "../lookup/paths.ts";
+import { PROGRAM_VARIABLE } from "../lookup/variables.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
+import { LAUNCHER_VARIABLE } from "../os/npm.ts";
 import { checkParentBuild, restoreProcessName } from "../os/same-build.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
 import { ListenError } from "../service/listen.ts";
@@ -30,12 +31,18 @@ import {
 } from "./help/usage.ts";
 import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
-import { formatExecutable } from "./host/paths.ts";
+import { formatExecutable, keyDirectoryOf } from "./host/paths.ts";
 import { openTerminal, type OutputFailure } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
 const INTERRUPT_GRACE_MS = 1_000;
+
+/**
+ * The time within which a repeated signal counts as the same one, if the npm package has launched
+ * this process. Ctrl-C then arrives from the terminal, from the launcher, and possibly from npm.
+ */
+const DUPLICATE_SIGNAL_WINDOW_MS = 1_000;
 
 /** The system error codes that mean that the user chose a wrong path. Others are disk failures. */
 const BAD_PATH_ERROR_CODES = new Set(
@@ -55,7 +62,7 @@ let signalInterceptor: ((signal: TerminationSignal) => void) | null = null;
 /** The handler that receives the final error, if a command has called `interceptFailures`. */
 let failureInterceptor: ((failure: CommandError, stack?: string) => void) | null = null;
 const terminal = openTerminal((lost) => outputLoss.abort(lost));
-const machine = currentHost(isCompiled ? dirname(process.execPath) : null);
+const machine = currentHost(isCompiled ? keyDirectoryOf(process.execPath) : null);
 const context: CommandContext = {
   argv: process.argv.slice(2),
   executable: isCompiled ? formatExecutable(machine, process.argv0) : "./raft",
@@ -69,8 +76,16 @@ const context: CommandContext = {
   interceptFailures: (handler) => void (failureInterceptor = handler),
 };
 
+/** True if the parent is the `raft` command of the npm package (library/launcher.ts). */
+const hasLauncher = machine.environment[LAUNCHER_VARIABLE] === String(process.ppid);
+
 let receivedSignal: TerminationSignal | null = null;
+let receivedSignalMs = -Infinity;
 onTerminationSignal((signal) => {
+  const nowMs = systemClock.monotonicMs();
+  const isRecent = nowMs - receivedSignalMs < DUPLICATE_SIGNAL_WINDOW_MS;
+  if (hasLauncher && signal === receivedSignal && isRecent) return;
+  receivedSignalMs = nowMs;
   if (receivedSignal !== null && signalInterceptor === null) exit(EXIT.interrupted);
   receivedSignal = signal;
   if (signalInterceptor === null) interruption.abort();
@@ -80,6 +95,8 @@ process.on("uncaughtException", (error) => process.exit(reportError(error, "raft
 process.on("unhandledRejection", (error) => process.exit(reportError(error, "raft", process.argv)));
 
 restoreProcessName();
+// The launcher cannot forward SIGKILL.
+if (hasLauncher) (await import("../os/posix/process-tree.ts")).dieWithParent();
 const exitCode = await dispatch(context.argv);
 await terminal.flush();
 const finalExitCode = reportLostOutput(
@@ -110,6 +127,8 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   try {
     if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
     if (first === "kv" && rest[0] === "serve") return await runAsStoreService(rest.slice(1));
+    if (first === "up" && machine.environment[PROGRAM_VARIABLE] !== undefined)
+      return await (await import("./up/program-node.ts")).runProgramNode(context);
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatShortHelp(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview());

@@ -65,9 +65,7 @@ export function listServices(reports: readonly NodeReport[]): readonly ServiceRo
 function diagnoseUnavailableStore(members: readonly NodeReport[]): readonly ServiceDiagnostic[] {
   const exists = leaderOf(members)?.stateMachines?.some(({ name }) => name === RESERVED_NAME);
   if (exists !== true || storeUsageOf(members) !== null) return [];
-  const hosts = members.flatMap(({ services }) => (services === undefined ? [] : [services]));
-  if (hosts.length === 0) return [{ type: "store unavailable", cause: "embedded" }];
-  const areAllDown = hosts.every((services) =>
+  const areAllDown = members.every(({ services = [] }) =>
     services.some(({ kind, state }) => kind === "store" && state === "down"),
   );
   return [{ type: "store unavailable", cause: areAllDown ? "down" : "loading" }];

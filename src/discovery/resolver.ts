@@ -23,8 +23,7 @@ const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }
  * as lab-07.local.
  *
  * On Bun, the lookup runs in a child process because it can block for ten seconds, and a lookup in
- * this process cannot be canceled. Before Bun 1.5.0, on which a program may still embed a node, it
- * would also occupy one of the few threads that sync the log to disk. Node.js runs only clients,
+ * this process cannot be canceled. Node.js runs only clients,
  * and its `process.execPath` may be a packaged application that cannot run a script.
  */
 export function systemResolve(name: string, signal: AbortSignal): Promise<string | null> {

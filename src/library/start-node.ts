@@ -1,6 +1,6 @@
 /** Provides the library's public `startNode`, which validates its options and applies defaults. */
 
-import { version } from "../../package.json";
+import { resolve } from "node:path";
 import { DISCOVERY_PORT, isIpv4 } from "../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../base/limits.ts";
 import { defaultVoters } from "../base/peer-spec.ts";
@@ -19,15 +19,14 @@ import {
   stringWhere,
 } from "../client/validation.ts";
 import type { NodeEventListener } from "../node/events.ts";
-import { StartError } from "../node/start-error.ts";
-import { DEFAULT_TIMINGS, type NodeOptions, type RunningNode } from "../node/types.ts";
+import { DEFAULT_TIMINGS } from "../node/types.ts";
 import { MAX_DATAGRAM_BYTES } from "../protocol/frames.ts";
 import type { RaftTimings } from "../raft/types.ts";
+import { formatKeyFile } from "../transport/key-file.ts";
 import type { ClusterKey } from "../transport/key.ts";
-
-const NEEDS_BUN =
-  "cannot start a node in this process: a node needs Bun, and only the client runs on Node.js\n" +
-  "Run this program with Bun, or run the node as a separate process with the raft executable.";
+import { findExecutable } from "./executable.ts";
+import type { ProgramSettings } from "./node-pipe.ts";
+import { NodeProcess, type RunningNode } from "./node-process.ts";
 
 /** The options of `startNode`. */
 export interface StartOptions {
@@ -58,24 +57,22 @@ export interface StartOptions {
   readonly timings?: RaftTimings;
   /** The UDP port for discovery. Default: 7400. */
   readonly multicastPort?: number;
-  /** Receives the node's events, such as elections and warnings. The node itself prints nothing. */
+  /** Receives the node's events, such as elections and warnings. The node itself prints nothing.
+   *  While the program is blocked, the node keeps the latest 1,000 events for it. */
   readonly onEvent?: NodeEventListener;
   /** Awaited at the start of a graceful shutdown, while the node still serves requests. */
   readonly beforeStop?: () => Promise<void>;
 }
 
 /**
- * Starts a node in this process, which must run on Bun. Resolves as soon as the node is listening,
- * which may be before the cluster has a leader.
+ * Starts a node in a child process, which also serves the key-value store. Resolves as soon as the
+ * node is listening, which may be before the cluster has a leader.
  *
- * The call blocks the event loop while it locks the data directory and reads the log, which also
- * pauses any other node in this process. Locking takes 0.3 s if another process holds the lock, and
- * up to 6 s if a process was suspended while it inspected the lock. For this reason, run each node
- * of a production cluster in a process of its own.
+ * Only the options configure the node. It reads no key file and no `RAFT_` variable, and remembers
+ * no option. If this program exits without calling `stop`, or is killed, the node ends as in a
+ * crash. A node that has ended is not restarted, so watch `ended`.
  *
- * The node does not serve the key-value store, so `client.kv` needs a member that `raft up` runs.
- *
- * @throws {StartError} If the data directory or the port cannot be used, or the runtime is not Bun.
+ * @throws {StartError} If the data directory, the port or the executable cannot be used.
  * @throws {RaftError} `INVALID_ARGUMENT` if an option is invalid.
  *
  * @example
@@ -84,24 +81,18 @@ export interface StartOptions {
  */
 export async function startNode(options: StartOptions): Promise<RunningNode> {
   checkOptions(options, START_OPTION_RULES);
-  if (process.versions.bun === undefined) throw new StartError("UNSUPPORTED_RUNTIME", NEEDS_BUN);
-  const nodeOptions = withDefaults(options);
-  // A static import would make Node.js fail on a `bun:` module before the check above has run.
-  const { startNode: startWithAllOptions } = await import("../node/system.ts");
-  try {
-    return await startWithAllOptions(nodeOptions);
-  } catch (error) {
-    if (!(error instanceof StartError)) throw error;
-    // Drop the advice for operators, because its commands do not apply to an embedded node.
-    throw new StartError(error.code, error.summary, { cause: error.cause });
-  }
+  const settings = withDefaults(options);
+  return NodeProcess.start(findExecutable(), settings, options);
 }
 
-function withDefaults(options: StartOptions): NodeOptions {
+function withDefaults(options: StartOptions): ProgramSettings {
+  const { key } = options;
   return {
     id: options.id,
-    key: options.key,
-    dataDir: options.dataDir,
+    cluster: key.cluster,
+    // During the rotation to a first key, the node has that key although `auth` is still "none".
+    keyText: key.auth === "none" && key.previous === null ? null : formatKeyFile(key),
+    dataDir: resolve(options.dataDir),
     initialVoters: initialVotersOf(options),
     peers: options.peers ?? [],
     listen: options.listen ?? null,
@@ -110,14 +101,6 @@ function withDefaults(options: StartOptions): NodeOptions {
     mtuBytes: options.mtuBytes ?? null,
     timings: options.timings ?? DEFAULT_TIMINGS,
     multicastPort: options.multicastPort ?? DISCOVERY_PORT,
-    onEvent: options.onEvent ?? (() => undefined),
-    beforeStop: options.beforeStop,
-    version,
-    // The remaining options describe the command line of the executable.
-    hasExplicitVoters: false,
-    dataDirArgument: null,
-    verbose: false,
-    executable: "raft",
   };
 }
 

@@ -15,6 +15,9 @@ export const KEY_FILE_VARIABLE = "RAFT_KEY_FILE";
 /** The environment variable with a comma-separated list of nodes to contact. */
 export const PEERS_VARIABLE = "RAFT_PEERS";
 
+/** The environment variable with which `startNode` makes `raft up` read its options from a pipe. */
+export const PROGRAM_VARIABLE = "RAFT_NODE_OF_PROGRAM";
+
 /** The environment variable that changes the multicast discovery port. It is meant for tests. */
 export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
 

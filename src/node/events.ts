@@ -1,6 +1,6 @@
 /**
  * The events that a node reports to its listener. `raft up` turns them into log records (see
- * src/cli/output/event-messages.ts). A program that embeds a node can read them directly.
+ * src/cli/output/event-messages.ts). `startNode` passes them to the calling program.
  */
 
 import type { Address } from "../base/hosts.ts";
@@ -170,7 +170,9 @@ export type NoticeTopic =
   | "option ignored"
   | "paused"
   | "recovery"
-  | "message rejected";
+  | "message rejected"
+  /** A warning or an error that the store service of a node of `startNode` has logged. */
+  | "store service";
 
 /** The client that sent an administrative request. */
 export interface Caller {

@@ -28,10 +28,10 @@ import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
 import type { Respond } from "./responses.ts";
 import { storeRowOf } from "./store/feed.ts";
-import type { NodeMetrics, NodeStats, RunningNode, NodeOptions, StoreConnection } from "./types.ts";
+import type { NodeMetrics, NodeStats, NodeHandle, NodeOptions, StoreConnection } from "./types.ts";
 
 /** One running node. It owns the replica and all other components. */
-export class RaftNode implements RunningNode {
+export class RaftNode implements NodeHandle {
   /** The receiver of all network input. */
   readonly dispatcher: Dispatcher;
   /** The loop that acts on the input and drives the replica. */
@@ -97,7 +97,7 @@ export class RaftNode implements RunningNode {
 
   /**
    * Runs the callback of a timer, a datagram or a completed write. If the callback throws, this
-   * node shuts down and reports the error, but the program that embeds the node keeps running.
+   * node shuts down and reports the error, but its process keeps running.
    */
   enter(run: () => void): void {
     try {

@@ -14,8 +14,8 @@ export type StartErrorCode =
   | "DATA_CORRUPT"
   /** The node cannot listen on its UDP port. */
   | "PORT_UNAVAILABLE"
-  /** The program does not run on Bun. */
-  | "UNSUPPORTED_RUNTIME";
+  /** The package with the executable is missing or of another version, or the executable fails. */
+  | "EXECUTABLE_UNAVAILABLE";
 
 /**
  * The error of a node that cannot start, for example because its port is in use.

@@ -20,7 +20,7 @@ import { LOG_LIMITS } from "../storage/types.ts";
 import { openUdpSocket } from "../transport/udp-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { startNodeIn } from "./start.ts";
-import type { NodeOptions, RunningNode } from "./types.ts";
+import type { NodeOptions, NodeHandle } from "./types.ts";
 
 const NO_FULL_SYNC_TEXT =
   "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
@@ -30,7 +30,7 @@ const NO_FULL_SYNC_TEXT =
  *
  * @throws {StartError} If the data directory or the UDP port cannot be used.
  */
-export function startNode(options: NodeOptions): Promise<RunningNode> {
+export function startNode(options: NodeOptions): Promise<NodeHandle> {
   return startNodeIn(systemEnvironment, options);
 }
 

@@ -101,7 +101,7 @@ export interface KeyFileState {
 export interface NodeServices {
   /** Returns the last known state of each service. Must not wait for the services. */
   reports(): readonly ServiceReport[];
-  /** Called when the result of `RunningNode.hasStore` has changed. */
+  /** Called when the result of `NodeHandle.hasStore` has changed. */
   handleStoreChange(): void;
 }
 
@@ -140,15 +140,8 @@ export function commandSuggestionsFor(options: NodeOptions): CommandSuggestions 
   });
 }
 
-/**
- * A node that runs in this process, as returned by `startNode`.
- *
- * @example
- *     const node = await startNode({ id: 1, initialVoters: [1], key, dataDir: "data/1" });
- *     console.log(node.report().role);
- *     await node.stop();
- */
-export interface RunningNode {
+/** A node that runs in this process. */
+export interface NodeHandle {
   /** The address at which other nodes and clients can reach this node. */
   readonly address: Address;
   /**
@@ -161,40 +154,28 @@ export interface RunningNode {
    * peers.
    */
   kill(): void;
-  /**
-   * Switches to a key that `checkKeyChange` allows, and ends the sessions of any dropped key.
-   *
-   * @internal
-   */
+  /** Switches to a key that `checkKeyChange` allows, and ends the sessions of any dropped key. */
   setKey(key: ClusterKey): void;
   /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
-  /**
-   * Reports whether the cluster has a key-value store, according to this node's committed log.
-   *
-   * @internal
-   */
+  /** Reports whether the cluster has a key-value store, according to this node's committed log. */
   hasStore(): boolean;
   /**
    * Fetches the revoked certificates from the leader, or else from this node's log. Resolves with
    * null if neither has them.
    *
    * @param known - The version of the list that the caller has, if any.
-   * @internal
    */
   revocations(known: LogPoint | null): Promise<RevocationReport | null>;
   /**
    * Reports whether this node knows that its cluster goes on without it, for example because it was
    * removed or its data was wiped.
-   *
-   * @internal
    */
   isNonMember(): boolean;
   /**
    * Starts to feed a new process of the store service.
    *
    * @param send - Passes a message to the service, without waiting.
-   * @internal
    */
   connectStore(send: (message: Uint8Array) => void): StoreConnection;
   /** Returns the counters and latency histograms that this process has collected. */

@@ -4,6 +4,8 @@
  * a structured clone or the bytes of a store message (protocol/kv/pipe-messages.ts). The format may
  * change freely, because both processes are the same build.
  *
+ * `startNode` uses a pipe to its node too, with other requests and another codec.
+ *
  * A pipe checks only the framing and the name of the method. `ServiceProcess` validates the values
  * that a service sends.
  */
@@ -68,6 +70,12 @@ type Methods = Readonly<Record<string, (...args: never[]) => unknown>>;
 /** A request, or the response to the request with the same ID if the method is null. */
 type Message = readonly [id: number, method: string | null, ...values: unknown[]];
 
+/** The encoding of requests and responses. `deserialize` throws if the bytes are invalid. */
+export interface PipeCodec {
+  readonly serialize: (message: unknown) => Uint8Array;
+  readonly deserialize: (bytes: Buffer) => unknown;
+}
+
 /** One end of a pipe. It never blocks. The caller must limit its pending requests. */
 export class Pipe<Local extends Methods, Remote extends Methods> {
   /** A promise that resolves when the other process has closed its end, or has exited. */
@@ -75,6 +83,7 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   readonly #output: Writable;
   readonly #methods: Local;
   readonly #onInvalid: (reason: string) => void;
+  readonly #codec: PipeCodec;
   readonly #pending = new Map<number, (value: never) => void>();
   /** The receiver of the store messages from the other process. The bytes stay unchanged. */
   onStoreMessage: (message: Uint8Array) => void = () => {};
@@ -98,7 +107,9 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     output: Writable,
     methods: Local,
     onInvalid: (reason: string) => void,
+    codec: PipeCodec = { serialize, deserialize },
   ) {
+    this.#codec = codec;
     this.#output = output;
     this.#methods = methods;
     this.#onInvalid = onInvalid;
@@ -141,7 +152,7 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
 
   /** Writes immediately, because a service reports progress while its event loop is blocked. */
   #send(message: Message): void {
-    this.#enqueue(KIND.clone, serialize(message));
+    this.#enqueue(KIND.clone, this.#codec.serialize(message));
     this.#write();
   }
 
@@ -189,7 +200,7 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   #decode(bytes: Buffer): Message | string {
     let message: unknown;
     try {
-      message = deserialize(bytes);
+      message = this.#codec.deserialize(bytes);
     } catch {
       return "it cannot be decoded";
     }

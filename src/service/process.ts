@@ -37,7 +37,7 @@ export interface ProcessListener {
   readonly revocations?: ParentMethods["revocations"] | undefined;
   /** The nodes that the service may restart, if any. */
   readonly localCluster?: LocalClusterControl | undefined;
-  /** Connects a store service to its node, as `RunningNode.connectStore` does. */
+  /** Connects a store service to its node, as `NodeHandle.connectStore` does. */
   readonly connectStore?: ((send: (message: Uint8Array) => void) => StoreReceiver) | undefined;
 }
 

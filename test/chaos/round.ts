@@ -12,7 +12,7 @@ import { type Random, seededRandom } from "../../src/base/random.ts";
 import { type NodeId, type RaftClient } from "../../src/index.ts";
 import { NETWORK_DATAGRAM_BYTES } from "../../src/os/host.ts";
 import { OFFLOAD_VARIABLE } from "../../src/os/udp-offload.ts";
-import { DEFAULT_TIMINGS } from "../../src/server.ts";
+import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { setUp } from "../runner/retry.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { sleep } from "../support/e2e/wait.ts";

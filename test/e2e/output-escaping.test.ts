@@ -5,10 +5,10 @@
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { unauthenticatedKey } from "../../src/index.ts";
-import { DEFAULT_TIMINGS } from "../../src/server.ts";
 import { systemEnvironment } from "../../src/node/system.ts";
 import { startNodeIn } from "../../src/node/start.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { nodeOptionsWith } from "../support/node/node-options.ts";
 
 /**
  * A text with control characters that set the clipboard, forge a log line and reverse the text
@@ -21,25 +21,14 @@ const ESCAPED_TEXT = "\\x1b]52;c;eA==\\x07\\n03:00:00  run this\\u009b8m\\u202e"
 async function startMaliciousNode(fixture: ProcessFixture, id: number): Promise<void> {
   const node = await startNodeIn(
     (enter) => ({ ...systemEnvironment(enter), userHost: MALICIOUS_TEXT }),
-    {
+    nodeOptionsWith({
       id,
       key: unauthenticatedKey(fixture.cluster),
-      initialVoters: [1, 2, 3],
-      hasExplicitVoters: false,
       dataDir: join(fixture.directory, `changed-${id}`),
-      dataDirArgument: null,
-      peers: [],
-      listen: null,
-      port: null,
-      loopbackOnly: true,
-      mtuBytes: null,
-      timings: DEFAULT_TIMINGS,
       multicastPort: fixture.multicastPort,
-      verbose: false,
       executable: MALICIOUS_TEXT,
       version: MALICIOUS_TEXT.slice(0, 32),
-      onEvent: () => undefined,
-    },
+    }),
   );
   onTestFinished(async () => {
     node.kill();

@@ -1,9 +1,10 @@
 /** Packs the npm package, installs it in an empty project, and uses it as a user would. */
 
-import { mkdirSync, readdirSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import manifest from "../../package.json";
+import { TARGETS } from "../../src/os/npm.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
@@ -31,8 +32,10 @@ const DOCUMENTS = [
   "src/docs/library.md",
   "src/docs/locks.md",
   "src/client/README.md",
+  "build/npm/client.md",
+  "build/npm/server.md",
 ];
-/** The names by which a program imports the entry points, such as "raft-lan/server". */
+/** The names by which a program imports the entry points, such as "raft-lan/testing". */
 const ENTRY_POINTS = Object.keys(manifest.exports)
   .filter((path) => !path.endsWith(".json"))
   .map((path) => path.replace(".", manifest.name));
@@ -67,6 +70,16 @@ describe("the npm package", () => {
     ]);
   });
 
+  it("comes with a server that depends on the executable of each platform", () => {
+    const file = join(project.unpackServer("server"), "package.json");
+    const { optionalDependencies } = JSON.parse(readFileSync(file, "utf8")) as Record<
+      string,
+      object
+    >;
+    const expected = TARGETS.map((target) => [`raft-lan-${target}`, manifest.version]);
+    expect(Object.entries(optionalDependencies!)).toEqual(expected);
+  });
+
   it("passes publint", () => {
     project.runDevelopmentTool("publint", "--strict", project.tarball);
   });
@@ -81,7 +94,9 @@ describe("the npm package", () => {
   ])(
     "has declarations that need no other types (module resolution: %s)",
     (moduleResolution, module) => {
-      project.write(moduleResolution, { "main.ts": EXPORT_EVERYTHING });
+      project.unpackServer(moduleResolution);
+      const server = { "server.ts": 'export * from "raft-lan-server";' };
+      project.write(moduleResolution, { "main.ts": EXPORT_EVERYTHING, ...server });
       // The standard library declares `AbortSignal` only for browsers.
       const overrides = { moduleResolution, module, types: [], lib: ["es2022", "dom"] };
       project.compile(moduleResolution, overrides);
@@ -89,10 +104,11 @@ describe("the npm package", () => {
   );
 
   it("compiles every example of its comments and documents", () => {
-    const examples = samplesInDeclarations(compiled);
+    const server = project.unpackServer("samples");
+    const examples = [compiled, server].flatMap(samplesInDeclarations);
     expect(examples.length).toBeGreaterThan(40);
     const blocks = DOCUMENTS.map(readDocument).flatMap(samplesInDocument);
-    project.write("samples", sampleModules([...examples, ...blocks], compiled));
+    project.write("samples", sampleModules([...examples, ...blocks], compiled, server));
     project.compile("samples", { noEmit: true });
   });
 });
@@ -214,13 +230,6 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
   it("exits after a failed connect, and after it closes a client with pending calls", async () => {
     const program = project.start(runtime, ["programs/no-cluster.js"], createFixture().env);
     expect(await outputOf(program)).toBe("done");
-  });
-
-  it(runtime === "bun" ? "embeds a node" : "is told that embedding a node needs Bun", async () => {
-    const program = project.start(runtime, ["programs/embedded-node.js"], createFixture().env);
-    expect(await outputOf(program)).toMatch(
-      runtime === "bun" ? /^appended at index 2$/ : /^UNSUPPORTED_RUNTIME: .* needs Bun/,
-    );
   });
 });
 

@@ -12,6 +12,7 @@ const TIMEOUT_MS = 240_000;
 const scripts = join(import.meta.dirname, "../../build");
 const target = `linux-${process.arch}`;
 const name = `raft-${version}-${target}`;
+const tarball = `raft-lan-${target}-${version}.tgz`;
 const debianFile = `raft_${version}_${process.arch === "x64" ? "amd64" : process.arch}.deb`;
 
 const skipReason = checkInstalled("dpkg-deb", "dpkg") ?? checkInstalled("man", "man-db");
@@ -28,7 +29,8 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
     execFileSync(program, args, { cwd: out, encoding: "utf8", stdio: "pipe", timeout: TIMEOUT_MS });
 
   beforeAll(() => {
-    for (const file of ["raft-0.9.0-linux-x64.tar.gz", "notes"]) writeFileSync(join(out, file), "");
+    const earlier = ["raft-0.9.0-linux-x64.tar.gz", "raft-lan-linux-x64-musl-0.9.0.tgz"];
+    for (const file of [...earlier, "notes"]) writeFileSync(join(out, file), "");
     run(process.execPath, join(scripts, "release.ts"), "--targets", target, "--out", out);
   }, TIMEOUT_MS);
 
@@ -37,9 +39,12 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       "SHA256SUMS",
       "notes",
       `${name}.tar.gz`,
+      tarball,
       debianFile,
     ]);
-    expect(run("sha256sum", "-c", "SHA256SUMS")).toBe(`${name}.tar.gz: OK\n${debianFile}: OK\n`);
+    expect(run("sha256sum", "-c", "SHA256SUMS")).toBe(
+      `${name}.tar.gz: OK\n${tarball}: OK\n${debianFile}: OK\n`,
+    );
   });
 
   it("creates an archive whose executable passes the smoke test", () => {

@@ -1,5 +1,5 @@
 /**
- * Checks that the package's main entry point stays free of Bun. This is quicker than the test of
+ * Checks that the entry points of the packages stay free of Bun. This is quicker than the test of
  * the installed package, and also covers code that that test does not run.
  */
 
@@ -23,9 +23,10 @@ async function findUsesOfBun(entryPoint: string): Promise<string[]> {
 }
 
 describe("the search for uses of Bun", () => {
-  it("finds none in the modules that src/index.ts loads", async () => {
-    expect(await findUsesOfBun("src/index.ts")).toEqual([]);
-  });
+  it.each(["src/index.ts", "src/server.ts", "src/library/launcher.ts"])(
+    "finds none in the modules that %s loads",
+    async (entryPoint) => expect(await findUsesOfBun(entryPoint)).toEqual([]),
+  );
 
   it("finds the modules and globals that the executable uses", async () => {
     const uses = (await findUsesOfBun("src/cli/main.ts")).join("\n");

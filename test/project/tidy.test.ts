@@ -47,8 +47,7 @@ describe.each(RULES.map((rule) => [rule.title, rule] as const))(
 
 describe("the project directory", () => {
   it("contains only the expected files and folders at its top level", () => {
-    // `npm pack` leaves its tarball at the top level.
-    const names = readdirSync(root).filter((name) => !/^\.|^node_modules$|\.tgz$/.test(name));
+    const names = readdirSync(root).filter((name) => !/^\.|^node_modules$/.test(name));
     expect(names.toSorted()).toEqual(TOP_LEVEL.toSorted());
   });
 

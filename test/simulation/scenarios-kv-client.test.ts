@@ -208,13 +208,10 @@ describe("client.kv in a cluster without a store", () => {
     expect((await sim.wait(Promise.all(deletions))).at(-1)).toEqual({ revision: 1, deleted: 0 });
   });
 
-  it("creates no store if the nodes have no services, like those of startNode", async () => {
+  it("creates no store if the nodes have no services", async () => {
     const sim = await JournalFixture.start();
     const error = await sim.failure(sim.admin.kv.put("a", "1"));
-    expect(error).toMatchObject({
-      code: "STORE_UNAVAILABLE",
-      hint: expect.stringMatching(/startNode/),
-    });
+    expect(error).toMatchObject({ code: "STORE_UNAVAILABLE" });
     expect(await sim.wait(sim.admin.stateMachines())).toEqual([]);
   });
 

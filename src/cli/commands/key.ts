@@ -24,6 +24,7 @@ import {
   allowGroupToRead,
   fileSize,
   fileIdentity,
+  makeDirectory,
   untrustedOwnerOf,
   writeNewFile,
 } from "../../os/file-system.ts";
@@ -92,7 +93,7 @@ export const keyCommand: RaftCommand = {
     ...CHANGE_FLAGS,
     "key-file": customFlag(
       "key-file",
-      "Key file to create, rotate or read. If you omit it, `key new` creates raft.key next to the executable, or in /etc/raft/CLUSTER if the cluster is installed as a systemd service",
+      "Key file to create, rotate or read. If you omit it, `key new` creates raft.key next to the executable (in your configuration directory if npm has installed it), or in /etc/raft/CLUSTER if the cluster is installed as a systemd service",
       "the key file in use, which `key show` prints",
     ),
   },
@@ -203,7 +204,10 @@ export const keyCommand: RaftCommand = {
   },
 };
 
-/** Returns the path for a new key file: the path that the user specified, or else the default. */
+/**
+ * Returns the path for a new key file: the path that the user specified, or else the default, whose
+ * directory it creates.
+ */
 function chooseNewKeyPath(
   specifiedPath: string | null,
   cluster: string,
@@ -211,11 +215,13 @@ function chooseNewKeyPath(
 ): string {
   if (specifiedPath !== null) return absolutePath(machine, specifiedPath);
   const path = serviceKeyPath(machine, cluster) ?? defaultKeyPaths(machine)[0];
-  if (path !== undefined) return path;
-  throw new UsageError(
-    "there is no default location for the key file on this machine\nChoose a path with --key-file FILE.",
-    false,
-  );
+  if (path === undefined)
+    throw new UsageError(
+      "there is no default location for the key file on this machine\nChoose a path with --key-file FILE.",
+      false,
+    );
+  makeDirectory(platformPath(machine).dirname(path));
+  return path;
 }
 
 /** Starts a key rotation: writes a new key and the previous one to the key file, and prints the

@@ -15,7 +15,7 @@ import { platformPath } from "../../lookup/paths.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import { startNode } from "../../node/system.ts";
-import type { NodeOptions, RunningNode } from "../../node/types.ts";
+import type { NodeOptions, NodeHandle } from "../../node/types.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import {
   checkAccess,
@@ -335,7 +335,7 @@ async function runNode(
 async function startNodeOrThrow(
   options: NodeOptions,
   context: CommandContext,
-): Promise<RunningNode> {
+): Promise<NodeHandle> {
   try {
     return await startNode(options);
   } catch (error) {

@@ -1,10 +1,12 @@
 /** Computes the paths that only commands need, such as the data directory of a new node. */
 
+import { dirname as directoryOf, sep } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
 import { findStateDirectory, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
 import { realPath } from "../../os/file-system.ts";
+import { NPX_COMMAND } from "../../os/npm.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 
 /** The user and group under which a node runs as a systemd service. */
@@ -88,12 +90,21 @@ export function findPackagedService(
 }
 
 /**
+ * Returns the directory in which an executable keeps its key file, which is its own. Returns null
+ * for that of an npm package, because the next installation would delete the key.
+ */
+export function keyDirectoryOf(executable: string): string | null {
+  return executable.split(sep).includes("node_modules") ? null : directoryOf(executable);
+}
+
+/**
  * Returns the executable's name in a form that the user can enter in a shell.
  *
  * On Windows, cmd does not accept forward slashes in a command name, and PowerShell passes the full
  * path in `argv0` even if the user entered a relative one.
  */
 export function formatExecutable(machine: HostEnvironment, argv0: string): string {
+  if (argv0 === NPX_COMMAND) return argv0;
   if (machine.platform !== "win32") return shellQuote(argv0);
   const { basename, dirname, isAbsolute } = platformPath(machine);
   const isInWorkingDirectory = isAbsolute(argv0) && dirname(argv0) === machine.workingDirectory;

@@ -134,6 +134,7 @@ const NOTICE_EVENTS: Readonly<Record<NoticeTopic, EventName>> = {
   paused: "node.paused",
   recovery: "storage.recovery",
   "message rejected": "peer.message_rejected",
+  "store service": "kv.failed",
 };
 
 const ROLE_MESSAGES = {

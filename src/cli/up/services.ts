@@ -9,7 +9,7 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
 import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
-import type { NodeServices, RunningNode } from "../../node/types.ts";
+import type { NodeServices, NodeHandle } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { spawnSameBuild } from "../../os/same-build.ts";
 import type { ServiceReport } from "../../protocol/status-report.ts";
@@ -115,7 +115,7 @@ export class Services implements NodeServices {
   async start(
     services: readonly ServiceSettings[],
     inherited: InheritedSettings,
-    node: RunningNode | null,
+    node: NodeHandle | null,
     localCluster?: LocalClusterControl,
   ): Promise<void> {
     for (const service of services) {
@@ -156,7 +156,7 @@ export class Services implements NodeServices {
     await Promise.all([...this.#hosts.values()].map((host) => host.stop()));
   }
 
-  async #describe(node: RunningNode, withMetrics: boolean): Promise<ParentStatus> {
+  async #describe(node: NodeHandle, withMetrics: boolean): Promise<ParentStatus> {
     if (!withMetrics)
       return { report: node.report(), measures: node.stats(), isNonMember: node.isNonMember() };
     // Import lazily, so that a node whose metrics are never requested does not load prom-client.
@@ -204,7 +204,7 @@ function isOnDemand({ kind, address }: ServiceSettings): boolean {
 function spawnService(
   { kind, args }: ServiceSettings,
   { peers, loopbackOnly, logLevel }: InheritedSettings,
-  node: RunningNode | null,
+  node: NodeHandle | null,
   context: CommandContext,
 ): ChildProcessWithoutNullStreams {
   // The store service contacts no node but its parent.

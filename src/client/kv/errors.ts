@@ -145,8 +145,7 @@ export function unavailableError(
   if (general.code !== "NO_RESPONSE" && general.code !== "DISK_FULL") return general;
   if (rpc.tracker.nodes((node) => !isLate(node, context.nowMs)).length === 0) return general;
   const summary = `no node has served the key-value store within ${formatLatency(context.waitedMs)}\nThe store may be loading, overloaded or down. 'raft status' shows its state.`;
-  const hint = "Only the nodes of 'raft up' serve the store. Those of startNode do not.";
-  return new RaftError("STORE_UNAVAILABLE", summary, { hint, advice: SAFE_TO_RETRY });
+  return new RaftError("STORE_UNAVAILABLE", summary, { advice: SAFE_TO_RETRY });
 }
 
 /** Returns the error for a failed append, without the advice about request IDs. */

@@ -70,8 +70,7 @@ export interface StoreLoadingDiagnostic {
 /** Reports that the key-value store exists, but that no reachable member has loaded it. */
 export interface StoreUnavailableDiagnostic {
   readonly type: "store unavailable";
-  /** "embedded" means that all reachable members run inside programs, and so have no services. */
-  readonly cause: "loading" | "down" | "embedded";
+  readonly cause: "loading" | "down";
 }
 
 /** Reports store services that cannot get past a command or a snapshot in the log. */
@@ -111,8 +110,6 @@ export interface StoreMemoryDiagnostic {
 const UNAVAILABLE_CAUSES = {
   loading: "The store services are still loading it. If they keep restarting, see the nodes' logs.",
   down: "The store service of every reachable node is down. The data remains in the log.",
-  embedded:
-    "Nodes that a program has started with startNode() run no store service. Start at least one member with 'raft up'.",
 };
 
 /** The function that formats the message of each service diagnostic. */

@@ -8,7 +8,7 @@ import { rejection, type Respond } from "../responses.ts";
 import { storeRowOf } from "./feed.ts";
 import { limitFactorOf, MAX_PENDING_BYTES, type ReplyHandler, type StoreLink } from "./link.ts";
 
-const NO_SERVICES = "a node that a program has started with startNode does not serve the store";
+const NO_SERVICES = "this node runs no store service";
 const NOT_SERVING = "the store service is starting, loading, overloaded or down";
 
 /** Serves `store` and `storeAppend` requests. After the rejection "busy", a client retries. */

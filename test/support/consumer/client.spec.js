@@ -1,8 +1,7 @@
 /** A user's tests against a real cluster. package.test.ts runs them with Jest's default settings. */
 
 const { readFileSync, promises } = require("node:fs");
-const { RaftClient, RaftError, unauthenticatedKey } = require("raft-lan");
-const { startNode } = require("raft-lan/server");
+const { RaftClient, RaftError } = require("raft-lan");
 
 const list = { initial: () => [], apply: (state, item) => state.push(item) };
 let client;
@@ -58,9 +57,4 @@ test("throws the reason of an aborted signal", async () => {
   const reading = client.log({ signal: controller.signal }).next();
   controller.abort();
   await expect(reading).rejects.toBe(controller.signal.reason);
-});
-
-test("explains that a node needs Bun", async () => {
-  const starting = startNode({ id: 1, key: unauthenticatedKey("demo"), dataDir: "data" });
-  await expect(starting).rejects.toMatchObject({ code: "UNSUPPORTED_RUNTIME" });
 });

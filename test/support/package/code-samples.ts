@@ -11,9 +11,9 @@ declare const counter: import("raft-lan").StateMachineReplica<{ value: number },
 declare const key: import("raft-lan").ClusterKey;
 declare const lease: import("raft-lan").Lease;
 declare const entry: import("raft-lan").LogEntry;
-declare const node: import("raft-lan/server").RunningNode;
+declare const node: import("raft-lan-server").RunningNode;
 declare const cluster: import("raft-lan/testing").TestCluster;
-declare const event: import("raft-lan/server").NodeEvent;
+declare const event: import("raft-lan-server").NodeEvent;
 declare const bank: import("raft-lan").StateMachineReplica<
   { balances: Map<string, number> },
   { type: "deposit"; account: string; amount: number },
@@ -28,12 +28,6 @@ declare const sleep: typeof import("node:timers/promises").setTimeout;
 declare const readFile: typeof import("node:fs/promises").readFile;
 declare const writeFile: typeof import("node:fs/promises").writeFile;
 `;
-
-const ENTRY_POINTS = {
-  "raft-lan": "index.d.cts",
-  "raft-lan/server": "server.d.cts",
-  "raft-lan/testing": "testing.d.cts",
-};
 
 /** Returns the code of every `@example` in the declaration files of `directory`. */
 export function samplesInDeclarations(directory: string): string[] {
@@ -53,14 +47,21 @@ export function samplesInDocument(markdown: string): string[] {
  * Returns one module for each sample, and the declarations that they share, by file name. A sample
  * that does not import the package gets imports of all its exports.
  *
- * @param directory - The directory with the package's declaration files.
+ * @param client - The directory with the declaration files of `raft-lan`.
+ * @param server - The directory with those of `raft-lan-server`.
  */
 export function sampleModules(
   samples: readonly string[],
-  directory: string,
+  client: string,
+  server: string,
 ): Record<string, string> {
-  const imports = Object.entries(ENTRY_POINTS).map(([specifier, file]) => {
-    const text = readFileSync(join(directory, file), "utf8");
+  const entryPoints = {
+    "raft-lan": join(client, "index.d.cts"),
+    "raft-lan/testing": join(client, "testing.d.cts"),
+    "raft-lan-server": join(server, "server.d.cts"),
+  };
+  const imports = Object.entries(entryPoints).map(([specifier, file]) => {
+    const text = readFileSync(file, "utf8");
     const listed = [...text.matchAll(/^export (?:type )?\{(.*)\}/gm)].flatMap(([, names = ""]) =>
       names.split(",").flatMap((name) => /\w+(?=\s*$)/.exec(name) ?? []),
     );

@@ -4,6 +4,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { expect, onTestFinished } from "vitest";
+import { version } from "../../../package.json";
 import { RunningProcess } from "../e2e/running-process.ts";
 import { until } from "../e2e/wait.ts";
 import { root } from "../guides.ts";
@@ -37,7 +38,7 @@ const COMPILER_OPTIONS = {
   typeRoots: [join(root, "node_modules", "@types")],
 };
 
-/** A user's project, whose only dependency is the package. */
+/** A user's project, whose only dependencies are our packages. */
 export class ProjectFixture {
   readonly directory: string;
 
@@ -46,21 +47,39 @@ export class ProjectFixture {
     this.directory = directory;
   }
 
-  /** The path of the tarball, once `install` has created it. */
+  /** The path of the client's tarball, once `install` has created it. */
   get tarball(): string {
-    return join(
-      this.directory,
-      readdirSync(this.directory).find((name) => name.endsWith(".tgz"))!,
-    );
+    return this.tarballOf("raft-lan");
   }
 
-  /** Runs `npm pack` in the repository, and installs the tarball without using the network. */
-  install(): void {
-    runTool("npm", ["pack", "--pack-destination", this.directory], root);
+  /** Returns the path of a package's tarball, once `install` has created it. */
+  tarballOf(name: string): string {
+    return join(this.directory, `${name}-${version}.tgz`);
+  }
+
+  /**
+   * Packs the packages, and installs the client without using the network.
+   *
+   * @param options.withServer - Also installs `raft-lan-server` and the executable, which must
+   *   have been built.
+   */
+  install({ withServer = false } = {}): void {
+    const flags = ["--out", this.directory, ...(withServer ? [] : ["--no-executable"])];
+    runTool(process.execPath, ["build/tarballs.ts", ...flags], root);
     this.write(".", { "package.json": JSON.stringify({ private: true, type: "module" }) });
-    // With an empty cache, the installation fails if the package has a dependency.
+    const all = readdirSync(this.directory).filter((name) => name.endsWith(".tgz"));
+    const tarballs = withServer ? all.map((name) => `./${name}`) : [this.tarball];
+    // With an empty cache, the installation fails if a package has another dependency.
     const cache = join(this.directory, "npm-cache");
-    runTool("npm", ["install", "--offline", "--cache", cache, this.tarball], this.directory);
+    runTool("npm", ["install", "--offline", "--cache", cache, ...tarballs], this.directory);
+  }
+
+  /** Makes `raft-lan-server`, without its executable, available to one folder. Returns its path. */
+  unpackServer(folder: string): string {
+    const directory = join(this.directory, folder, "node_modules", "raft-lan-server");
+    mkdirSync(directory, { recursive: true });
+    runTool("tar", ["-xf", this.tarballOf("raft-lan-server"), "--strip-components=1"], directory);
+    return directory;
   }
 
   /** Copies a folder of the repository, such as `src/examples`, to `folder` in the project. */

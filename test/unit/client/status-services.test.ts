@@ -121,7 +121,6 @@ describe("the status of a cluster with services", () => {
       [unavailable("down"), { ...stopped, ids: [1, 2, 3], isStillServed: false }],
     ],
     ["one service has stopped", STOPPED, SERVING, [{ ...stopped, ids: [1], isStillServed: true }]],
-    ["no node can run services", {}, {}, [unavailable("embedded")]],
   ])("is not healthy if %s", (_, first, others, diagnostics) => {
     const status = merge(reportsOf(first, others));
     expect(status.healthy).toBe(false);

@@ -242,7 +242,6 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "store loading", peer: LAB_NODES[3] },
   { type: "store unavailable", cause: "loading" },
   { type: "store unavailable", cause: "down" },
-  { type: "store unavailable", cause: "embedded" },
   {
     type: "store stopped",
     ids: [1, 2, 3],

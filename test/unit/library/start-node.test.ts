@@ -1,9 +1,6 @@
 /** Tests the argument validation and the errors of the library's functions outside the client. */
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   formatKeyFile,
   generateKey,
@@ -12,7 +9,6 @@ import {
 } from "../../../src/index.ts";
 import { startNode } from "../../../src/server.ts";
 import { toClientKey } from "../../../src/transport/key.ts";
-import { freePort } from "../../support/sockets.ts";
 
 const key = generateKey("library");
 
@@ -33,27 +29,6 @@ describe("startNode", () => {
         message: expect.stringContaining(`options.${name} must be`),
       },
     );
-  });
-
-  it("fails with DATA_DIR_LOCKED if the data directory is already in use", async () => {
-    const dataDir = mkdtempSync(join(tmpdir(), "raft-library-"));
-    const options = {
-      id: 1,
-      key,
-      dataDir,
-      port: 0,
-      multicastPort: await freePort(),
-      loopbackOnly: true,
-    };
-    const node = await startNode(options);
-    onTestFinished(async () => {
-      await node.stop();
-      rmSync(dataDir, { recursive: true });
-    });
-    await expect(startNode(options)).rejects.toMatchObject({
-      code: "DATA_DIR_LOCKED",
-      message: `data directory ${dataDir} is in use by another process`,
-    });
   });
 });
 

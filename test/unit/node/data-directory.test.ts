@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { unauthenticatedKey } from "../../../src/index.ts";
-import { startNode } from "../../../src/server.ts";
+import { startNode } from "../../../src/node/system.ts";
 import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
 import { errorToNodeEnd } from "../../../src/node/shutdown.ts";
 import { systemClock } from "../../../src/os/clock.ts";
@@ -16,6 +16,7 @@ import { openRealDisk } from "../../../src/os/real-disk.ts";
 import { textChecksum } from "../../../src/protocol/bytes.ts";
 import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
+import { nodeOptionsWith } from "../../support/node/node-options.ts";
 import { boundSocket } from "../../support/sockets.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import {
@@ -210,7 +211,7 @@ describe("startNode", () => {
     onTestFinished(() => void other.close());
     const { port } = other.address();
     const dataDir = join(folder, "4");
-    const start = { key: unauthenticatedKey("raft"), id: 4, loopbackOnly: true, port, dataDir };
+    const start = nodeOptionsWith({ key: unauthenticatedKey("raft"), id: 4, port, dataDir });
     await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
     expect(existsSync(dataDir)).toBe(false);
     writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });
@@ -233,7 +234,9 @@ describe("startNode on the data of an earlier build", () => {
     writeFileSync(join(dataDir, "identity"), `${identity}\n${textChecksum(identity)}\n`);
     // Taking the lock would replace this file, and releasing the lock would delete it.
     writeFileSync(join(dataDir, "lock.holder"), "{}");
-    const starting = startNode({ id: 1, key: unauthenticatedKey("raft"), dataDir });
+    const starting = startNode(
+      nodeOptionsWith({ id: 1, key: unauthenticatedKey("raft"), dataDir }),
+    );
     await expect(starting).rejects.toMatchObject({ code: "UNSUPPORTED_FORMAT" });
     expect(readdirSync(dataDir).toSorted()).toEqual(["identity", "lock.holder"]);
   });

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
-import { startNode } from "../../../src/server.ts";
+import { startNode } from "../../../src/node/system.ts";
 import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { RaftNode } from "../../../src/node/node.ts";
 import {
@@ -18,6 +18,7 @@ import {
 import type { Core } from "../../../src/raft/core.ts";
 import { FakeTime } from "../../support/client/fake-time.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
+import { nodeOptionsWith } from "../../support/node/node-options.ts";
 import { freePort } from "../../support/sockets.ts";
 import { stub } from "../../support/stub.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -155,7 +156,7 @@ describe("RaftNode", () => {
         loopbackOnly: true,
         multicastPort: await freePort(),
       };
-      const options = { ...network, id: 1, initialVoters: [1], port: 0, dataDir };
+      const options = nodeOptionsWith({ ...network, id: 1, initialVoters: [1], port: 0, dataDir });
       const node = await startNode(options);
       if (!(node instanceof RaftNode)) throw new Error("startNode must return a RaftNode");
       const { host, port } = node.address;

@@ -1,0 +1,139 @@
+/**
+ * Packs the npm packages. As a script, it packs the three that this machine needs.
+ *
+ *     bun build/tarballs.ts                  write them into build/out/npm
+ *     bun build/tarballs.ts --out DIR        write them into DIR
+ *     bun build/tarballs.ts --no-executable  pack only the other two, as for a release
+ */
+import { execSync, execFileSync } from "node:child_process";
+import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import manifest from "../package.json";
+import { shellQuote } from "../src/base/text.ts";
+import { executableNameOf, hostTarget, platformPackageOf } from "../src/os/npm.ts";
+import { SERVER_PACKAGE, TARGETS } from "../src/os/npm.ts";
+import { runBuildScript } from "../src/ui/bundle.ts";
+import { defaultOutputPath } from "./build.ts";
+
+const root = resolve(import.meta.dir, "..");
+const { version, license, type, engines } = manifest;
+
+/**
+ * Compiles and packs `raft-lan` and `raft-lan-server` into `out`. Returns the tarballs' paths.
+ *
+ * @param targets - The platforms whose packages are the server's optional dependencies.
+ */
+export function packLibraries(out: string, targets: readonly string[] = TARGETS): string[] {
+  execFileSync(process.execPath, ["build/package.ts"], { cwd: root, stdio: "pipe" });
+  const { name, description, main, types, typesVersions, exports } = manifest;
+  const client = { name, description, type, main, types, typesVersions, exports, engines };
+  const server = {
+    name: SERVER_PACKAGE,
+    description: "The raft command, and startNode for Node.js and Bun",
+    type,
+    bin: { raft: "raft.cjs" },
+    main: "./server.cjs",
+    types: "./server.d.cts",
+    exports: {
+      ".": { import: "./server.js", default: "./server.cjs" },
+      "./package.json": "./package.json",
+    },
+    engines,
+    // A peer is the program's own copy, so both packages throw the same class of error.
+    peerDependencies: { [name]: version },
+    optionalDependencies: Object.fromEntries(
+      targets.map((target) => [platformPackageOf(target), version]),
+    ),
+  };
+  const copy = (from: string, to: string) => cpSync(join(root, from), to, { recursive: true });
+  return [
+    pack(client, "client.md", out, (directory) => {
+      copy("build/out/package", join(directory, "build/out/package"));
+    }),
+    pack(server, "server.md", out, (directory) => {
+      copy("build/out/server-package", directory);
+      chmodSync(join(directory, server.bin.raft), 0o755);
+    }),
+  ];
+}
+
+/** Packs the executable for one of `TARGETS` into `out`. Returns the tarball's path. */
+export function packExecutable(
+  { target, executable, licenses }: Record<"target" | "executable" | "licenses", string>,
+  out: string,
+): string {
+  const [system, cpu, libc = "glibc"] = target.split("-");
+  const fields = {
+    name: platformPackageOf(target),
+    description: `The raft executable for ${target}, which ${SERVER_PACKAGE} runs`,
+    // The executable contains the Bun runtime, parts of which have other licenses.
+    license: "SEE LICENSE IN LICENSES.txt",
+    os: [system === "windows" ? "win32" : system],
+    cpu: [cpu],
+    ...(system === "linux" && { libc: [libc] }),
+    // Yarn would otherwise leave the file inside a zip archive, where it cannot run.
+    preferUnplugged: true,
+  };
+  return pack(fields, "executable.md", out, (directory) => {
+    const file = join(directory, executableNameOf(target));
+    cpSync(executable, file, { dereference: true });
+    chmodSync(file, 0o755);
+    writeFileSync(join(directory, "LICENSES.txt"), licenses);
+  });
+}
+
+/**
+ * Packs a temporary directory that `addFiles` fills, and returns the tarball's path.
+ *
+ * @param fields - The contents of package.json, without the version.
+ * @param readme - A file in build/npm, in which `{name}` and `{version}` are replaced.
+ */
+function pack(
+  { name, ...fields }: { readonly name: string },
+  readme: string,
+  out: string,
+  addFiles: (directory: string) => void,
+): string {
+  const directory = mkdtempSync(join(tmpdir(), "raft-tarball-"));
+  try {
+    addFiles(directory);
+    const json = JSON.stringify({ name, version, license, ...fields }, null, 2);
+    writeFileSync(join(directory, "package.json"), `${json}\n`);
+    const template = readFileSync(join(root, "build/npm", readme), "utf8");
+    const text = template.replaceAll("{name}", name).replaceAll("{version}", version);
+    writeFileSync(join(directory, "README.md"), text);
+    cpSync(join(root, "LICENSE"), join(directory, "LICENSE"));
+    mkdirSync(out, { recursive: true });
+    // On Windows, only a shell can start npm.
+    const command = `npm pack --loglevel=error --pack-destination ${shellQuote(out, process.platform)}`;
+    execSync(command, { cwd: directory, stdio: "pipe" });
+    return join(out, `${name}-${version}.tgz`);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+function main(): void {
+  const { values } = parseArgs({
+    options: {
+      out: { type: "string", default: join(root, "build/out/npm") },
+      "no-executable": { type: "boolean", default: false },
+    },
+  });
+  const out = resolve(values.out);
+  const hasExecutable = !values["no-executable"];
+  // `npm ci` of npm 11 fails if an optional dependency is neither installed nor in the registry.
+  const files = packLibraries(out, hasExecutable ? [hostTarget()] : TARGETS);
+  if (hasExecutable) {
+    const licenses = runBuildScript("executable-licenses.ts");
+    const executable = defaultOutputPath();
+    files.push(packExecutable({ target: hostTarget(), executable, licenses }, out));
+  }
+  const paths = files.map((file) => shellQuote(file, process.platform)).join(" ");
+  console.log(`To install the packages, run this in your project:\n    npm install ${paths}`);
+}
+
+if (import.meta.main) main();
