@@ -76,6 +76,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   LOOKUP_FAILED: EXIT.usage,
   TRIMMED: EXIT.rejected,
   LAST_INDEX_MISMATCH: EXIT.rejected,
+  CONDITION_FAILED: EXIT.conditionFailed,
   REQUEST_ID_REUSED: EXIT.rejected,
   REQUEST_ID_EXPIRED: EXIT.rejected,
   LEASE_LOST: EXIT.rejected,

@@ -4,6 +4,7 @@ import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { DiskFullDiagnostic, RetainingStateMachine } from "../diagnostics/request-failures.ts";
 import type { Lease } from "../protocol/leases.ts";
+import type { KvEntry } from "./kv/entry.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with
@@ -145,6 +146,11 @@ export interface RaftErrorDetails {
   TRIM_BLOCKED: {
     /** The state machine that needs the oldest entries. */
     readonly stateMachine: RetainingStateMachine;
+  };
+  /** The `ifAbsent`, `ifValue` or `ifRevision` of a write to the key-value store does not hold. */
+  CONDITION_FAILED: {
+    /** The key at the time of the check, or null if it did not exist. */
+    readonly current: KvEntry | null;
   };
   /** A key, a value or a transaction exceeds a limit of the key-value store. */
   TOO_LARGE: undefined;

@@ -12,7 +12,7 @@ const client: CampaignClient = {
   async send({ conditions, steps }, timeoutMs, lease) {
     const [first] = steps;
     if (conditions.length === 0 && steps.length === 1 && first?.type === "get") {
-      const { revision, entries } = await kv.list(first.key, { timeoutMs });
+      const { revision, entries } = await kv.list({ prefix: first.key }, { timeoutMs });
       return { revision, results: [entries.map(toVersion)] };
     }
     const transaction = toTransaction({ conditions, steps }, lease);

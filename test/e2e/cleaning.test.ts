@@ -38,7 +38,7 @@ describe("an audit log beside a busy store", () => {
             [1, 2, 3, 4].map((key) => client.kv.put(`key ${key}`, `${i} ${VALUE}`)),
           );
         if (night === 3) await client.kv.delete("doomed");
-        revisions.push((await client.kv.list("doomed")).revision);
+        revisions.push((await client.kv.list({ prefix: "doomed" })).revision);
         await fixture.mustRun(["backup", "-q", backup]);
       }
       await fixture.node(1).waitForLine(/log\.cleaned/);

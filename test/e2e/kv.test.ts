@@ -264,17 +264,14 @@ describe("a lease of the store", () => {
 });
 
 describe.runIf(canTrace)("raft kv on a node whose disk is stuck", () => {
-  it("exits with 5 for a put, which is later applied once, and with 4 if only a lease was sent", async () => {
+  it("exits with 5 for a put, which is later applied once", async () => {
     const fixture = createFixture({ env: PATIENT });
     await fixture.bootstrap(1);
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     const release = await injectSyscallFault(fixture.node(1), "fdatasync", "delay_enter=60000000");
     onTestFinished(release);
-    const put = ["kv", "put", "color", "--timeout", "10s"];
-    await Promise.all([
-      expectFailure(fixture, [...put, "red"], 5, /may have been applied[^]*raft kv get.* color\n/),
-      expectFailure(fixture, [...put, "green", "--ttl", "1h"], 4, "safe to retry"),
-    ]);
+    const put = ["kv", "put", "color", "red", "--timeout", "10s"];
+    await expectFailure(fixture, put, 5, /may have been applied[^]*raft kv get.* color\n/);
     await release();
     const entry = await fixture.runUntil(["kv", "get", "color", "--json"], /"value":"red"/);
     expect(JSON.parse(entry)).toMatchObject({ version: 2 });

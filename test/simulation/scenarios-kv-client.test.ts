@@ -20,9 +20,9 @@ describe("client.kv", () => {
     expect(await sim.wait(kv.get("a/1"))).toMatchObject(entry);
     expect(await sim.wait(kv.get("a/1", { revision: 2 }))).toMatchObject({ value: "grün" });
     expect(await sim.wait(kv.get("a/"))).toBeNull();
-    const first = await sim.wait(kv.list("a/", { limit: 1, keysOnly: true }));
+    const first = await sim.wait(kv.list({ prefix: "a/" }, { limit: 1, keysOnly: true }));
     expect(first).toMatchObject({ revision: 5, count: 2, entries: [{ key: "a/1", value: "" }] });
-    expect(await sim.wait(kv.list("", { limit: 0 }))).toEqual({
+    expect(await sim.wait(kv.list({ prefix: "" }, { limit: 0 }))).toEqual({
       revision: 5,
       count: 3,
       entries: [],
@@ -38,7 +38,9 @@ describe("client.kv", () => {
     const keys = [[0], [1, 255], [1, 255, 255], [2], [255, 0]].map((key) => Uint8Array.from(key));
     await sim.wait(Promise.all(keys.map((key) => kv.put(key, key))));
     const list = async (...prefix: number[]) =>
-      (await sim.wait(kv.list(Uint8Array.from(prefix)))).entries.map((it) => it.valueBytes);
+      (await sim.wait(kv.list({ prefix: Uint8Array.from(prefix) }))).entries.map(
+        (it) => it.valueBytes,
+      );
     expect(await list()).toEqual(keys);
     expect(await list(1, 255)).toEqual(keys.slice(1, 3));
     expect(await list(255)).toEqual(keys.slice(4));
@@ -137,9 +139,12 @@ describe("client.kv", () => {
     const gets = numbered(129).map((get) => ({ get }));
     const calls = {
       TOO_LARGE: [() => kv.put("a", new Uint8Array(2e6)), () => kv.transaction({ success: gets })],
-      STORE_FULL: [() => kv.put("a", new Uint8Array(1_000))],
+      STORE_FULL: [
+        () => kv.put("a", new Uint8Array(1_000)),
+        () => kv.put("a", new Uint8Array(1_000), { ttlMs: 5_000 }),
+      ],
       COMPACTED: [() => kv.get("a", { revision: 2 }), () => kv.watch("a", { from: 2 }).next()],
-      FUTURE_REVISION: [() => kv.list("", { revision: 4 }), () => kv.compact(4)],
+      FUTURE_REVISION: [() => kv.list({ prefix: "" }, { revision: 4 }), () => kv.compact(4)],
       LEASE_NOT_FOUND: [
         () => kv.put("a", "3", { lease: "7" }),
         () => kv.keepAlive("7"),
@@ -161,6 +166,15 @@ describe("client.kv", () => {
       () => kv.put("a", 3 as never),
       () => kv.put("a", "3", { lease: String(2n ** 63n) }),
       () => kv.put("a", "3", { ttl: 5 } as never),
+      () => kv.put("a", "3", { ttlMs: 30 }),
+      () => kv.put("a", "3", { ttlMs: 5_000, lease: "7" }),
+      () => kv.put("a", "3", { ifValue: undefined }),
+      () => kv.put("a", "3", { ifRevision: undefined }),
+      () => kv.put("a", "3", { ifRevision: 0 }),
+      () => kv.put("a", "3", { ifValue: "2", ifRevision: 3 }),
+      () => kv.delete("a", { ifAbsent: true } as never),
+      () => kv.delete({ prefix: "a" }, { ifValue: "2" }),
+      () => kv.delete({ prefix: "a", key: "a" }),
       () => kv.delete({ prefix: undefined } as never),
       () => kv.transaction({ success: [{ put: "a", value: "3" }, { delete: "a" }] }),
       () => kv.transaction({ conditions: [{ key: "a", revision: undefined } as never] }),
@@ -171,6 +185,75 @@ describe("client.kv", () => {
     ])
       expect((await sim.failure(call())).code, String(call)).toBe("INVALID_ARGUMENT");
     expect(await sim.wait(kv.list())).toMatchObject({ revision: 3, entries: [{ value: "2" }] });
+  });
+});
+
+describe("client.kv with a condition or a TTL", () => {
+  it("writes only if the condition holds, and otherwise reports the current key", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const { revision } = await sim.wait(kv.put("a", "1", { ifAbsent: true }));
+    for (const call of [
+      () => kv.put("a", "2", { ifAbsent: true }),
+      () => kv.put("a", "2", { ifValue: "" }),
+      () => kv.put("a", "2", { ifRevision: revision + 1 }),
+      () => kv.delete("a", { ifValue: "2" }),
+      () => kv.delete("a", { ifRevision: revision + 1 }),
+    ])
+      expect(await sim.failure(call()), String(call)).toMatchObject({
+        code: "CONDITION_FAILED",
+        details: { current: { value: "1", revision } },
+      });
+    await sim.wait(kv.put("a", "2", { ifRevision: revision }));
+    await sim.wait(kv.put("a", "3", { ifValue: "2", ifAbsent: false }));
+    expect(await sim.wait(kv.delete("a", { ifValue: "3" }))).toEqual({ revision: 5, deleted: 1 });
+    expect((await sim.failure(kv.put("a", "4", { ifValue: "3" }))).details).toEqual({
+      current: null,
+    });
+  });
+
+  it("deletes a key after its TTL, and keeps such a put in call order", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const ttl = { ttlMs: 2_500 };
+    const [{ lease }] = await sim.wait(
+      Promise.all([kv.put("a", "brief", ttl), kv.put("b", "brief", ttl), kv.put("b", "permanent")]),
+    );
+    expect(await sim.wait(kv.get("a"))).toMatchObject({ lease });
+    expect(await sim.wait(kv.getLease(lease!))).toMatchObject({ ttlMs: 3_000 });
+    await sim.runFor(8_000);
+    expect((await sim.wait(kv.list())).entries).toMatchObject([{ key: "b", value: "permanent" }]);
+  });
+
+  it("leaves no lease behind if the put fails, and reports a lease that does not fit", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start({ defaultQuotaBytes: 1_000 });
+    const ttlMs = 3_600_000;
+    await sim.wait(kv.put("a", "1"));
+    const before = await sim.wait(kv.quota());
+    await sim.failure(kv.put("a", "2", { ttlMs, ifAbsent: true }));
+    await sim.failure(kv.put("b", new Uint8Array(1_000), { ttlMs }));
+    await sim.failure(kv.put("b", new Uint8Array(2e6), { ttlMs }));
+    expect(await sim.wait(kv.quota())).toEqual(before);
+    await sim.wait(kv.put("a", new Uint8Array(850)));
+    expect((await sim.failure(kv.put("a", "", { ttlMs }))).code).toBe("STORE_FULL");
+  });
+});
+
+describe("client.kv with a string in place of a prefix", () => {
+  it("shows the right form, and selects nothing", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    await sim.wait(Promise.all([kv.put("a/", "folder"), kv.put("a/1", "file")]));
+    for (const call of [
+      () => kv.list("a/" as never),
+      () => kv.delete("a/"),
+      async () => kv.watch("a/"),
+      () => kv.transaction({ success: [{ get: "a/" }] }),
+      () => kv.transaction({ success: [{ delete: "a/" }] }),
+    ])
+      expect(await sim.failure(call()), String(call)).toMatchObject({
+        code: "INVALID_ARGUMENT",
+        advice: expect.stringContaining('{ prefix: "a/" }'),
+      });
+    expect(await sim.wait(kv.delete({ key: "a/" }))).toMatchObject({ deleted: 1 });
+    expect((await sim.wait(kv.list({ prefix: "a/" }))).entries).toMatchObject([{ key: "a/1" }]);
   });
 });
 
@@ -190,6 +273,7 @@ describe("client.kv in a cluster without a store", () => {
     const callAll = () =>
       Promise.allSettled([
         ...[kv.get("a"), kv.get("a", { revision: 2 }), kv.list(), kv.delete("a"), kv.compact(2)],
+        ...[kv.put("a", "1", { ifValue: "" }), kv.delete("a", { ifRevision: 1 })],
         ...[kv.getLease("7"), kv.renewLease("7"), kv.put("a", "1", { lease: "7" })],
         ...conditions.map((it) => kv.transaction({ conditions: [it], success: [{ delete: "a" }] })),
       ]);

@@ -97,7 +97,7 @@ describe("an import", () => {
     const client = { list: kv.list.bind(kv), quota: kv.quota.bind(kv), importStep };
     const clock = { defer: (run: () => void) => run(), monotonicMs: () => nowMs };
     await sim.wait(importFile(fileOf({ versions: manyVersions(40, 100_000) }), client, { clock }));
-    expect((await sim.wait(kv.list("", { limit: 0 }))).count).toBe(40);
+    expect((await sim.wait(kv.list({ prefix: "" }, { limit: 0 }))).count).toBe(40);
   });
 
   it("gives each lease its full TTL, after which it expires", async () => {

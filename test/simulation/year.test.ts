@@ -129,7 +129,7 @@ class Year {
     const { sim } = this.#etcd;
     for (const { id: node } of this.machines)
       expect(await sim.wait(Array.fromAsync(this.#client.log({ node })))).toEqual(this.entries);
-    const { entries } = await sim.wait(this.#client.kv.list(""));
+    const { entries } = await sim.wait(this.#client.kv.list({ prefix: "" }));
     expect(new Map(entries.map(({ key, value }) => [key, value]))).toEqual(this.values);
     const { failureTolerance, reports } = await sim.wait(this.#client.status());
     expect([failureTolerance, reports.flatMap(({ warnings }) => warnings)]).toEqual([1, []]);

@@ -1,12 +1,19 @@
 /** Turns the errors of `client.kv` into those of `raft kv`, with commands as their remedies. */
 
-import { shellQuote } from "../../base/text.ts";
+import { quoted, shellQuote } from "../../base/text.ts";
 import { RaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
+import type { KvEntry } from "../../client/kv/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
+import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
-import { CommandError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { formatBytes } from "../output/entries.ts";
+import { keyValueJson } from "./keys.ts";
 import type { KvRequest } from "./request.ts";
+
+/** The maximum number of terminal columns of a value that an error message repeats. */
+const MAX_ECHO_COLUMNS = 60;
 
 /** Converts a `RaftError` to a `CommandError` with its code. Returns other errors unchanged. */
 export function explainKvError(
@@ -15,6 +22,8 @@ export function explainKvError(
   { explain, suggestions }: Pick<CommandClient, "explain" | "suggestions">,
 ): unknown {
   if (!(error instanceof RaftError)) return error;
+  if (error.code === "CONDITION_FAILED")
+    return conditionFailedError(request.key, error.details.current);
   const remedy = formatRemedy(error, request, suggestions);
   const { message, exitCode, details } = explain(error, remedy === null) as CommandError;
   return new CommandError(lines(message, remedy ?? false), exitCode, {
@@ -22,6 +31,18 @@ export function explainKvError(
     code: error.code,
     ...((error.code === "COMPACTED" || error.code === "FUTURE_REVISION") && error.details),
   });
+}
+
+function conditionFailedError(key: string, current: KvEntry | null): CommandError {
+  const state =
+    current === null
+      ? "does not exist"
+      : `has the value "${truncateToWidth(formatBytes(current.valueBytes), MAX_ECHO_COLUMNS)}", written at revision ${current.revision}`;
+  return new CommandError(
+    `the condition does not hold: ${quoted(key)} ${state}\nNothing was changed.`,
+    EXIT.conditionFailed,
+    { code: "CONDITION_FAILED", current: current === null ? null : keyValueJson(current) },
+  );
 }
 
 /** Returns the advice that replaces the library's, or null to keep the library's. */

@@ -1,16 +1,8 @@
 /** Implements `raft kv put`, `get`, `list`, `delete` and `defrag`. */
 
 import { printableJson, quoted } from "../../base/text.ts";
-import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
-import type {
-  KvClient,
-  KvEntry,
-  KvList,
-  KvOperation,
-  KvTransactionResult,
-} from "../../client/kv/types.ts";
+import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
 import { formatCount } from "../../diagnostics/format.ts";
-import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
@@ -19,8 +11,6 @@ import { formatBytes } from "../output/entries.ts";
 import { keyValueJson } from "./keys.ts";
 import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 
-/** The maximum number of terminal columns of a value that an error message repeats. */
-const MAX_ECHO_COLUMNS = 60;
 /** The prefixes that an unset shell variable produces, and that usually select every key. */
 const DANGEROUS_PREFIXES = ["", "/"];
 
@@ -30,11 +20,11 @@ export async function putKey(
   kv: KvClient,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { key, ttlSeconds } = request;
+  const { key, condition, ttlSeconds } = request;
   const value = request.value ?? (await readInput(context));
-  // A lease needs no cleanup if the put fails, because it expires by itself.
-  const lease = ttlSeconds === null ? null : await grantLease(ttlSeconds, kv, context);
-  const { revision } = await write({ put: key, value, lease }, request, kv, context);
+  const ttlMs = ttlSeconds === null ? undefined : ttlSeconds * 1_000;
+  const options = { ...condition, ttlMs, signal: context.signal };
+  const { revision, lease = null } = await kv.put(key, value, options);
   const expiry = ttlSeconds === null ? "" : ` It expires in ${ttlSeconds} s.`;
   const text = `Stored ${quoted(key)} at revision ${revision}.${expiry}`;
   return print(request, text, { key, revision, lease }, context);
@@ -48,7 +38,8 @@ export async function getKeys(
 ): Promise<ExitCode> {
   const { key, isPrefix, keysOnly } = request;
   const options = { revision: request.revision ?? undefined };
-  if (isPrefix) return printKeys(request, await kv.list(key, { ...options, keysOnly }), context);
+  if (isPrefix)
+    return printKeys(request, await kv.list({ prefix: key }, { ...options, keysOnly }), context);
   const entry = await kv.get(key, options);
   if (entry === null) throw keyNotFoundError(request);
   return printValue(request, entry, context);
@@ -94,9 +85,9 @@ export async function deleteKeys(
   kv: KvClient,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { key, isPrefix, isConfirmed } = request;
+  const { key, isPrefix, isConfirmed, condition } = request;
   if (isPrefix && !isConfirmed && DANGEROUS_PREFIXES.includes(key)) {
-    const { count } = await kv.list(key, { limit: 0 });
+    const { count } = await kv.list({ prefix: key }, { limit: 0 });
     const scope = key === "" ? "in the store" : `that starts with ${quoted(key)}`;
     context.terminal.printMessage(
       `This will permanently delete every key ${scope} (${formatCount(count, "key")}).`,
@@ -104,8 +95,8 @@ export async function deleteKeys(
     if (!(await confirmAction("Continue?", "Nothing was changed.", context)))
       return EXIT.notApplied;
   }
-  const { revision, results } = await write({ delete: selectorOf(request) }, request, kv, context);
-  const deleted = results[0]?.count ?? 0;
+  const options = { ...condition, signal: context.signal };
+  const { revision, deleted } = await kv.delete(selectorOf(request), options);
   if (deleted === 0 && !isPrefix) throw keyNotFoundError(request);
   const subject = isPrefix ? formatCount(deleted, "key") : quoted(key);
   const text =
@@ -127,61 +118,6 @@ export async function defragment(
     ? "Wrote a snapshot of the store. The log before it can now be trimmed."
     : "Wrote no snapshot, because the cluster has no store yet.";
   return print(request, text, { snapshot }, context);
-}
-
-/** Grants the lease for `--ttl`, and returns its ID. */
-async function grantLease(
-  ttlSeconds: number,
-  kv: KvClient,
-  { signal }: CommandContext,
-): Promise<string> {
-  try {
-    return (await kv.grantLease(ttlSeconds * 1_000, { signal })).id;
-  } catch (error) {
-    if (!isRaftError(error, "OUTCOME_UNKNOWN")) throw error;
-    // Whether or not the lease exists, the key has not been written.
-    throw new CommandError(
-      `the cluster did not confirm the lease for --ttl, so the key was not written\n${SAFE_TO_RETRY}`,
-      EXIT.notApplied,
-      { code: "NO_RESPONSE" },
-    );
-  }
-}
-
-/**
- * Runs `operation` in a transaction with the request's condition.
- *
- * @throws {CommandError} With exit code 10 if the condition does not hold.
- */
-async function write(
-  operation: KvOperation,
-  { key, condition }: KvRequest,
-  kv: KvClient,
-  { signal }: CommandContext,
-): Promise<KvTransactionResult> {
-  const transaction = {
-    success: [operation],
-    ...(condition !== null && { conditions: [condition], failure: [{ get: key }] }),
-  };
-  const result = await kv.transaction(transaction, { signal }).catch((error: unknown) => {
-    if (!isRaftError(error, "LEASE_NOT_FOUND")) throw error;
-    const message = `the time to live ended before the key was written\n${SAFE_TO_RETRY}`;
-    throw new CommandError(message, EXIT.notApplied, { code: error.code });
-  });
-  if (result.succeeded) return result;
-  throw conditionFailedError(key, result.results[0]?.entries[0]);
-}
-
-function conditionFailedError(key: string, current: KvEntry | undefined): CommandError {
-  const state =
-    current === undefined
-      ? "does not exist"
-      : `has the value "${truncateToWidth(formatBytes(current.valueBytes), MAX_ECHO_COLUMNS)}", written at revision ${current.revision}`;
-  return new CommandError(
-    `the condition does not hold: ${quoted(key)} ${state}\nNothing was changed.`,
-    EXIT.conditionFailed,
-    { code: "CONDITION_FAILED", current: current === undefined ? null : keyValueJson(current) },
-  );
 }
 
 /** Returns the error for a request whose key does not exist. */

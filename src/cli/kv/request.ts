@@ -3,7 +3,7 @@
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
-import type { KvCondition, KvSelector } from "../../client/kv/types.ts";
+import type { KvPutOptions, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import {
   MAX_QUOTA_BYTES,
@@ -79,7 +79,7 @@ export interface KvRequest {
   /** True if `list` omits the values. */
   readonly keysOnly: boolean;
   /** What must be true of the key for a put or a delete to take effect. */
-  readonly condition: KvCondition | null;
+  readonly condition: Pick<KvPutOptions, "ifAbsent" | "ifValue" | "ifRevision"> | null;
   readonly ttlSeconds: number | null;
   /** The revision at which `get` and `list` read. Null for the current one. */
   readonly revision: number | null;
@@ -123,7 +123,7 @@ export function readKvRequest(
     value: value === "-" && literals.length === 0 ? null : value,
     isPrefix: action === "list" || args.isEnabled("prefix"),
     keysOnly: args.isEnabled("keys-only"),
-    condition: readCondition(args, key),
+    condition: readCondition(args),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),
     revision: args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER),
     fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
@@ -136,7 +136,7 @@ export function readKvRequest(
 
 /** Returns the keys that a request selects. */
 export function selectorOf({ key, isPrefix }: KvRequest): KvSelector {
-  return isPrefix ? { prefix: key } : key;
+  return isPrefix ? { prefix: key } : { key };
 }
 
 /** Returns a line to append to a message if the user has probably forgotten --prefix, or "". */
@@ -203,12 +203,12 @@ function readQuotaBytes(args: ArgumentReader): number | null {
   return null;
 }
 
-function readCondition(args: ArgumentReader, key: string): KvCondition | null {
+function readCondition(args: ArgumentReader): KvRequest["condition"] {
   const value = args.text("if-value");
   const revision = args.read("if-revision", parseConditionRevision, null);
-  if (value !== null) return { key, value };
-  if (revision !== null) return { key, revision };
-  return args.isEnabled("if-absent") ? { key, version: 0 } : null;
+  if (value !== null) return { ifValue: value };
+  if (revision !== null) return { ifRevision: revision };
+  return args.isEnabled("if-absent") ? { ifAbsent: true } : null;
 }
 
 function parseConditionRevision(text: string): Parsed<number> {

@@ -43,13 +43,21 @@ import {
   RULES,
   stringWhere,
 } from "../validation.ts";
-import { requestTooLargeError, transactionTooLargeError } from "./errors.ts";
+import {
+  ambiguousSelectorError,
+  barePrefixError,
+  invalidOptionsError,
+  requestTooLargeError,
+  transactionTooLargeError,
+} from "./errors.ts";
 import type {
   KvCondition,
   KvData,
   KvEntry,
   KvEvent,
   KvOperation,
+  KvPrefix,
+  KvPutOptions,
   KvSelector,
   KvTransaction,
   KvTransactionResult,
@@ -66,7 +74,8 @@ const OPERATORS = {
   ">": COMPARE_RESULT.greater,
 } as const;
 
-const DATA: Rule = {
+/** The rule for a value or a prefix. */
+export const DATA: Rule = {
   expected: "a string or a Uint8Array",
   accepts: (value) => typeof value === "string" || value instanceof Uint8Array,
 };
@@ -74,11 +83,11 @@ const KEY: Rule = {
   expected: "a string or a Uint8Array that is not empty",
   accepts: (value) => DATA.accepts(value) && (value as KvData).length > 0,
 };
-const PREFIX = objectWith("{ prefix }", { prefix: DATA });
+const PREFIX = objectWithOnly("prefix", DATA);
+const EXACT_KEY = objectWithOnly("key", KEY);
 const SELECTOR: Rule = {
-  expected: `${KEY.expected}, or ${PREFIX.expected}`,
-  accepts: (value) =>
-    KEY.accepts(value) || (PREFIX.accepts(value) && Object.keys(value as object).length === 1),
+  expected: `${KEY.expected}, ${EXACT_KEY.expected} or ${PREFIX.expected}`,
+  accepts: (value) => KEY.accepts(value) || EXACT_KEY.accepts(value) || PREFIX.accepts(value),
 };
 const LEASE_ID = stringWhere(
   "the ID of a lease, which is a string of decimal digits",
@@ -92,6 +101,14 @@ const CONDITION_RULES = {
   key: required(KEY),
   operator: stringWhere('"=", "!=", "<" or ">"', (text) => Object.hasOwn(OPERATORS, text)),
 };
+
+function objectWithOnly(name: string, rule: Rule): Rule {
+  const { expected, accepts } = objectWith(`{ ${name} }`, { [name]: rule });
+  return {
+    expected,
+    accepts: (value) => accepts(value) && Object.keys(value as object).length === 1,
+  };
+}
 
 /** The query that reads nothing but the ID and the current revision of the store. */
 export const REVISION_QUERY = toRangeQuery({ key: ZERO_BYTE, rangeEnd: NO_BYTES }, 0, 0);
@@ -140,11 +157,52 @@ export function toPrefixRange(prefix: KvData): KeyRange {
   return { key, rangeEnd };
 }
 
+/** Returns the range of a list. */
+export function toListRange(keys: KvPrefix): KeyRange {
+  if (typeof keys === "string") throw barePrefixError(keys);
+  checkArgument("keys", keys, PREFIX);
+  return toPrefixRange(keys.prefix);
+}
+
 /** Returns the range of a key or a prefix. */
 export function toRange(keys: KvSelector): KeyRange {
+  if (typeof keys === "string" && (keys === "" || keys.endsWith("/")))
+    throw ambiguousSelectorError(keys);
   checkArgument("keys", keys, SELECTOR);
-  const isKey = typeof keys === "string" || keys instanceof Uint8Array;
-  return isKey ? toKeyRange(keys) : toPrefixRange(keys.prefix);
+  if (typeof keys === "string" || keys instanceof Uint8Array) return toKeyRange(keys);
+  return "key" in keys ? toKeyRange(keys.key) : toPrefixRange(keys.prefix);
+}
+
+/**
+ * Returns the condition that the options of a put or a deletion set, or null if they set none.
+ *
+ * @param range - The keys that the call writes.
+ */
+export function toCondition(
+  { key, rangeEnd }: KeyRange,
+  options: KvPutOptions,
+): KvCondition | null {
+  const conditions: KvCondition[] = [];
+  for (const name of ["ifValue", "ifRevision"] as const)
+    if (name in options && options[name] === undefined)
+      throw invalidOptionsError(
+        `options.${name} is undefined`,
+        "To write without a condition, omit the option. To put a key only if it does not exist, use ifAbsent.",
+      );
+  if (options.ifAbsent === true) conditions.push({ key, version: 0 });
+  if (options.ifValue !== undefined) conditions.push({ key, value: options.ifValue });
+  if (options.ifRevision !== undefined) conditions.push({ key, revision: options.ifRevision });
+  if (conditions.length > 1)
+    throw invalidOptionsError(
+      "options has more than one of ifAbsent, ifValue and ifRevision",
+      "To combine conditions, use transaction().",
+    );
+  if (conditions.length > 0 && rangeEnd.length > 0)
+    throw invalidOptionsError(
+      "a condition applies to one key, but keys is a prefix",
+      "To delete a prefix on a condition, use transaction().",
+    );
+  return conditions[0] ?? null;
 }
 
 /** Parses the ID of a lease. */
@@ -187,6 +245,12 @@ export function toTxn(transaction: KvTransaction): TxnRequest {
   const summary = "invalid argument: a branch of the transaction writes the same key twice";
   const advice = "Nothing was changed. Do not put a key that the branch also puts or deletes.";
   throw new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+/** Returns the transaction that runs `write` if `condition` holds, and otherwise reads its key. */
+export function toConditionalTxn(condition: KvCondition, write: RequestOp): TxnRequest {
+  const read = toOperation({ get: { key: condition.key } });
+  return { compare: [toCompare(condition)], success: [write], failure: [read] };
 }
 
 function toCompare(condition: KvCondition): Compare {

@@ -1,5 +1,6 @@
 /** Builds the errors of `client.kv`. */
 
+import { printableJson } from "../../base/text.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { asParagraph, formatSize } from "../../diagnostics/format.ts";
@@ -9,6 +10,7 @@ import { RaftError, type RaftErrorCode, RETRY_WILL_FAIL, SAFE_TO_RETRY } from ".
 import { isLate } from "../failure-detector.ts";
 import { outcomeUnknownError, timeoutError } from "../failures.ts";
 import type { RpcClient } from "../rpc.ts";
+import type { KvEntry } from "./types.ts";
 
 /** The codes with which the store itself refuses a command, which then has had no effect. */
 const REFUSALS: ReadonlySet<RaftErrorCode> = new Set([
@@ -70,6 +72,42 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
         advice: RETRY_WILL_FAIL,
       });
   }
+}
+
+/** Returns the error for a string that is passed to `list` in place of `{ prefix }`. */
+export function barePrefixError(prefix: string): RaftError {
+  const summary = "invalid argument: keys must be { prefix }, but is a string";
+  const advice = `Write list({ prefix: ${printableJson(prefix)} }). To read one key, use get().`;
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+/** Returns the error for a string that would select one key, but looks like a prefix. */
+export function ambiguousSelectorError(text: string): RaftError {
+  const literal = printableJson(text);
+  const summary = `invalid argument: a string selects one key, but ${literal} looks like a prefix`;
+  const forKey = text === "" ? "" : ` To select only that key, pass { key: ${literal} }.`;
+  const advice = `To select all keys that start with it, pass { prefix: ${literal} }.${forKey}`;
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+/** Returns the error for options of a write that pass their rules, but have no clear meaning. */
+export function invalidOptionsError(reason: string, remedy: string): RaftError {
+  const advice = `Nothing was changed. ${remedy}`;
+  return new RaftError("INVALID_ARGUMENT", `invalid argument: ${reason}`, { advice });
+}
+
+/** Returns the error for a failed condition. The message omits the value, which may be secret. */
+export function conditionFailedError(current: KvEntry | null): RaftError {
+  const state = current === null ? "does not exist" : `was written at revision ${current.revision}`;
+  const advice = "Nothing was changed. The error's details.current has the key as it is now.";
+  const summary = `the condition does not hold: the key ${state}`;
+  return new RaftError("CONDITION_FAILED", summary, { details: { current }, advice });
+}
+
+/** Returns the error for a put with `ttlMs` that was applied while its lease did not exist. */
+export function lateLeaseError(): RaftError {
+  const summary = "the key was not written, because the cluster did not grant its lease in time";
+  return new RaftError("NO_RESPONSE", summary, { advice: SAFE_TO_RETRY });
 }
 
 /** Returns the error for a revision that the store has not reached. */

@@ -1,6 +1,7 @@
 /** Implements `client.kv`. types.ts documents the methods. */
 
 import { sleep } from "../../os/clock.ts";
+import { type Entropy, randomSenderId } from "../../os/entropy.ts";
 import { encodeCommand } from "../../protocol/kv/commands.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
@@ -10,6 +11,7 @@ import {
   SIZE_LIMITS,
 } from "../../protocol/kv/limits.ts";
 import type { ImportRequest } from "../../protocol/kv/import.ts";
+import { NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { KeyRange } from "../../protocol/kv/messages.ts";
 import {
   ANY_STORE,
@@ -19,20 +21,24 @@ import {
   WATCH_POLL_MS,
 } from "../../protocol/kv/queries.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
-import { isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
+import { ignoreRaftError, isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "../validation.ts";
 import {
+  DATA,
   LEASE_OPTION,
   QUOTA_QUERY,
   resultWithoutStore,
   REVISION_QUERY,
   toCommand,
+  toCondition,
+  toConditionalTxn,
   toEntry,
   toEvent,
   toKeyRange,
   toLeaseId,
+  toListRange,
   toPrefixRange,
   toPut,
   toRange,
@@ -41,7 +47,10 @@ import {
   toTxn,
 } from "./conversions.ts";
 import {
+  conditionFailedError,
   futureRevisionError,
+  invalidOptionsError,
+  lateLeaseError,
   leaseLostError,
   leaseNotFoundError,
   quotaTooSmallError,
@@ -52,6 +61,7 @@ import type {
   KvCallOptions,
   KvClient,
   KvData,
+  KvDeleteOptions,
   KvDeleteResult,
   KvEntry,
   KvEvent,
@@ -59,7 +69,9 @@ import type {
   KvLease,
   KvList,
   KvListOptions,
+  KvPrefix,
   KvPutOptions,
+  KvPutResult,
   KvQuota,
   KvSelector,
   KvTransaction,
@@ -87,7 +99,13 @@ const REVISION = integerBetween(1);
 const TTL_MS = integerBetween(MIN_LEASE_TTL_SECONDS * 1_000, MAX_LEASE_TTL_SECONDS * 1_000);
 const CALL_RULES: Rules<KvCallOptions> = { timeoutMs: RULES.duration, signal: RULES.signal };
 const GET_RULES: Rules<KvGetOptions> = { ...CALL_RULES, revision: REVISION };
-const PUT_RULES: Rules<KvPutOptions> = { ...CALL_RULES, lease: LEASE_OPTION };
+const DELETE_RULES: Rules<KvDeleteOptions> = { ...CALL_RULES, ifValue: DATA, ifRevision: REVISION };
+const PUT_RULES: Rules<KvPutOptions> = {
+  ...DELETE_RULES,
+  ifAbsent: RULES.boolean,
+  ttlMs: TTL_MS,
+  lease: LEASE_OPTION,
+};
 const LIST_RULES: Rules<KvListOptions> = {
   ...GET_RULES,
   limit: integerBetween(0),
@@ -103,6 +121,7 @@ const WATCH_RULES: Rules<KvWatchOptions> = {
 /** Turns each call into a command for `StoreWriter`, or into queries for `QueryBatcher`. */
 export class StoreClient implements KvClient {
   readonly #rpc: RpcClient;
+  readonly #entropy: Entropy;
   readonly #timeoutMs: number;
   readonly #reads: QueryBatcher;
   /** The queries for the leader's service. A renewal must not wait for a large read. */
@@ -111,6 +130,7 @@ export class StoreClient implements KvClient {
 
   constructor(group: SessionGroup) {
     this.#rpc = group.rpc;
+    this.#entropy = group.entropy;
     this.#timeoutMs = group.timeoutMs;
     this.#reads = new QueryBatcher(group.rpc);
     this.#leaseQueries = new QueryBatcher(group.rpc);
@@ -124,10 +144,10 @@ export class StoreClient implements KvClient {
     return kv === undefined ? null : toEntry(kv);
   }
 
-  async list(prefix: KvData = "", options: KvListOptions = {}): Promise<KvList> {
+  async list(keys: KvPrefix = { prefix: "" }, options: KvListOptions = {}): Promise<KvList> {
     const limits = this.#begin(options, LIST_RULES);
     const { limit = Number.MAX_SAFE_INTEGER, keysOnly } = options;
-    const query = toRangeQuery(toPrefixRange(prefix), options.revision ?? 0, limit, keysOnly);
+    const query = toRangeQuery(toListRange(keys), options.revision ?? 0, limit, keysOnly);
     const { reply, storeId } = await this.#readPage(query, limits);
     const { revision, count } = reply;
     const entries = reply.kvs.map(toEntry);
@@ -159,22 +179,87 @@ export class StoreClient implements KvClient {
     };
   }
 
-  async put(key: KvData, value: KvData, options: KvPutOptions = {}): Promise<KvWriteResult> {
+  async put(key: KvData, value: KvData, options: KvPutOptions = {}): Promise<KvPutResult> {
     const limits = this.#begin(options, PUT_RULES);
-    const request = toPut(key, value, options.lease);
-    const command = toCommand({ type: "put", request });
-    const createsStore = request.lease === 0n;
-    const reply = await this.#writer.write(command, "result", limits, { createsStore });
-    if (reply === null) throw leaseNotFoundError();
-    return { revision: reply.revision };
+    const { ttlMs, lease = null } = options;
+    if (ttlMs === undefined) return this.#preparePut(key, value, lease, options)(limits);
+    if (lease !== null)
+      throw invalidOptionsError("options has both ttlMs and lease", "Use only one of them.");
+    return this.#putWithTtl(key, value, ttlMs, options, limits);
   }
 
-  async delete(keys: KvSelector, options: KvCallOptions = {}): Promise<KvDeleteResult> {
-    const command = toCommand({
-      type: "deleteRange",
-      request: { ...toRange(keys), prevKv: false },
-    });
-    const reply = await this.#writer.write(command, "result", this.#begin(options), NOT_CREATING);
+  /**
+   * Grants a lease, and puts the key with it. The client chooses the lease's ID, so that it can
+   * send both commands at once. If the put waited for the grant, later writes would overtake it.
+   */
+  async #putWithTtl(
+    key: KvData,
+    value: KvData,
+    ttlMs: number,
+    options: KvPutOptions,
+    limits: CallLimits,
+  ): Promise<KvPutResult> {
+    const id = BigInt(randomSenderId(this.#entropy) + 1);
+    const lease = String(id);
+    // Encode the put first, so that an invalid one grants no lease.
+    const sendPut = this.#preparePut(key, value, lease, options);
+    const grant = toCommand({ type: "grant", id, ttl: Math.ceil(ttlMs / 1_000) });
+    const grantFailure = this.#writer.write(grant, "lease", limits, CREATING).then(
+      () => null,
+      (error: unknown) => error,
+    );
+    try {
+      return { ...(await sendPut(limits)), lease };
+    } catch (error) {
+      if (isRaftError(error, "LEASE_NOT_FOUND")) {
+        const cause = await grantFailure;
+        throw cause === null || isRaftError(cause, "OUTCOME_UNKNOWN") ? lateLeaseError() : cause;
+      }
+      // Unused leases would fill the store if a program repeated such a put with a long TTL.
+      if (isRaftError(error, "CONDITION_FAILED") || isRaftError(error, "STORE_FULL")) {
+        const revoke = toCommand({ type: "revoke", id });
+        await this.#writer.write(revoke, "result", limits, NOT_CREATING).catch(ignoreRaftError);
+      }
+      throw error;
+    }
+  }
+
+  /** Checks and encodes a put, and returns the function that sends it. */
+  #preparePut(
+    key: KvData,
+    value: KvData,
+    lease: string | null,
+    options: KvPutOptions,
+  ): (limits: CallLimits) => Promise<KvWriteResult> {
+    const request = toPut(key, value, lease);
+    const condition = toCondition({ key: request.key, rangeEnd: NO_BYTES }, options);
+    const command = toCommand(
+      condition === null
+        ? { type: "put", request }
+        : { type: "txn", request: toConditionalTxn(condition, { requestPut: request }) },
+    );
+    // A put with an existing lease, or one that needs an existing key, fails without a store.
+    const needsKey = condition !== null && options.ifAbsent !== true;
+    const createsStore = options.ttlMs !== undefined || (lease === null && !needsKey);
+    return async (limits) => {
+      const reply = await this.#writer.write(command, "result", limits, { createsStore });
+      if (reply === null) throw needsKey ? conditionFailedError(null) : leaseNotFoundError();
+      if (condition !== null) checkSucceeded(reply);
+      return { revision: reply.revision };
+    };
+  }
+
+  async delete(keys: KvSelector, options: KvDeleteOptions = {}): Promise<KvDeleteResult> {
+    const limits = this.#begin(options, DELETE_RULES);
+    const request = { ...toRange(keys), prevKv: false };
+    const condition = toCondition(request, options);
+    const command = toCommand(
+      condition === null
+        ? { type: "deleteRange", request }
+        : { type: "txn", request: toConditionalTxn(condition, { requestDeleteRange: request }) },
+    );
+    const reply = await this.#writer.write(command, "result", limits, NOT_CREATING);
+    if (condition !== null) checkSucceeded(reply);
     return {
       revision: reply?.revision ?? EMPTY_REVISION,
       deleted: reply?.operations[0]?.count ?? 0,
@@ -382,6 +467,13 @@ export class StoreClient implements KvClient {
     signal?.removeEventListener("abort", end);
     removeCloseHandler();
   }
+}
+
+/** Throws `CONDITION_FAILED` unless a conditional write has succeeded. Null stands for no store. */
+function checkSucceeded(reply: StoreReply<"result"> | null): void {
+  if (reply?.succeeded === true) return;
+  const current = reply?.kvs[0];
+  throw conditionFailedError(current === undefined ? null : toEntry(current));
 }
 
 function toLease(reply: StoreReply<"lease"> | null): KvLease {

@@ -3,30 +3,24 @@
 import type { ImportRequest } from "../../protocol/kv/import.ts";
 
 import type { RaftError } from "../errors.ts";
+import type { KvEntry } from "./entry.ts";
+
+export type { KvEntry };
 
 /** A key or a value. A string is encoded as UTF-8. A key must not be empty. */
 export type KvData = string | Uint8Array;
 
-/** Selects one key, or all keys that start with a prefix. The empty prefix selects every key. */
-export type KvSelector = KvData | { readonly prefix: KvData };
-
-/** One version of a key. */
-export interface KvEntry {
-  /** The key, decoded as UTF-8. For binary data, use `keyBytes`. */
-  readonly key: string;
-  /** The value, decoded as UTF-8. For binary data, use `valueBytes`. */
-  readonly value: string;
-  readonly keyBytes: Uint8Array;
-  readonly valueBytes: Uint8Array;
-  /** The revision that wrote this version. etcd calls it the mod revision. */
-  readonly revision: number;
-  /** The revision that created the key, after its most recent deletion. */
-  readonly createRevision: number;
-  /** The number of puts since the key was created, counting the one that created it. */
-  readonly version: number;
-  /** The ID of the lease with which the key expires, or null if the key is permanent. */
-  readonly lease: string | null;
+/** Selects all keys that start with a prefix. The empty prefix selects every key. */
+export interface KvPrefix {
+  readonly prefix: KvData;
 }
+
+/**
+ * Selects one key, or all keys with a prefix. A bare string is always one key. If it ends with "/",
+ * the call fails with `INVALID_ARGUMENT`, because the caller probably means a prefix. To select
+ * such a key, write `{ key }`.
+ */
+export type KvSelector = KvData | { readonly key: KvData } | KvPrefix;
 
 /** The options that every call of the store accepts. */
 export interface KvCallOptions {
@@ -60,9 +54,31 @@ export interface KvList {
   readonly count: number;
 }
 
-/** The options of `KvClient.put`. */
-export interface KvPutOptions extends KvCallOptions {
-  /** The ID of the lease with which the key expires. Without one, the key becomes permanent. */
+/**
+ * The options of `KvClient.delete`. A call can have one condition, and only on a single key. If the
+ * condition does not hold, the call fails with `CONDITION_FAILED`.
+ *
+ * Unlike other options, `ifValue` and `ifRevision` must not be `undefined`, because
+ * `ifRevision: entry?.revision` would otherwise make the write unconditional.
+ */
+export interface KvDeleteOptions extends KvCallOptions {
+  /** The value that the key must have. */
+  readonly ifValue?: KvData;
+  /** The `revision` that the key must have, which is at least 1. */
+  readonly ifRevision?: number;
+}
+
+/** The options of `KvClient.put`. Without `ttlMs` or `lease`, the key becomes permanent. */
+export interface KvPutOptions extends KvDeleteOptions {
+  /** If true, the key must not exist. This is a condition, like `ifValue` and `ifRevision`. */
+  readonly ifAbsent?: boolean | undefined;
+  /**
+   * The time after which the cluster deletes the key, in milliseconds. It is at least 2,000, and is
+   * rounded up to whole seconds. An outage or a leader change extends it. The key gets a new lease,
+   * so this option cannot be combined with `lease`.
+   */
+  readonly ttlMs?: number | undefined;
+  /** The ID of an existing lease with which the key expires. */
   readonly lease?: string | null | undefined;
 }
 
@@ -70,6 +86,12 @@ export interface KvPutOptions extends KvCallOptions {
 export interface KvWriteResult {
   /** The revision of the store after the write. A write that changes no key does not raise it. */
   readonly revision: number;
+}
+
+/** The result of `KvClient.put`. */
+export interface KvPutResult extends KvWriteResult {
+  /** The ID of the lease that `ttlMs` has created, for `keepAlive`. Absent without `ttlMs`. */
+  readonly lease?: string;
 }
 
 /** The result of `KvClient.delete`. */
@@ -208,16 +230,17 @@ export interface KvClient {
   get(key: KvData, options?: KvGetOptions): Promise<KvEntry | null>;
 
   /**
-   * Reads the keys that start with `prefix`, by default all keys. A long list is fetched in pages,
-   * all at the same revision.
+   * Reads the keys with a prefix, by default all keys. A long list is fetched in pages, all at
+   * the same revision.
    *
    * @throws {RaftError} `FUTURE_REVISION`, or `COMPACTED` if the revision is compacted before the
    *   last page has been read.
    *
    * @example
-   * for (const { key, value } of (await client.kv.list("app/")).entries) console.log(key, value);
+   * const { entries } = await client.kv.list({ prefix: "app/" });
+   * for (const { key, value } of entries) console.log(key, value);
    */
-  list(prefix?: KvData, options?: KvListOptions): Promise<KvList>;
+  list(keys?: KvPrefix, options?: KvListOptions): Promise<KvList>;
 
   /**
    * Reads only the first page of a list, which ends with the entry that reaches 256 KiB. Keys
@@ -234,25 +257,31 @@ export interface KvClient {
   /**
    * Writes one key. The key and the value together must be smaller than 1.5 MiB.
    *
-   * @throws {RaftError} `TOO_LARGE`, `STORE_FULL` or `LEASE_NOT_FOUND`.
+   * @throws {RaftError} `CONDITION_FAILED`, `TOO_LARGE`, `STORE_FULL` or `LEASE_NOT_FOUND`.
    *
    * @example
    * const { revision } = await client.kv.put("color", "blue");
+   * await client.kv.put("color", "red", { ifRevision: revision });
+   * await client.kv.put("owner", "ana", { ifAbsent: true, ttlMs: 30_000 });
    */
-  put(key: KvData, value: KvData, options?: KvPutOptions): Promise<KvWriteResult>;
+  put(key: KvData, value: KvData, options?: KvPutOptions): Promise<KvPutResult>;
 
   /**
    * Deletes one key, or all keys with a prefix, atomically. A missing key is not an error.
    *
+   * @throws {RaftError} `CONDITION_FAILED`.
+   *
    * @example
    * const { deleted } = await client.kv.delete({ prefix: "app/" });
+   * await client.kv.delete("owner", { ifValue: "ana" });
    */
-  delete(keys: KvSelector, options?: KvCallOptions): Promise<KvDeleteResult>;
+  delete(keys: KvSelector, options?: KvDeleteOptions): Promise<KvDeleteResult>;
 
   /**
    * Checks conditions and runs one of two lists of operations, atomically.
    *
-   * @throws {RaftError} As `put` does. `INVALID_ARGUMENT` if a branch writes a key twice.
+   * @throws {RaftError} `TOO_LARGE`, `STORE_FULL` or `LEASE_NOT_FOUND`. `INVALID_ARGUMENT` if a
+   *   branch writes a key twice.
    *
    * @example
    * const { succeeded } = await client.kv.transaction({
@@ -272,7 +301,7 @@ export interface KvClient {
    *   `INVALID_ARGUMENT` is thrown by the call itself, before the iteration.
    *
    * @example
-   * const { revision } = await client.kv.list("app/");
+   * const { revision } = await client.kv.list({ prefix: "app/" });
    * for await (const event of client.kv.watch({ prefix: "app/" }, { from: revision + 1 }))
    *   console.log(event.type, event.key);
    */

@@ -58,7 +58,7 @@ export class NativeStoreClient {
   ): Promise<Omit<KvResponse, "returnNs"> | Outage> {
     return this.call(async (kv) => {
       if (conditions.length === 0 && steps.length === 1 && steps[0]!.type === "get") {
-        const { revision, entries } = await kv.list(steps[0]!.key, limits);
+        const { revision, entries } = await kv.list({ prefix: steps[0]!.key }, limits);
         return { revision, results: [entries.map(toVersion)] };
       }
       const transaction = toTransaction({ conditions, steps }, null);

@@ -98,7 +98,7 @@ export class Importer {
 
   async #checkStore(summary: SnapshotSummary): Promise<void> {
     const { kv, signal } = this.#options;
-    const { count } = await kv.list("", { limit: 0, signal });
+    const { count } = await kv.list({ prefix: "" }, { limit: 0, signal });
     if (count > 0)
       throw new ImportError(
         "STORE_NOT_EMPTY",

@@ -67,7 +67,7 @@ describe("readKvRequest", () => {
     ["put k v --ttl 1d", { ttlSeconds: 86_400 }],
     ["put -- -k --json", { key: "-k", value: "--json", format: "text" }],
     ["put k v --ttl 3000ms", { ttlSeconds: 3 }],
-    ["delete k --if-value=", { condition: { key: "k", value: "" } }],
+    ["delete k --if-value=", { condition: { ifValue: "" } }],
   ])("accepts the command line %j", async (line, request) => {
     expect(await read(line)).toMatchObject({ request, problems: [] });
   });
