@@ -90,6 +90,7 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   CLUSTER_REPLACED: EXIT.rejected,
   BACKUP_MISMATCH: EXIT.rejected,
   APPLY_FAILED: EXIT.rejected,
+  STATE_NOT_MUTATED: EXIT.rejected,
   SNAPSHOT_FAILED: EXIT.rejected,
   STATE_MACHINE_DELETED: EXIT.rejected,
   STATE_MACHINE_UPGRADED: EXIT.rejected,

@@ -126,6 +126,9 @@ export interface RaftErrorDetails {
     /** The command that could not be applied, decoded from the log. Undefined if decoding fails. */
     readonly command: unknown;
   };
+  /** `apply` returned a new state instead of mutating the state, so the command had no effect. The
+   *  command is committed, and the replica keeps running. */
+  STATE_NOT_MUTATED: undefined;
   /** The program's state could not be turned into a snapshot, or a snapshot into a state. */
   SNAPSHOT_FAILED: undefined;
   /** A replica has stopped because its state machine was deleted. */

@@ -87,9 +87,10 @@ const MAX_REJECTIONS = 1_000;
  * Inside the definition's functions, each replica has its own `Date` and `Math.random`.
  *
  * @param definition - The same definition as for `RaftClient.replicate`.
- * @throws {Error} If replicas differ, the invariant is violated, `apply` throws, a snapshot fails,
- *   or no command changes the state. The message has the seed and the first command that failed. A
- *   `RaftError` with the code `INVALID_ARGUMENT` if an argument is invalid.
+ * @throws {Error} If replicas differ, the invariant is violated, `apply` throws or returns a new
+ *   state, a snapshot fails, or no command changes the state. The message has the seed and the
+ *   first command that failed. A `RaftError` with the code `INVALID_ARGUMENT` if an argument is
+ *   invalid.
  *
  * @example
  * await checkStateMachine(

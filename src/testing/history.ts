@@ -3,8 +3,9 @@
 import { isError, isPromise } from "../base/realm.ts";
 import { messageOf } from "../base/text.ts";
 import type { LogIndex } from "../base/types.ts";
-import { formatUserValue } from "../client/state-machine/errors.ts";
+import { formatUserValue, MUTATE_STATE_ADVICE } from "../client/state-machine/errors.ts";
 import { decodeValue, encodeValue } from "../client/state-machine/plain-data.ts";
+import { ReducerDetector } from "../client/state-machine/reducer-detector.ts";
 import {
   type ApplyContext,
   STATE_MACHINE_RULES,
@@ -87,6 +88,7 @@ export class CommandHistory<State extends object, Command, Result> {
   /** Returns the definition for a further replica. */
   addReplica(): ObservedDefinition<State, Command, Result> {
     const { replica, definition } = this.#createParticipant();
+    const detector = new ReducerDetector(false);
     let checkedState: State | null = null;
     const handleStart = (state: State, index: LogIndex): void => {
       if (state === checkedState) return;
@@ -105,9 +107,17 @@ export class CommandHistory<State extends object, Command, Result> {
       handleStart(state, index - 1);
       if (this.#stepAt(index).context.index < index)
         this.#steps.push({ context, command: new Uint8Array(encodeValue("command", command)) });
-      return this.#apply(replica, this.#stepAt(index), state, () =>
+      const step = this.#stepAt(index);
+      detector.hasMutated ||= replica.isRestored;
+      detector.beforeApply(state);
+      const result = this.#apply(replica, step, state, () =>
         definition.apply(state, command, context),
       );
+      if (detector.afterApply(state, command, result)) {
+        const details = `  result: ${formatUserValue(result)}\n${MUTATE_STATE_ADVICE}`;
+        this.#report(replica, step, "apply() returns a new state instead of mutating it", details);
+      }
+      return result;
     };
     return { definition: { ...definition, apply }, handleStart };
   }

@@ -2,7 +2,7 @@
  *  cluster. */
 
 import { getEventListeners } from "node:events";
-import { beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { SNAPSHOT_LIMITS } from "../../src/protocol/snapshots.ts";
 import type { ApplyContext, StateMachine } from "../../src/client/state-machine/types.ts";
 import { encodePrefixed } from "../../src/protocol/state-machines.ts";
@@ -232,6 +232,33 @@ describe("StateMachineReplica.read", () => {
   });
 });
 
+describe("an apply that returns a new state", () => {
+  const reduce = ({ lines }: Journal, line: string) => ({ lines: [...lines, line] });
+
+  it("fails each proposal with the right form, and stops no replica", async () => {
+    const { client } = await fixture.connect();
+    const replica = await fixture.wait(client.replicate("journal", { ...JOURNAL, apply: reduce }));
+    for (const line of ["a", "b"])
+      expect(await fixture.failure(replica.propose(line))).toMatchObject({
+        code: "STATE_NOT_MUTATED",
+        advice: expect.stringContaining("state.value += n"),
+      });
+    expect(await fixture.wait(replica.read(({ lines }) => lines))).toEqual([]);
+    expect(await fixture.lines((await fixture.replicate()).replica)).toEqual(["a", "b"]);
+  });
+
+  it("causes one warning instead if other commands mutate the state", async () => {
+    const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const apply = (state: Journal, line: string) =>
+      line === "a" ? state.lines.push(line) : reduce(state, line);
+    const { client } = await fixture.connect();
+    const replica = await fixture.wait(client.replicate("journal", { ...JOURNAL, apply }));
+    for (const line of ["a", "b", "c"]) await fixture.wait(replica.propose(line));
+    expect(warn.mock.calls).toEqual([[expect.stringContaining("a new state"), "RaftWarning"]]);
+  });
+});
+
 describe("StateMachineReplica.watch", () => {
   const text = ({ lines }: Journal): string => lines.join("");
 
@@ -264,6 +291,21 @@ describe("StateMachineReplica.watch", () => {
     await fixture.wait(replica.snapshot());
     await fixture.propose(replica, "c");
     expect((await fixture.wait(waiting)).value).toBe("abc");
+  });
+
+  it("ignores a command without effect, but not changes that cancel each other", async () => {
+    const { replica } = await fixture.replicate({
+      ...JOURNAL,
+      apply: ({ lines }, line) => (line === "pop" ? lines.splice(-1).length : lines.push(line)),
+    });
+    const watch = replica.watch(text);
+    await watch.next();
+    const waiting = watch.next();
+    await fixture.propose(replica, "pop");
+    await fixture.propose(replica, "a");
+    expect((await fixture.wait(waiting)).value).toBe("a");
+    await fixture.propose(replica, "pop", "a");
+    expect((await fixture.wait(watch.next())).value).toBe("a");
   });
 
   it("ends new, busy and waiting loops on abort, and leaves no listener", async () => {

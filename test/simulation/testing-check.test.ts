@@ -96,7 +96,17 @@ describe("checkStateMachine with a faulty state machine", () => {
       /snapshot at command 1 .*instance of RegExp/s,
     ],
     ["an error in apply", { apply: () => BigInt(0.5) }, /^apply\(\) throws an error at command 1 /],
-    ["a reducer", { apply: ({ value }, n) => ({ value: value + n }) }, /none of the 60 commands/],
+    [
+      "a reducer",
+      { apply: ({ value }, n) => ({ value: value + n }) },
+      /new state .* at command 1 .*right: /s,
+    ],
+    [
+      "one command that returns a new state",
+      { apply: (state, n) => (state.value > 20 && n === 9 ? { value: 0 } : (state.value += n)) },
+      /returns a new state .*command: 9\n/s,
+    ],
+    ["commands without effect", { apply: ({ value }, n) => value + n }, /none of the 60 commands/],
     ["no valid command", { validate: () => false }, /1000 invalid commands in a row/],
   ])("reports %s", async (_, overrides, message) => {
     await expect(check({ ...counter, ...overrides })).rejects.toThrow(message);

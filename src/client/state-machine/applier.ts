@@ -37,9 +37,11 @@ import {
   deletedError,
   incompleteError,
   restoreFailedError,
+  stateNotMutatedError,
   upgradedError,
 } from "./errors.ts";
 import { decodeValue } from "./plain-data.ts";
+import { ReducerDetector } from "./reducer-detector.ts";
 import { SnapshotReader } from "./snapshot-format.ts";
 import { type StateMachine, versionOf } from "./types.ts";
 
@@ -49,6 +51,12 @@ export interface ApplierListener<Result> {
   readonly onApplied: (command: EncodedCommand, result: Result) => void;
   /** Called if a command cannot be applied, with the error that `handleRecord` then throws. */
   readonly onFailed: (command: EncodedCommand, error: Error) => void;
+  /**
+   * Called before `onApplied` if `apply` has returned the next state instead of mutating the state.
+   *
+   * @param hasMutated - Whether an earlier command may have changed the state.
+   */
+  readonly onNotMutated: (command: EncodedCommand, error: Error, hasMutated: boolean) => void;
   /** Called for each chunk of this state machine that follows the loaded snapshot. */
   readonly onChunk: (attemptId: number) => void;
 }
@@ -81,6 +89,7 @@ export class Applier<State extends object, Command, Result> {
   readonly #attemptStartBytes = new Map<number, number>();
   readonly #definition: StateMachine<State, Command, Result>;
   readonly #listener: ApplierListener<Result>;
+  readonly #detector: ReducerDetector;
   /** The state, or null while the snapshot is being loaded. */
   #state: State | null;
   /** The version at `appliedIndex`. It can be lower than that of `row` while the replica starts. */
@@ -105,6 +114,7 @@ export class Applier<State extends object, Command, Result> {
     this.appliedIndex = lastIncludedIndexOf(row);
     this.#definition = definition;
     this.#listener = listener;
+    this.#detector = new ReducerDetector(row.snapshot !== null);
     this.#state = row.snapshot === null ? initialState : null;
   }
 
@@ -242,11 +252,13 @@ export class Applier<State extends object, Command, Result> {
     // The proposer of such a command stops at the upgrade record, and reports it as not applied.
     if (prefix.version < this.#version) return;
     let result: Result;
+    let command: Command;
     let isDecoded = false;
+    this.#detector.beforeApply(this.state);
     try {
       // The proposing replica also applies the decoded command and not the caller's object, so that
       // all replicas see exactly the same value.
-      const command = decodeValue(bytes, start, end) as Command;
+      command = decodeValue(bytes, start, end) as Command;
       isDecoded = true;
       result = this.#definition.apply(this.state, command, { index, timeMs });
       if (isPromise(result)) {
@@ -260,6 +272,10 @@ export class Applier<State extends object, Command, Result> {
         : decodeFailedError(this.row.name, index, cause);
       this.#listener.onFailed(encoded, error);
       throw error;
+    }
+    if (this.#detector.afterApply(this.state, command, result)) {
+      const error = stateNotMutatedError(this.row.name, index);
+      this.#listener.onNotMutated(encoded, error, this.#detector.hasMutated);
     }
     this.#listener.onApplied(encoded, result);
   }

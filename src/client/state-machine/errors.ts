@@ -32,6 +32,23 @@ export function applyFailedError(
   return new RaftError("APPLY_FAILED", summary, { details: { index, command }, advice, cause });
 }
 
+/** The advice for an `apply` that returns the next state. */
+export const MUTATE_STATE_ADVICE = [
+  "apply() must mutate its first argument. What it returns is only the result of propose().",
+  "  wrong: apply: (state, n) => ({ ...state, value: state.value + n })",
+  "  right: apply: (state, n) => { state.value += n; }",
+  "To keep a reducer, let the state hold its value:",
+  "  apply: (state, command) => { state.current = reducer(state.current, command); }",
+  "If the command is meant to change nothing, wrap its result, as in { preview: result }.",
+].join("\n");
+
+/** Returns the error for a command for which `apply` has returned the next state. */
+export function stateNotMutatedError(name: string, index: LogIndex): RaftError {
+  const summary = `the command at index ${index} has not changed state machine "${name}", because apply() returned a new state instead of mutating the state`;
+  const hint = "The command stays in the log, so a corrected apply() may still apply it.";
+  return new RaftError("STATE_NOT_MUTATED", summary, { hint, advice: MUTATE_STATE_ADVICE });
+}
+
 /** Returns the error for a command that the definition's `validate` has rejected. */
 export function invalidCommandError(command: unknown, cause: unknown): RaftError {
   const summary = `${REJECTED_BY_VALIDATE}: ${messageOf(cause)}\nThe command is ${formatUserValue(command)}`;

@@ -116,10 +116,17 @@ export class StateMachineReplica<State extends object, Command, Result> {
     });
     this.closed.catch(() => {});
     const proposals = new Proposals<Result>(row.id, versionOf(definition), group);
-    const applier = new Applier(row, definition, initialState, {
+    let hasWarned = false;
+    const applier: Applier<State, Command, Result> = new Applier(row, definition, initialState, {
       onApplied: (command, result) => {
         proposals.handleApplied(command, result);
-        this.#changes.notify();
+        this.#changes.handleApplied(applier.state);
+      },
+      onNotMutated: (command, error, hasMutated) => {
+        if (!hasMutated) return proposals.handleFailed(command, error);
+        // Other commands of this program work, so this one may be a query. Do not fail it.
+        if (!hasWarned) emitWarning(error);
+        hasWarned = true;
       },
       onFailed: (command, error) => proposals.handleFailed(command, error),
       onChunk: (attemptId) => this.#snapshots.handleChunk(attemptId),
@@ -186,6 +193,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
    *   later. `INVALID_ARGUMENT` if the command is too large or not plain data, or if `validate`
    *   rejects it. `APPLY_FAILED` if `apply` threw an error, for this command or an earlier one.
    *   `STATE_MACHINE_UPGRADED` if a newer version has started; the command was not applied.
+   *   `STATE_NOT_MUTATED` if `apply` returned a new state, and has never mutated the state.
    *
    * @example
    * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
@@ -222,8 +230,12 @@ export class StateMachineReplica<State extends object, Command, Result> {
   }
 
   /**
-   * Yields `select(state)` when the iteration starts, and again after this replica has applied
-   * further commands, even if the result is the same. The watch waits through outages.
+   * Yields `select(state)` when the iteration starts, and again after commands have changed the
+   * state, even if the result is the same. The watch waits through outages.
+   *
+   * A command that changes nothing, such as a rejected one, does not wake the watch. The exception
+   * is a state that is not plain data or has ever had more than 10,000 keys and values, which the
+   * replica does not compare.
    *
    * Commands that arrive together, or while the body of the loop runs, produce a single value. A
    * slow loop therefore skips intermediate states, but it always gets the latest one, and does not
@@ -253,7 +265,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
       if (signal?.aborted === true) return;
       this.#throwIfRefusing();
       // Read the count before yielding, because commands are also applied while the caller is busy.
-      const seenCount = this.#changes.count;
+      const seenCount = this.#changes.markSeen(this.#applier.state);
       yield select(this.#applier.state);
       await this.#changes.waitForChange(seenCount, signal);
     }

@@ -51,6 +51,7 @@ export interface StateMachine<State extends object, Command, Result> {
   validate?(command: Command): boolean | string | void;
   /**
    * Applies a committed command by mutating `state`, and returns the result for the proposer.
+   * Unlike in Redux, the returned value never replaces the state.
    *
    * The function must be synchronous and deterministic. It must not depend on a clock, on random
    * numbers, or on anything else outside its arguments. A cluster does not check this, but
