@@ -105,12 +105,13 @@ describe("the guides", () => {
   });
 });
 
-describe("the state machine tutorial", () => {
-  it("contains each program of src/examples unchanged, after the name to save it under", () => {
-    const guide = readDocument("src/docs/state-machines.md");
-    const listings = [...guide.matchAll(/ as `([\w-]+\.ts)`:\n\n```ts\n(.*?)^```/gms)];
+describe("the guides' listings", () => {
+  it("contain each program of src/examples unchanged, after the name to save it under", () => {
+    const guides = ["state-machines", "locks"].map((name) => readDocument(`src/docs/${name}.md`));
+    const pattern = / as\s`([\w-]+)\.(?:ts|mjs)`:\n\n```[jt]s\n(.*?)^```/gms;
+    const listings = [...guides.join("").matchAll(pattern)];
     const files = readdirSync(join(root, "src/examples")).filter((name) => name.endsWith(".ts"));
-    expect(Object.fromEntries(listings.map(([, name, code]) => [name, code]))).toEqual(
+    expect(Object.fromEntries(listings.map(([, name, code]) => [`${name}.ts`, code]))).toEqual(
       Object.fromEntries(files.map((name) => [name, readDocument(`src/examples/${name}`)])),
     );
   });

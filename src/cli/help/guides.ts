@@ -74,7 +74,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "locks",
-    description: "Locks, run-once jobs and consumers",
+    description: "Locks, leader election, run-once jobs and consumers",
     load: () => import("../../docs/locks.md", { with: { type: "text" } }),
   },
   {

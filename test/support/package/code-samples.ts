@@ -23,7 +23,6 @@ declare const error: unknown;
 declare const job: { isStopping: boolean; start(): void; requestStop(): void; kill(): void };
 declare let from: number;
 declare function apply(entry: import("raft-lan").LogEntry): void;
-declare function serveUntilAborted(signal: AbortSignal, token?: number): Promise<void>;
 declare const sleep: typeof import("node:timers/promises").setTimeout;
 declare const readFile: typeof import("node:fs/promises").readFile;
 declare const writeFile: typeof import("node:fs/promises").writeFile;

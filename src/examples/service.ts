@@ -1,0 +1,75 @@
+/** A service that elects a leader, follows its configuration, and waits through outages. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { isRaftError, RaftClient } from "raft-lan";
+
+const LOCK = "greeter";
+const CONFIG_KEYS = { prefix: "greeter/" };
+const WORK_INTERVAL_MS = 1_000;
+const RETRY_DELAY_MS = 1_000;
+/** The errors after which a task can start again, besides those with `isRetryable`. */
+const RESTART_CODES = ["LEASE_LOST", "OUTCOME_UNKNOWN", "COMPACTED", "STORE_REPLACED"];
+
+const name = process.argv[2] ?? `process ${process.pid}`;
+const stopping = new AbortController();
+process.once("SIGINT", () => stopping.abort());
+process.once("SIGTERM", () => stopping.abort());
+
+const client = await RaftClient.connect();
+let config = new Map();
+let hasConfig = false;
+
+/** Keeps `config` up to date. During an outage, it stays as it was. */
+async function followConfig() {
+  const { signal } = stopping;
+  const { entries, revision } = await client.kv.list(CONFIG_KEYS, { signal });
+  config = new Map(entries.map(({ key, value }) => [key, value]));
+  hasConfig = true;
+  console.log("configuration:", JSON.stringify(Object.fromEntries(config)));
+  for await (const event of client.kv.watch(CONFIG_KEYS, { from: revision + 1, signal })) {
+    if (event.type === "put") config.set(event.key, event.value);
+    else config.delete(event.key);
+    console.log("configuration:", JSON.stringify(Object.fromEntries(config)));
+  }
+}
+
+/** Waits until this process is the leader, and then works until it must stop. */
+async function lead() {
+  await client.withLock(
+    LOCK,
+    async (signal, token) => {
+      console.log(`leading with token ${token}`);
+      signal.addEventListener("abort", () => console.log("stepping down"));
+      while (!signal.aborted) {
+        const entry = `${config.get("greeter/text") ?? "hello"} from ${name}`;
+        // With the token, the cluster rejects the entry if another process leads by now.
+        if (hasConfig) await client.send(entry, { lock: { name: LOCK, token }, signal });
+        await sleep(WORK_INTERVAL_MS, undefined, { signal });
+      }
+    },
+    { signal: stopping.signal },
+  );
+}
+
+// Each task starts again after a temporary failure. Any other error ends the process.
+const tasks = [followConfig, lead].map(async (task) => {
+  while (!stopping.signal.aborted) {
+    try {
+      await task();
+    } catch (error) {
+      if (stopping.signal.aborted) return;
+      if (!isRaftError(error) || !(error.isRetryable || RESTART_CODES.includes(error.code)))
+        throw error;
+      console.log(`retrying after ${error.code}`);
+      await sleep(RETRY_DELAY_MS);
+    }
+  }
+});
+try {
+  await Promise.all(tasks);
+} finally {
+  // Let withLock release the lock first, so that the next leader need not wait for its TTL.
+  stopping.abort();
+  await Promise.allSettled(tasks);
+  await client.close();
+}

@@ -1,0 +1,57 @@
+/** Runs the example service on Node.js, with real nodes that are killed. */
+
+import { spawn } from "node:child_process";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { RunningProcess, sleep, startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { root } from "../support/guides.ts";
+import { outputOf, PATH } from "../support/package/project-fixture.ts";
+
+/** The duration of the outage. The default outlasts the lock's TTL and the client's timeout. */
+const OUTAGE_MS = process.env["RAFT_TEST_LARGE"] === "1" ? 60_000 : 7_000;
+const TIMEOUT_MS = 60_000;
+
+describe("the example service", () => {
+  it("follows its configuration, survives an outage, and passes leadership on SIGTERM", async () => {
+    const fixture = await startCluster(1);
+    const path = join(fixture.directory, "service.mjs");
+    const entrypoints = [join(root, "src/examples/service.ts")];
+    await Bun.write(
+      path,
+      await (await Bun.build({ entrypoints, target: "node" })).outputs[0]!.text(),
+    );
+    const start = (name: string) => {
+      const env = { ...fixture.env, PATH };
+      const service = new RunningProcess(spawn("node", [path, name], { env }));
+      onTestFinished(() => service.kill());
+      return service;
+    };
+    const client = await fixture.client({ timeoutMs: TIMEOUT_MS });
+    const untilEntry = (text: string) =>
+      until(
+        `an entry starts with "${text}"`,
+        async () =>
+          (await Array.fromAsync(client.log({ last: 1 }))).some(({ bytes }) =>
+            Buffer.from(bytes).toString().startsWith(text),
+          ),
+        TIMEOUT_MS,
+      );
+    const first = start("A");
+    await untilEntry("hello from A");
+    const second = start("B");
+    await second.waitForLine(/^configuration/, TIMEOUT_MS);
+
+    await fixture.node(1).kill();
+    await Promise.all([sleep(OUTAGE_MS), first.waitForLine(/^stepping down$/, TIMEOUT_MS)]);
+    await fixture.restart(1).ready();
+    await client.kv.put("greeter/text", "hi");
+    await untilEntry("hi from");
+    for (const service of [first, second]) await service.waitForLine(/"hi"/, TIMEOUT_MS);
+
+    first.signal("SIGTERM");
+    await outputOf(first);
+    await untilEntry("hi from B");
+    second.signal("SIGINT");
+    expect(await outputOf(second)).toMatch(/^leading with token \d+$/m);
+  });
+});
