@@ -132,7 +132,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatShortHelp(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview());
-    if (first === "help") return print(await formatHelpTopic(rest[0]));
+    if (first === "help") return print(await formatHelpTopic(rest));
     const command = await loadCommand(first);
     if (command === null) throw unknownCommandError(first, rest);
     return await runCommand(command, `${context.executable} ${first}`, rest);
@@ -302,13 +302,14 @@ function unknownCommandError(first: string, rest: readonly string[]): UsageError
   return new UsageError(`unknown command ${quoted(first)}${question}`);
 }
 
-/** Returns the text of `raft help [TOPIC]`. A guide takes precedence over a command. */
-async function formatHelpTopic(topic: string | undefined): Promise<string> {
+/** Returns the text of `raft help [TOPIC [SECTION]]`. A guide wins over a command. */
+async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<string> {
   const { executable } = context;
   if (topic === undefined || ["help", "--help", "-h"].includes(topic)) return formatOverview();
   if (topic === "--all") return formatManual();
   if (topic === "licenses") return (await import("./help/licenses.ts")).LICENSE_NOTICES.trimEnd();
-  const guide = await formatGuide(topic, executable);
+  const section = rest.filter((word) => !word.startsWith("-")).join(" ");
+  const guide = await formatGuide(topic, executable, section);
   if (guide !== null) return guide.trimEnd();
   const command = await loadCommand(topic);
   if (command !== null) return formatCommandHelp(executable, command);

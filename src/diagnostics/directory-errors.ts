@@ -76,7 +76,7 @@ export function rejoinAdvice(wipe: string, up: string, replace: string): string 
 export function formatUnsupportedData(action: string, reason: string, executable: string): string {
   return advice(
     `cannot ${action}: ${reason} (UNSUPPORTED_FORMAT)\nNothing was changed. Keep the data, and use it with a version of raft that supports its format. This version needs a directory of its own. To carry data over from an earlier version, see:`,
-    `${executable} help changelog`,
+    `${executable} help changelog move-from-an-earlier-build`,
   );
 }
 

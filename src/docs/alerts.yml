@@ -115,7 +115,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} drops datagrams ({{ $labels.reason }})."
-          description: Run 'raft help metrics' to see what this reason means.
+          description: Run 'raft help metrics dropped-datagrams' to see what this reason means.
 
       - alert: RaftConsumerLagging
         expr: max by (job, consumer) (raft_consumer_lag_entries) > 1000

@@ -13,7 +13,7 @@ import { Problem } from "./problem.ts";
 export const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
 
 const TOKEN_ADVICE =
-  "To connect from another machine, start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http').";
+  "To connect from another machine, start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http access-control').";
 
 /** The settings that determine which requests the gateway accepts. */
 export interface AccessPolicy {

@@ -232,10 +232,10 @@ describe("the output of raft status", () => {
       `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
       `./raft up --id ${id}`,
     ];
-    const guide = (prefix: string) => [
+    const guide = (condition: string, section: string) => [
       "",
-      `${prefix} in the operations guide:`,
-      "./raft help operations",
+      `${condition}, see:`,
+      `./raft help operations ${section}`,
     ];
     await fixture.node(failingId).kill();
     const degraded = await waitForStatus(fixture, /degraded:/);
@@ -246,7 +246,7 @@ describe("the output of raft status", () => {
       'degraded: cluster "raft" has 2 of 3 voters available and cannot tolerate a failure',
       leaderLine,
       ...unreachableAdvice(failingId),
-      ...guide(`If a node's machine or disk is permanently lost, see "Replace a machine"`),
+      ...guide("If a node's machine or disk is permanently lost", "replace-a-machine"),
     ]);
     expect(await check()).toBe(6);
 
@@ -261,7 +261,7 @@ describe("the output of raft status", () => {
       "The reachable nodes cannot accept writes, but no acknowledged entry is lost. Authentication: none.",
       PARTITION_CAVEAT,
       ...[leader, failingId].toSorted((a, b) => a - b).flatMap(unreachableAdvice),
-      ...guide('If you cannot restart enough nodes for a quorum, see "Loss of quorum"'),
+      ...guide("If you cannot restart enough nodes for a quorum", "loss-of-quorum"),
     ]);
     expect(await check()).toBe(4);
   });

@@ -280,8 +280,8 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
   });
 
   it.each([
-    ["auth enable", "raft help etcd"],
-    ["user list", "raft help etcd"],
+    ["auth enable", "raft help etcd limited-certificates"],
+    ["user list", "raft help etcd limited-certificates"],
     ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
     ["member remove 1", "raft members"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {

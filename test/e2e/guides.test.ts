@@ -47,6 +47,25 @@ describe("raft help", () => {
       expect(manual).toContain(`\n${title}\n===`);
     }
   });
+
+  it("prints one section with its subsections, given its name or its title", async () => {
+    const fixture = createFixture();
+    const text = await fixture.mustRun(["help", "operations", "membership"]);
+    expect(text.match(/^.*(?=\n[-=~]+$)/gm)).toEqual([
+      "Membership",
+      "Add a machine",
+      "Remove a machine",
+      "Replace a machine",
+    ]);
+    expect(text).toContain("help operations remove-a-service`");
+    expect(text).toContain(await fixture.mustRun(["help", "operations", "Add", "a", "machine"]));
+  });
+
+  it("lists the sections of a guide if the requested one does not exist", async () => {
+    const { code, stderr } = await createFixture().run(["help", "operations", "backup"]);
+    expect(stderr).toMatch(/has no section "backup"[^]* help operations backups\n/);
+    expect(code).toBe(2);
+  });
 });
 
 describe("the operations guide", () => {

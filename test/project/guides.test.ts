@@ -5,7 +5,8 @@ import { join, posix } from "node:path";
 import { describe, expect, it } from "vitest";
 import { version } from "../../package.json";
 import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
-import { GUIDE_NAMES, HELP_TOPICS } from "../../src/cli/help/guides.ts";
+import { formatGuide, GUIDE_NAMES, HELP_TOPICS } from "../../src/cli/help/guides.ts";
+import { sectionsOf } from "../../src/cli/help/sections.ts";
 import { loadCommand } from "../../src/cli/registry.ts";
 import {
   commandsOf,
@@ -27,7 +28,12 @@ const MAX_GUIDE_COLUMNS = 100;
 async function problemsOf([name = "", ...rest]: string[], isComplete = true): Promise<string[]> {
   if (["--help", "--version", "COMMAND"].includes(name)) return [];
   if (name === "help") {
-    const [topic = "--all"] = rest;
+    const [topic = "--all", section] = rest;
+    if (section !== undefined && GUIDE_NAMES.includes(topic))
+      return formatGuide(topic, "raft", section).then(
+        () => [],
+        (error) => [String(error)],
+      );
     const isKnown = ["--all", "TOPIC", ...HELP_TOPICS].includes(topic);
     return isKnown || (await loadCommand(topic)) !== null ? [] : [`unknown topic ${topic}`];
   }
@@ -105,6 +111,54 @@ describe("the guides", () => {
   });
 });
 
+describe("the pointers to guides in messages and help texts", () => {
+  const pointer = new RegExp(`\\bhelp (${GUIDE_NAMES.join("|")})(?: ([\\w-]+))?['"\`]`, "g");
+  const pointers = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
+    .filter((name) => /\.(tsx?|yml)$/.test(name))
+    .map((name) => posix.join("src", name.replaceAll("\\", "/")))
+    .concat("build/debian/postinst")
+    .flatMap((path) =>
+      [...readDocument(path).matchAll(pointer)].map(([, guide, section]) => ({
+        path,
+        guide,
+        section,
+      })),
+    );
+
+  it("name only sections that raft help prints", async () => {
+    const withSection = pointers.filter(({ section }) => section !== undefined);
+    expect(withSection.length).toBeGreaterThan(20);
+    for (const { path, guide, section } of withSection)
+      expect.soft(await problemsOf(["help", guide!, section!]), path).toEqual([]);
+  });
+
+  it("name a whole guide only as an introduction to its subject", () => {
+    const whole = pointers.filter(({ section }) => section === undefined);
+    expect(whole.map(({ path, guide }) => `${path}: ${guide}`).toSorted()).toEqual([
+      "src/cli/args/suggestions.ts: etcd",
+      "src/cli/args/suggestions.ts: metrics",
+      "src/cli/args/suggestions.ts: state-machines",
+      "src/cli/commands/http.ts: http",
+      "src/cli/commands/kv.ts: kv",
+      "src/cli/commands/simulate.ts: playground",
+      "src/cli/commands/state-machine.ts: state-machines",
+      "src/cli/commands/ui.ts: ui",
+      "src/cli/commands/up.ts: logging",
+      "src/cli/help/usage.ts: getting-started",
+      "src/cli/output/state-machines.ts: state-machines",
+      "src/cli/ui/formatter.ts: state-machines",
+      "src/http/routes.ts: http",
+    ]);
+  });
+
+  it.each(guidePaths)("can name every section of %s by the anchor of its links", (path) => {
+    const markdown = readDocument(path);
+    expect(sectionsOf(markdown).map(({ name }) => name)).toEqual(
+      partsOf(markdown).anchors.slice(1),
+    );
+  });
+});
+
 describe("the guides' listings", () => {
   it("contain each program of src/examples unchanged, after the name to save it under", () => {
     const guides = ["state-machines", "locks"].map((name) => readDocument(`src/docs/${name}.md`));
@@ -126,12 +180,16 @@ describe("the helpers that check the guides", () => {
     expect(commandsOf(`\`\`\`sh\n${line}\n\`\`\``)).toEqual(expected);
   });
 
-  it.each(["keep 30GB", "up --id 1 --unit", "members evict 3", "backup", "help running"])(
-    "reject an invalid command line: raft %s",
-    async (line) => {
-      expect(await problemsOf(line.split(" "))).not.toEqual([]);
-    },
-  );
+  it.each([
+    "keep 30GB",
+    "up --id 1 --unit",
+    "members evict 3",
+    "backup",
+    "help running",
+    "help kv x",
+  ])("reject an invalid command line: raft %s", async (line) => {
+    expect(await problemsOf(line.split(" "))).not.toEqual([]);
+  });
 
   it("detect a link to a missing file or to a missing heading", () => {
     const markdown = "[a](missing.md) [b](operations.md#missing) [c](operations.md#backups)";

@@ -128,7 +128,7 @@ const ADVICE: Guesses = {
     "up --host, up --hostname, up --bind, up --ip, up --address, up --addr",
   "The address to listen on is part of the argument, as in 'http 0.0.0.0:8080'. To name a node's machine, use '--peers HOST'.":
     "http --host, http --hostname, http --bind, http --ip, http --address, http --addr, http --listen",
-  "The page is served only to this machine; 'help ui' shows how to reach it from another one. To name a node's machine, use '--peers HOST'.":
+  "The page is served only to this machine; 'help ui over-ssh' shows how to reach it from another one. To name a node's machine, use '--peers HOST'.":
     "ui --host, ui --hostname, ui --bind, ui --ip, ui --address, ui --addr, ui --listen",
   "To remove a remembered option, give it the value off, as in '--http off' or '--etcd off'.":
     "up --no-http, up --no-etcd, up --no-ui, up --no-peers, up --forget, up --reset",

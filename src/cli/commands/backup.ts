@@ -57,7 +57,7 @@ export const backupCommand: RaftCommand = {
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
-    "For scheduled backups, see `raft help operations`. Give them --cluster if this machine may also have a node of another cluster.",
+    "For scheduled backups, see `raft help operations backups`. Give them --cluster if this machine may also have a node of another cluster.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
   args: {

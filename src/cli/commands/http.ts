@@ -149,13 +149,13 @@ export function formatAddresses(
 }
 
 function formatBypassWarning(credential: "certificate" | "token"): string {
-  return `the HTTP port requires a ${credential}, but raft's own commands can read and write the log without one, because the cluster accepts clients without a key\nTo require a key, follow "Rotate the cluster key" in 'raft help operations' to its end.`;
+  return `the HTTP port requires a ${credential}, but raft's own commands can read and write the log without one, because the cluster accepts clients without a key\nTo require a key, follow 'raft help operations rotate-the-cluster-key' to its end.`;
 }
 
 /** Returns a warning if other users of this machine can access the log, and otherwise null. */
 function formatAccessWarning(hasClusterKey: boolean, tokenFile: TokenFile | null): string | null {
   if (tokenFile === null && hasClusterKey)
-    return "every user of this machine can read and write the log over HTTP without the cluster key\nTo require a bearer token, restart with --http-token-file FILE. See 'raft help http'.";
+    return "every user of this machine can read and write the log over HTTP without the cluster key\nTo require a bearer token, restart with --http-token-file FILE. See 'raft help http access-control'.";
   if (tokenFile?.isWorldReadable !== true) return null;
   const fix = advice(
     "To make it readable only by its owner:",

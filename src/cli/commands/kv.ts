@@ -40,7 +40,7 @@ export const kvCommand: RaftCommand = {
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
-    "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd`.",
+    "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
@@ -102,7 +102,10 @@ export const kvCommand: RaftCommand = {
       ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
       ["import", "Prints {keys, leases, dataBytes, revision, oldestRevision}"],
       ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
-      ["code", "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv`"],
+      [
+        "code",
+        "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv failures`",
+      ],
       ["current", "In the error of a failed condition: the key as get prints it, or null"],
       [
         "deleted, lastSeenRevision, heldRevisions",

@@ -64,7 +64,7 @@ export const lockCommand: RaftCommand = {
   name: "lock",
   notes: [
     "Of all machines that use the same NAME, one runs COMMAND and the others wait. If raft cannot renew the lock, it terminates COMMAND.",
-    "The exit code is that of COMMAND, 128 + N after signal N, or 125 if the lock was lost. See `raft help locks`.",
+    "The exit code is that of COMMAND, 128 + N after signal N, or 125 if the lock was lost. See `raft help locks run-a-service-on-one-machine-at-a-time`.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
   args: {
@@ -105,7 +105,7 @@ export const onceCommand: RaftCommand = {
   notes: [
     "Of all machines that use the same KEY, the first runs COMMAND and exits with its exit code. The others exit with code 0. A failed job is not retried.",
     "The cluster remembers the KEYs of the last 10,000 finished jobs. If you reuse an older KEY, its job runs again.",
-    "If the cluster has no leader, the command waits for up to ten minutes. See `raft help locks`.",
+    "If the cluster has no leader, the command waits for up to ten minutes. See `raft help locks run-a-job-at-most-once`.",
   ],
   positionals: { usage: "[KEY -- COMMAND...]", min: 0, max: Infinity, programAfter: "KEY" },
   args: {
@@ -146,7 +146,7 @@ export const consumeCommand: RaftCommand = {
   notes: [
     "COMMAND runs once for each log entry, in order. It receives the entry on standard input, and the index of the entry in the environment variable RAFT_INDEX.",
     "If COMMAND fails, raft retries the same entry after 1 s. The delay doubles after each failure, up to one minute.",
-    "Delivery is at least once: after a crash, COMMAND can receive the most recent entries a second time, with the same indexes. For details, see `raft help locks`.",
+    "Delivery is at least once: after a crash, COMMAND can receive the most recent entries a second time, with the same indexes. For details, see `raft help locks process-each-entry-with-a-consumer`.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
   args: {

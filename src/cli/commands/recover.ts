@@ -80,7 +80,7 @@ const SPLIT_BRAIN_WARNING =
 export const recoverCommand: RaftCommand = {
   name: "recover",
   notes: [
-    "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node, which becomes the only member of a new cluster. The command asks for confirmation. For the full procedure, see `raft help operations`.",
+    "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node, which becomes the only member of a new cluster. The command asks for confirmation. For the full procedure, see `raft help operations loss-of-quorum`.",
     "The command changes nothing if the log is corrupt, or if this machine is disconnected from the other members' network, where they may still be running.",
     SPLIT_BRAIN_WARNING,
     "Everything after the last entry in the surviving node's log is lost, and two programs could hold the same lock. These effects are the same as those of a restore, so read `raft restore --help` first.",

@@ -73,7 +73,7 @@ import { formatComplete } from "../output/stored-state-machines.ts";
 export const restoreCommand: RaftCommand = {
   name: "restore",
   notes: [
-    "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations`.",
+    "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations restore-a-backup`.",
     "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, a `raft once` job can run again, and a consumer resumes from an older offset. The request IDs in backup files that you have deleted are lost too.",
     "The key-value store and all state machines return to their state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",

@@ -5,7 +5,11 @@
  * files are compiled into the executable and loaded only when the user asks for them.
  */
 
+import { quoted } from "../../base/text.ts";
+import { advice } from "../../diagnostics/format.ts";
+import { UsageError } from "../exit-codes.ts";
 import { terminalColumns } from "../output/terminal.ts";
+import { sectionsOf, toSectionName } from "./sections.ts";
 
 interface Guide {
   /** The topic, which is also the file name without `.md`. */
@@ -128,8 +132,14 @@ const MAX_COLUMNS = 100;
  * Returns a guide formatted for standard output, or null if there is no guide on `topic`.
  *
  * @param executable - The executable as the user invoked it, for references to other guides.
+ * @param section - The name or title of the only section to return, or "" for the whole guide.
+ * @throws {UsageError} If the guide has no such section. The message lists those that it has.
  */
-export async function formatGuide(topic: string, executable: string): Promise<string | null> {
+export async function formatGuide(
+  topic: string,
+  executable: string,
+  section = "",
+): Promise<string | null> {
   const guide = GUIDES.find(({ name }) => name === (topic === "lock" ? "locks" : topic));
   if (guide === undefined) return null;
   const [file, { formatMarkdown }] = await Promise.all([
@@ -138,5 +148,16 @@ export async function formatGuide(topic: string, executable: string): Promise<st
   ]);
   const available = terminalColumns();
   const columns = available === Infinity ? DEFAULT_COLUMNS : Math.min(available, MAX_COLUMNS);
-  return formatMarkdown(file.default, executable, columns);
+  if (section === "") return formatMarkdown(file.default, executable, columns);
+  const command = `${executable} help ${guide.name}`;
+  const sections = sectionsOf(file.default);
+  const match = sections.find(({ name }) => name === toSectionName(section));
+  if (match === undefined) {
+    const problem = `the guide ${quoted(guide.name)} has no section ${quoted(section)}`;
+    const commands = sections.map(({ name }) => `${command} ${name}`);
+    throw new UsageError(advice(`${problem}\nIt has these sections:`, ...commands));
+  }
+  // The rest of the guide is not printed, so a link to another section needs a command too.
+  const markdown = match.markdown.replaceAll("](#", `](${guide.name}.md#`);
+  return formatMarkdown(markdown, executable, columns);
 }

@@ -45,7 +45,10 @@ export function formatMainHelp(
   return [
     ...formatIntroduction(executable, version),
     ...groups.flat(),
-    ...formatSection(`Guides (${executable} help <guide>)`, formatTwoColumns(topics, width)),
+    ...formatSection(
+      `Guides (${executable} help <guide> [section])`,
+      formatTwoColumns(topics, width),
+    ),
     ...formatSection(
       "Environment variables",
       formatTwoColumns(

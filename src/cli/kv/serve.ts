@@ -171,7 +171,7 @@ class EventReporter {
     if (security === "insecure")
       this.#log({
         event: "kv.insecure",
-        message: `anyone who can reach port ${port} can read and write the key-value store, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd'.`,
+        message: `anyone who can reach port ${port} can read and write the key-value store, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd security'.`,
       });
     else if (security === "plain" && key.auth === "key")
       this.#log({

@@ -35,7 +35,7 @@ const NO_BREAK_SPACE = "\u00a0";
  * Returns `markdown` as plain text without a final newline. Code is never wrapped.
  *
  * @param executable - The executable as the user invoked it. A link to another guide is shown as
- *   the command that prints that guide.
+ *   the command that prints that guide or its section.
  * @param columns - The width at which prose is wrapped.
  */
 export function formatMarkdown(markdown: string, executable: string, columns: number): string {
@@ -140,10 +140,11 @@ class Formatter {
   #link(text: string, target: string): string {
     if (target.startsWith("#")) return `"${text}"`;
     if (/^\w+:/.test(target)) return text === target ? text : `${text} (${target})`;
-    const [file = ""] = target.split("#");
+    const [file = "", section] = target.split("#");
     const topic = /^(?:\.\/)?([a-z-]+)\.md$/.exec(file)?.[1];
     if (topic === undefined) return `${text} (${posix.join("src/docs", file)} in the source code)`;
-    const command = formatCode(`${this.#executable} help ${topic}`);
+    const words = section === undefined ? topic : `${topic} ${section}`;
+    const command = formatCode(`${this.#executable} help ${words}`);
     return /raft\shelp\s/.test(text) ? command : `${text} (${command})`;
   }
 }

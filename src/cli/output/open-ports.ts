@@ -23,7 +23,7 @@ export function formatOpenPorts(reports: readonly NodeReport[]): readonly string
     (ports) =>
       labeled(
         "warning",
-        `anyone who can reach ${ports} can read and write all keys, because of --etcd-insecure\nTo require client certificates, see "Security" in 'raft help etcd'.`,
+        `anyone who can reach ${ports} can read and write all keys, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd security'.`,
       ),
   );
   if (isKeyless) {
@@ -32,7 +32,7 @@ export function formatOpenPorts(reports: readonly NodeReport[]): readonly string
       (ports) =>
         labeled(
           "warning",
-          `raft's own commands can bypass the authentication of ${ports}, because the cluster accepts clients without a key\nTo require one, follow "Rotate the cluster key" in 'raft help operations' to its end.`,
+          `raft's own commands can bypass the authentication of ${ports}, because the cluster accepts clients without a key\nTo require one, follow 'raft help operations rotate-the-cluster-key' to its end.`,
         ),
     );
     return paragraphs;

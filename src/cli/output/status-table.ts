@@ -162,8 +162,8 @@ function formatLengthenedTimeouts({ nodes }: ClusterStatus): readonly string[] {
 }
 
 /**
- * Formats advice for a member that may be permanently lost. The advice names a guide instead of a
- * command, because the member may only be unreachable, and the procedures can discard data.
+ * Formats advice for a member that may be permanently lost. The advice names a procedure, and
+ * not its commands, because the member may only be unreachable, and they can discard data.
  */
 function formatPermanentLossAdvice(
   diagnostics: readonly Diagnostic[],
@@ -180,11 +180,17 @@ function formatPermanentLossAdvice(
   if (!isMissing || isLocalCluster || awaitedSuccessor(status) !== null) return [];
   const isQuorumLost =
     healthOf(status) === "no leader" && status.reachableVoters < majorityOf(status.voters);
-  const sentence = isQuorumLost
-    ? 'If you cannot restart enough nodes for a quorum, see "Loss of quorum"'
-    : `If a node's machine or disk is permanently lost, see "Replace a machine"`;
+  const { executable } = suggestions;
   return [
-    advice(`${sentence} in the operations guide:`, `${suggestions.executable} help operations`),
+    isQuorumLost
+      ? advice(
+          "If you cannot restart enough nodes for a quorum, see:",
+          `${executable} help operations loss-of-quorum`,
+        )
+      : advice(
+          "If a node's machine or disk is permanently lost, see:",
+          `${executable} help operations replace-a-machine`,
+        ),
   ];
 }
 

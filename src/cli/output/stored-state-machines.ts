@@ -84,7 +84,7 @@ export function deleteAdvice(
     commands.length > 0 &&
       advice("To give up the state, so that replicas start from the initial state:", ...commands),
     rows.some(isStore) &&
-      `To give up the keys and leases, see "Delete the store" in '${suggestions.executable} help etcd'.`,
+      `To give up the keys and leases, see '${suggestions.executable} help etcd delete-the-store'.`,
   );
   return `${sentence} ${steps}`;
 }

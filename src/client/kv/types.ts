@@ -401,7 +401,7 @@ export interface KvClient {
 
   /**
    * Changes the quota on all nodes, and creates the store if necessary. Every node holds the whole
-   * store in memory; `raft help etcd` says how much memory a quota needs.
+   * store in memory; `raft help etcd the-quota` says how much memory a quota needs.
    *
    * @param quotaBytes - From 8 MB to 2 GiB.
    * @throws {RaftError} `PERMISSION_DENIED` without the cluster key, or `STORE_FULL` if the store

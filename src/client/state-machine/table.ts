@@ -29,7 +29,8 @@ export interface TableAccess {
 export function checkNotReserved(name: string, isAllowed = false): void {
   if (name !== RESERVED_NAME || isAllowed) return;
   throw new RaftError("INVALID_ARGUMENT", `invalid argument: ${RESERVED_NAME_REASON}`, {
-    advice: "Nothing was changed. Choose another name. To use the store, see 'raft help kv'.",
+    advice:
+      "Nothing was changed. Choose another name. To use the store, see 'raft help kv use-it-from-nodejs-or-bun'.",
   });
 }
 

@@ -142,7 +142,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       version === "older"
         ? advice(
             "Do not just replace its executable. To move its data to this version, see:",
-            `${suggestions.executable} help changelog`,
+            `${suggestions.executable} help changelog move-from-an-earlier-build`,
           )
         : "Before you replace the executable of a node that has data, read the change log of the newer version.",
     ),

@@ -148,7 +148,7 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
           "kv defrag",
         ),
       advice(
-        `${isStillServed ? "Only if that fails, return" : "Return"} the cluster to index ${restoreIndex}, which loses all later entries. Follow "Undo a bad write" in 'raft help operations', with these commands:`,
+        `${isStillServed ? "Only if that fails, return" : "Return"} the cluster to index ${restoreIndex}, which loses all later entries. Follow 'raft help operations undo-a-bad-write', with these commands:`,
         suggestions.command("backup DIR"),
         suggestions.command(`restore DIR --id ${restoreId} --to ${restoreIndex}`),
       ),

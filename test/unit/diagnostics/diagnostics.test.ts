@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { formatCommandHelp } from "../../../src/cli/help/usage.ts";
-import { GUIDES } from "../../../src/cli/help/guides.ts";
+import { formatGuide } from "../../../src/cli/help/guides.ts";
 import { loadCommand } from "../../../src/cli/registry.ts";
 import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import {
@@ -454,7 +454,10 @@ describe("the commands that messages suggest", () => {
   it.each([...commands].map(([line, [name, rest]]) => [line, name, rest] as const))(
     "use only subcommands and flags that --help documents: %s",
     async (_, name, rest) => {
-      if (name === "help") return expect(GUIDES.map((guide) => guide.name)).toContain(rest.trim());
+      if (name === "help") {
+        const [topic = "", section] = rest.trim().split(" ");
+        return expect(await formatGuide(topic, "./raft", section)).not.toBeNull();
+      }
       const command = await loadCommand(name);
       if (command === null) throw new Error(`there is no command ${name}`);
       const help = formatCommandHelp("./raft", command);

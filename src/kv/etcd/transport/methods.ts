@@ -170,7 +170,7 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
     /^\/etcdserverpb\.Auth\/|^auth\//,
     unsupportedError(
       "users and roles",
-      "To limit a client to some keys, give it a certificate from 'raft key cert NAME --prefix PREFIX'.",
+      "To limit a client to some keys, give it a certificate from 'raft key cert NAME --prefix PREFIX'. See 'raft help etcd limited-certificates'.",
     ),
   ],
   [
@@ -183,7 +183,7 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Downgrade$|^maintenance\/downgrade$/,
-    unsupportedError("Downgrade", "To change the version, see 'raft help operations'."),
+    unsupportedError("Downgrade", "To change the version, see 'raft help operations upgrade'."),
   ],
 ];
 

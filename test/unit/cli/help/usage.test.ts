@@ -41,7 +41,7 @@ describe("raft --help", () => {
       "Coordination: lock",
       "Tools: ui",
     ]);
-    const guides = help.slice(help.indexOf("Guides (./raft help <guide>):"));
+    const guides = help.slice(help.indexOf("Guides (./raft help <guide> [section]):"));
     for (const { name } of GUIDES) expect(guides).toMatch(new RegExp(`^  ${name} `, "m"));
     for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
   });

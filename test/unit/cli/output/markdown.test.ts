@@ -50,7 +50,7 @@ describe("formatMarkdown", () => {
   });
 
   it.each([
-    ["[Backup](operations.md#backup)", "Backup (`./raft help operations`)"],
+    ["[Backup](operations.md#backup)", "Backup (`./raft help operations backup`)"],
     ["[`raft help http`](http.md)", "`./raft help http`"],
     ["[Backup](#backup)", '"Backup"'],
     ["[Raft](https://raft.github.io/)", "Raft (https://raft.github.io/)"],

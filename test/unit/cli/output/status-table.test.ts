@@ -76,7 +76,7 @@ describe("raft status summary", () => {
       nodeStatus(3, { role: "unreachable" }),
     ];
     const degraded = clusterStatus(rows, { healthy: false, leader: 1 });
-    expect(render(degraded)).toMatch(/"Replace a machine".*\n +\.\/raft help operations$/);
+    expect(render(degraded)).toMatch(/lost, see:\n +\.\/raft help operations replace-a-machine$/);
     const suspended = new Map([[3, "suspended"]]);
     expect(formatStatus(degraded, suggestions, undefined, suspended)).not.toContain(
       "help operations",

@@ -130,10 +130,10 @@ describe("a unary gRPC call", () => {
 
   it.each([
     ["Auth/Authenticate", 9, "etcdserver: authentication is not enabled"],
-    ["Auth/UserAdd", 12, "client certificates"],
+    ["Auth/UserAdd", 12, "raft help etcd limited-certificates"],
     ["Cluster/MemberAdd", 12, "raft members"],
     ["Maintenance/MoveLeader", 12, "raft transfer-leader"],
-    ["Maintenance/Downgrade", 12, "raft help operations"],
+    ["Maintenance/Downgrade", 12, "raft help operations upgrade"],
     ["KV/Other", 12, "unknown method"],
   ])("rejects %s with the status %i", async (method, status, text) => {
     const fixture = await TransportFixture.start();
