@@ -1,16 +1,19 @@
-/** Runs the README's demo, and compares the terminal session in the README with the real output. */
+/** Runs the README's demo, and compares the session in "Getting started" with the real output. */
 
 import { describe, expect, it } from "vitest";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { partsOf, raftCommandsIn, readDocument } from "../support/guides.ts";
 
+/** The length beyond which a text belongs in a guide. */
+const MAX_WORDS = 1_250;
+
 const readme = readDocument("README.md");
 const manifest: { scripts: Record<string, string> } = JSON.parse(readDocument("package.json"));
 const { codeBlocks, codeSpans } = partsOf(readme);
 
-/** The commands of the README's terminal session, each with the output that the README shows. */
-const session = codeBlocks
-  .filter(({ language }) => language === "console")
+/** The commands of the guide's terminal session, each with the output that the guide shows. */
+const session = partsOf(readDocument("src/docs/getting-started.md"))
+  .codeBlocks.filter(({ language }) => language === "console")
   .flatMap(({ lines }) => lines.join("\n").split(/^\$ /m).slice(1))
   .map((text) => {
     const [command = "", ...documented] = text.trimEnd().split("\n");
@@ -36,6 +39,10 @@ describe("the README", () => {
     expect(firstBlocks).toEqual([["npm ci && npm run demo"], ["npm ci && npm test"]]);
   });
 
+  it(`has at most ${MAX_WORDS} words`, () => {
+    expect(readme.split(/\s+/).length).toBeLessThanOrEqual(MAX_WORDS);
+  });
+
   it("names npm scripts that exist", () => {
     const code = [...codeBlocks.flatMap(({ lines }) => lines), ...codeSpans].join("\n");
     const names = [...code.matchAll(/npm (?:run )?([\w:]+)/g)].map((match) => match[1]);
@@ -44,7 +51,7 @@ describe("the README", () => {
     );
   });
 
-  it("shows the real output of its example commands", async () => {
+  it("has a demo whose output is the one that the first guide shows", async () => {
     const script = manifest.scripts["demo"] ?? "";
     // The path must be quoted, because Windows would otherwise treat its first slash as an option.
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";

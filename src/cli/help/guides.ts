@@ -43,7 +43,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "concepts",
-    description: "How raft works, with a glossary of Raft terms",
+    description: "How raft works and how it compares, with a glossary",
     load: () => import("../../docs/concepts.md", { with: { type: "text" } }),
   },
   {

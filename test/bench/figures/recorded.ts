@@ -8,7 +8,7 @@ import type { BenchReport } from "../report.ts";
 /** The numbers of writes in flight that the README shows. */
 export const SHOWN_IN_FLIGHT = [1, 64, 1_000] as const;
 
-/** The writes to one system through one API: a row in the README's table, and bars in its chart. */
+/** The writes to one system through one API: a row in RESULTS.md, and bars in the chart. */
 export interface ShownWrites {
   readonly label: string;
   readonly isRaft: boolean;

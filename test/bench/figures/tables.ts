@@ -1,4 +1,4 @@
-/** Formats the recorded comparisons as the Markdown tables of the README and of RESULTS.md. */
+/** Formats the recorded comparisons as the Markdown tables of RESULTS.md. */
 import { readDocument } from "../../support/guides.ts";
 import { median } from "../../support/quantile.ts";
 import {
@@ -30,12 +30,12 @@ const COSTS: Readonly<Record<string, (series: Series) => number>> = {
   "System calls": ({ syscalls }) => syscalls,
 };
 
-/** Returns the text of both documents with the tables of the recorded reports, by their paths. */
+/** Returns the text of the documents with the tables of the recorded reports, by their paths. */
 export function renderDocuments(): Readonly<Record<string, string>> {
   const comparison = readReport("comparison");
   const tablesByPath = {
-    "README.md": [writesTable(comparison)],
     "test/bench/RESULTS.md": [
+      writesTable(comparison),
       ratiosTable(comparison, "Work", formatWork),
       storeTable(readStoreReports()),
       ratiosTable(
