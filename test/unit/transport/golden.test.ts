@@ -3,16 +3,22 @@
  * Round-trip tests are not enough, because they still pass if both the encoder and the decoder swap
  * two fields.
  *
- * `vitest -u` rewrites the file. Do that only together with a new wire protocol version. Never
- * change an entry for an on-disk format, because existing data must stay readable; add a new entry
- * instead.
+ * These formats are frozen, because releases share clusters and data directories. Add a sample at
+ * the end, record it with `vitest -u`, and check that no existing entry has changed. Whole files
+ * are in ../protocol/golden-files.test.ts.
  */
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
-import { encode } from "../../../src/base/schema.ts";
-import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
+import { DecodeError, encode, type Schema } from "../../../src/base/schema.ts";
+import {
+  type Beacon,
+  decodeDiscovery,
+  encodeBeacon,
+  encodeQuery,
+  type QueryMethod,
+} from "../../../src/discovery/beacon.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
 import {
@@ -26,7 +32,7 @@ import {
   encodeTrim,
 } from "../../../src/protocol/control-command.ts";
 import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
-import type { WireFrame } from "../../../src/protocol/frames.ts";
+import { allFrames, raftMessages, type WireFrame } from "../../../src/protocol/frames.ts";
 import type { StoreQuery, StoreReply } from "../../../src/protocol/kv/queries.ts";
 import {
   decodeQueries,
@@ -34,13 +40,19 @@ import {
   encodeQueries,
   encodeReplies,
 } from "../../../src/protocol/kv/query-codec.ts";
-import { type LeaseChange, leaseChange } from "../../../src/protocol/leases.ts";
+import {
+  type LeaseChange,
+  leaseChange,
+  type LeaseKind,
+  leaseRequest,
+} from "../../../src/protocol/leases.ts";
 import {
   encodePayloads,
   encodeRecord,
   isSessionKind,
   NO_CLIENT,
   payloadsOf,
+  recordHeadersOf,
   verifyRecords,
   RECORD_KIND,
 } from "../../../src/protocol/record.ts";
@@ -50,14 +62,19 @@ import {
   encodeRequest,
   encodeResponse,
 } from "../../../src/protocol/request-codec.ts";
-import type { Request } from "../../../src/protocol/requests.ts";
-import type { Response } from "../../../src/protocol/responses.ts";
-import { NO_REVOCATIONS } from "../../../src/protocol/revocations.ts";
+import { type Request, requests as requestSchema } from "../../../src/protocol/requests.ts";
+import {
+  type RejectionCode,
+  type Response,
+  responses as responseSchema,
+} from "../../../src/protocol/responses.ts";
+import { NO_REVOCATIONS, revocationChange } from "../../../src/protocol/revocations.ts";
 import {
   encodePrefixed,
   type StateMachineChange,
   stateMachineChange,
 } from "../../../src/protocol/state-machines.ts";
+import type { RaftMessage } from "../../../src/raft/messages.ts";
 import {
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,
@@ -77,7 +94,10 @@ import {
   type SegmentHeader,
 } from "../../../src/storage/log/segment-header.ts";
 import { decodeBody, encodeFrame } from "../../../src/transport/codec.ts";
+import { readDocument } from "../../support/guides.ts";
+import { FULL_REPORT } from "../../support/fuzz/sample-report.ts";
 import {
+  allResponses,
   beacon,
   beacons,
   bytes,
@@ -227,6 +247,32 @@ const kvs = [
   { key: keyRange.key, createRevision: 3, modRevision: 4, version: 2, value: bytes, lease: 7n },
 ];
 
+const storeQueries: readonly StoreQuery[] = [
+  { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
+  { type: "txn", storeId: 9, command: bytes },
+  { type: "lease", storeId: 9, id: -(2n ** 62n), isForwarded: false, owner: "" },
+  { type: "renew", storeId: 9, id: 7n, isForwarded: true, owner: "app" },
+  { type: "result", storeId: 9, index, skip: 3 },
+  { type: "watch", ...keyRange, from: 4, skip: 3 },
+  { type: "snapshot", storeId: 9 },
+  { type: "quota", storeId: 0 },
+];
+const storeReplies: readonly (StoreReply | null)[] = [
+  null,
+  { type: "error", name: "compacted", revision: 5, oldestRevision: 4 },
+  { type: "range", revision: 5, count: 300, kvs },
+  { type: "result", revision: 5, succeeded: true, operations: [{ count: 2, kvCount: 1 }], kvs },
+  { type: "lease", id: 7n, ttl: 2, remainingMs: 300, revision: 5 },
+  { type: "events", kvs, from: 4, skip: 3 },
+  { type: "quota", quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
+];
+const revocationChanges = [
+  { type: "revoke", certificate },
+  { type: "undo", index },
+] as const;
+
+type Variant<Union, Type> = Extract<Union, { type: Type }>;
+
 interface Sample {
   /** The label of the sample in `golden.txt`. */
   readonly name: string;
@@ -297,6 +343,11 @@ function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample
   return { name: "segment header", value, written, read: decodeSegmentHeader };
 }
 
+function querySample(sample: typeof query): Sample {
+  const written = encodeQuery(sample, zeroEntropy);
+  return { name: "query", value: { type: "query", query: sample }, written, read: decodeDiscovery };
+}
+
 const zeroEntropy = (count: number): Uint8Array => new Uint8Array(count);
 const samples: readonly Sample[] = [
   ...frames.map(frameSample),
@@ -308,12 +359,7 @@ const samples: readonly Sample[] = [
     written: encodeBeacon(sample, zeroEntropy),
     read: decodeDiscovery,
   })),
-  ...[query, { ...query, method: "unicast" as const, beacon }].map((sample) => ({
-    name: "query",
-    value: { type: "query", query: sample },
-    written: encodeQuery(sample, zeroEntropy),
-    read: decodeDiscovery,
-  })),
+  ...[query, { ...query, method: "unicast" as const, beacon }].map(querySample),
   {
     name: "report",
     value: { type: "status", report: REPORT },
@@ -360,31 +406,9 @@ const samples: readonly Sample[] = [
     read: (text) => decodeResponse(pack([12, text])),
     isText: true,
   },
-  queriesSample([
-    { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
-    { type: "txn", storeId: 9, command: bytes },
-    { type: "lease", storeId: 9, id: -(2n ** 62n), isForwarded: false, owner: "" },
-    { type: "renew", storeId: 9, id: 7n, isForwarded: true, owner: "app" },
-    { type: "result", storeId: 9, index, skip: 3 },
-    { type: "watch", ...keyRange, from: 4, skip: 3 },
-    { type: "snapshot", storeId: 9 },
-    { type: "quota", storeId: 0 },
-  ]),
-  repliesSample(9, [
-    null,
-    { type: "error", name: "compacted", revision: 5, oldestRevision: 4 },
-    { type: "range", revision: 5, count: 300, kvs },
-    { type: "result", revision: 5, succeeded: true, operations: [{ count: 2, kvCount: 1 }], kvs },
-    { type: "lease", id: 7n, ttl: 2, remainingMs: 300, revision: 5 },
-    { type: "events", kvs, from: 4, skip: 3 },
-    { type: "quota", quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
-  ]),
-  ...(
-    [
-      { type: "revoke", certificate },
-      { type: "undo", index },
-    ] as const
-  ).map((change) =>
+  queriesSample(storeQueries),
+  repliesSample(9, storeReplies),
+  ...revocationChanges.map((change) =>
     recordSample(["revocation", [encodeRevocation(change)], { revocationChange: change }]),
   ),
   segmentHeaderSample({
@@ -394,7 +418,96 @@ const samples: readonly Sample[] = [
       summary: { ...segmentHeader.snapshot!.summary, revocations },
     },
   }),
+  {
+    name: "record placeholder",
+    value: [{ kind: RECORD_KIND.placeholder, firstIndex: 5, lastIndex: index }],
+    // A copy starts with the checksum that precedes its records.
+    written: encodeCopy(piece).subarray(4),
+    read: (input) =>
+      [...recordHeadersOf(input)].map(({ kind, firstIndex, lastIndex }) => ({
+        kind,
+        firstIndex,
+        lastIndex,
+      })),
+  },
+  {
+    name: "full report",
+    value: { type: "status", report: FULL_REPORT },
+    written: encodeResponse({ type: "status", report: FULL_REPORT }).subarray(REPORT_OFFSET),
+    read: (text) => decodeResponse(pack([3, text])),
+    isText: true,
+  },
+  ...choiceSamples(),
 ];
+
+/** Returns the names in `table`. The type of the table makes a missing name a type error. */
+function allOf<Name extends string>(table: Record<Name, 1>): Name[] {
+  return Object.keys(table) as Name[];
+}
+
+/** Returns a sample for each value of each field that is encoded as a position in a list. */
+function choiceSamples(): Sample[] {
+  const rejection = { type: "rejected", text: "", leader: null, number: null } as const;
+  const round = { term: 4, round: 5 };
+  const hints = { prevLogIndex: 1, matchIndex: 2, hintIndex: 3, hintTerm: 4, durableIndex: 5 };
+  const append = { clientId: hex16(0xc1), firstSequence: 5, count: 1, sessionStartIndex: 3 };
+  return [
+    ...allOf<RejectionCode>({
+      ...{ "not leader": 1, "no leader": 1, "not bootstrapped": 1, "not member": 1, busy: 1 },
+      ...{ transferring: 1, "out of order": 1, "session expired": 1, "last index mismatch": 1 },
+      ...{ "too large": 1, "disk full": 1, unknown: 1, "configuration changed": 1, outdated: 1 },
+      ...{ forbidden: 1, corrupt: 1, trimmed: 1, "bad request": 1, stopping: 1, "lock lost": 1 },
+    }).map((code) => responseSample({ ...rejection, code })),
+    ...allOf<Variant<Request, "read">["consistency"]>({ linearizable: 1, stale: 1 }).map(
+      (consistency) =>
+        requestSample({ type: "read", from: 1, maxBytes: 2, consistency, waitMs: 3 }),
+    ),
+    ...allOf<Variant<Request, "store">["consistency"]>({
+      stale: 1,
+      linearizable: 1,
+      leader: 1,
+    }).map((consistency) => requestSample({ type: "store", waitMs: 1, body: bytes, consistency })),
+    ...allOf<Variant<Request, "revocations">["consistency"]>({ linearizable: 1, stale: 1 }).map(
+      (consistency) => requestSample({ type: "revocations", known: null, consistency }),
+    ),
+    ...allOf<Variant<Request, "stateMachineAppend">["kind"]>({
+      command: 1,
+      chunk: 1,
+      snapshot: 1,
+    }).map((kind) =>
+      requestSample({ type: "stateMachineAppend", ...append, ifLast: null, payloads: bytes, kind }),
+    ),
+    ...allOf<LeaseKind>({ lock: 1, once: 1, consumer: 1 }).map((kind) =>
+      requestSample({
+        type: "leases",
+        operation: { type: "acquire", ...lock, kind, offset: null, afterIndex: 8 },
+      }),
+    ),
+    ...allOf<Variant<RaftMessage, "voteReply">["result"]>({
+      granted: 1,
+      rejected: 1,
+      deferred: 1,
+    }).map((result) =>
+      frameSample({ type: "raft", message: { type: "voteReply", ...round, result } }),
+    ),
+    ...allOf<Variant<RaftMessage, "appendReply">["result"]>({
+      matched: 1,
+      conflict: 1,
+      diverged: 1,
+      "lost data": 1,
+    }).map((result) =>
+      frameSample({ type: "raft", message: { type: "appendReply", ...round, result, ...hints } }),
+    ),
+    ...allOf<Variant<WireFrame, "resourceReport">["store"]>({
+      ready: 1,
+      uncertain: 1,
+      down: 1,
+    }).map((store) => frameSample({ type: "resourceReport", wallMs: 1, fullAtBytes: 2, store })),
+    ...allOf<QueryMethod>({ multicast: 1, broadcast: 1, unicast: 1 }).map((method) =>
+      querySample({ ...query, method }),
+    ),
+  ];
+}
 
 function writtenTo(path: string, write: (disk: Disk) => void): Uint8Array {
   const disk = new FakeDisk();
@@ -432,5 +545,98 @@ describe("wire and disk formats", () => {
       const written = new Uint8Array(Buffer.from(bytes, isText ? "utf8" : "hex"));
       expect(read(written), name).toEqual(value);
     }
+  });
+});
+
+/** Returns the codes that a schema of variants knows, by offering each one to its decoder. */
+function codesOf(schema: Schema<unknown>): number[] {
+  return Array.from({ length: 256 }, (_, code) => code).filter((code) => {
+    const result = schema.read([code]);
+    return !(result instanceof DecodeError && result.reason === "unknown type");
+  });
+}
+
+/** Returns the code of a variant. */
+function codeOf(schema: Schema<unknown>, value: unknown): number {
+  return (schema.write(value) as readonly number[])[0]!;
+}
+
+const typesOf = (values: readonly { type: string }[]) => new Set(values.map(({ type }) => type));
+const plainFrames = frames.filter((frame) => frame.type !== "raft");
+const messages = frames.flatMap((frame) =>
+  frame.type === "raft" ? [{ ...frame.message, prevChecksum: 0, bytes }] : [],
+);
+const leaseOperations = requests.flatMap((each) => (each.type === "leases" ? each.operation : []));
+
+describe("the golden samples", () => {
+  it.each<[string, Schema<unknown>, readonly unknown[]]>([
+    ["frame", allFrames, plainFrames],
+    ["Raft message", raftMessages, messages],
+    ["request", requestSchema, requests],
+    ["response", responseSchema, allResponses],
+    ["operation on a lease", leaseRequest, leaseOperations],
+    ["change of a lease", leaseChange, changes],
+    ["change of a state machine", stateMachineChange, stateMachineChanges],
+    ["change of the revocations", revocationChange, revocationChanges],
+  ])("include every %s", (_, schema, values) => {
+    expect(new Set(values.map((value) => codeOf(schema, value)))).toEqual(new Set(codesOf(schema)));
+  });
+
+  it("include every kind of record", () => {
+    const names = Object.keys(RECORD_KIND).map((kind) => `record ${kind}`);
+    expect(samples.map(({ name }) => name)).toEqual(expect.arrayContaining(names));
+  });
+
+  it("include every query and reply of the store", () => {
+    const queryTypes = allOf<StoreQuery["type"]>({
+      ...{ range: 1, txn: 1, lease: 1, renew: 1, result: 1, watch: 1, snapshot: 1, quota: 1 },
+    });
+    const replyTypes = allOf<StoreReply["type"]>({
+      ...{ error: 1, range: 1, result: 1, lease: 1, events: 1, quota: 1 },
+    });
+    expect(typesOf(storeQueries)).toEqual(new Set(queryTypes));
+    expect(typesOf(storeReplies.filter((reply) => reply !== null))).toEqual(new Set(replyTypes));
+  });
+
+  it("include every state in a beacon, change of the membership and role", () => {
+    const states = allOf<Beacon["state"]["type"]>({
+      waiting: 1,
+      nonMember: 1,
+      member: 1,
+      leader: 1,
+    });
+    expect(typesOf(beacons.map(({ state }) => state))).toEqual(new Set(states));
+    const changeTypes = allOf<Variant<Request, "members">["change"]["type"]>({
+      ...{ addLearner: 1, promote: 1, demote: 1, remove: 1, replace: 1, add: 1 },
+    });
+    const sampled = requests.flatMap((each) => (each.type === "members" ? each.change : []));
+    expect(typesOf(sampled)).toEqual(new Set(changeTypes));
+    const roles = configuration.members.map(({ role }) => role);
+    expect(new Set(roles)).toEqual(
+      new Set(allOf<(typeof roles)[number]>({ voter: 1, learner: 1, joining: 1 })),
+    );
+  });
+});
+
+describe("the specifications", () => {
+  const text = ["CLIENT", "WIRE"].map((name) => readDocument(`src/transport/${name}.md`)).join("");
+
+  it.each<[string, Schema<unknown>, readonly { type: string }[], string]>([
+    ["frame", allFrames, plainFrames, ""],
+    ["Raft message", raftMessages, messages, "1, "],
+    ["request", requestSchema, requests, ""],
+    ["response", responseSchema, allResponses, ""],
+    ["operation on a lease", leaseRequest, leaseOperations, ""],
+  ])("have a layout with the right code for every %s", (_, schema, values, prefix) => {
+    const missing = values.filter((value) => {
+      const layout = `^ {4}${value.type} +\\[${prefix}${codeOf(schema, value)}[,\\]]`;
+      return !new RegExp(layout, "m").test(text);
+    });
+    expect(typesOf(missing)).toEqual(new Set());
+  });
+
+  it("list every kind of record", () => {
+    const table = /^\| Kind \| Entry [^]*?\n\n/m.exec(readDocument("src/storage/FORMAT.md"))![0];
+    expect(table.match(/(?<=^\| )\d+/gm)!.map(Number)).toEqual(Object.values(RECORD_KIND));
   });
 });

@@ -183,6 +183,19 @@ describe("a command", () => {
     expect(decodeCommand(fromHex(hex))).toEqual(command);
   });
 
+  it("has golden bytes for every code that the decoder knows", () => {
+    const isKnown = (code: number): boolean => {
+      try {
+        decodeCommand(Uint8Array.of(code));
+        return true;
+      } catch (error) {
+        return !String(error).includes("unknown");
+      }
+    };
+    const known = Array.from({ length: 64 }, (_, code) => code).filter(isKnown);
+    expect(new Set(GOLDEN_COMMANDS.map(([hex]) => fromHex(hex)[0]))).toEqual(new Set(known));
+  });
+
   it.each([
     ["an unknown code", fromHex("3f")],
     ["two callers", fromHex("0f 016e 00 0f 016e 00 07 0007")],
