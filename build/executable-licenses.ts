@@ -9,7 +9,7 @@ import { formatLicenses, readLicenses, readStandardLicense } from "./licenses.ts
 
 const root = resolve(import.meta.dir, "..");
 
-/** The licenses that Bun's notice names without including their text, as SPDX identifiers. */
+/** The licenses of Bun's parts, whose notices lack the text, as SPDX identifiers. */
 const RUNTIME_LICENSES = [
   "MIT",
   "LGPL-2.0",
@@ -21,6 +21,9 @@ const RUNTIME_LICENSES = [
   "Unicode-3.0",
   "IJG",
   "libpng-2.0",
+  "ISC",
+  "MPL-2.0",
+  "OpenSSL",
 ];
 
 /** Turns macros into ordinary imports, because one of them would start this script again. */
@@ -38,7 +41,21 @@ function read(path: string): string {
   return readFileSync(join(root, path), "utf8");
 }
 
-/** Returns Bun's own notice. Of Bun's npm packages, only bun-types contains it. */
+/**
+ * Returns what raft adds to Bun's own notice.
+ *
+ * @throws {Error} If the additions were written for another version of Bun.
+ */
+function readRuntimeAdditions(): string {
+  const additions = read("build/bun-notice.txt");
+  if (additions.startsWith(`Additions for Bun ${Bun.version}\n`)) return additions;
+  throw new Error(
+    `cannot embed Bun ${Bun.version}: build/bun-notice.txt is for another version. Compare it ` +
+      "with LICENSE.md in Bun's repository, and then update its first line.",
+  );
+}
+
+/** Returns Bun's own notice, which only the package bun-types has, with raft's additions. */
 function formatRuntimeNotice(): string {
   const { version } = JSON.parse(read("node_modules/bun-types/package.json")) as {
     version: string;
@@ -58,7 +75,8 @@ To use raft with a modified library, build Bun as described below, and run
 The following notice is docs/project/license.mdx of the npm package
 bun-types ${version}.
 
-${notice}`;
+${notice}
+${readRuntimeAdditions()}`;
 }
 
 const { metafile } = await Bun.build({
@@ -73,6 +91,7 @@ const licenses = {
   ...readLicenses(Object.keys(metafile!.inputs)),
   ...PAGE_LICENSES,
   [`Bun ${Bun.version}`]: formatRuntimeNotice(),
+  "ICU (part of Bun), as distributed with Node.js 20": read("build/bun-icu.LICENSE"),
   ...Object.fromEntries(
     RUNTIME_LICENSES.map((id) => [
       `${id} (standard text, for parts of Bun)`,

@@ -17,7 +17,10 @@ describe("raft help licenses", () => {
     expect(text).toMatch(/Copyright .* Buf Technologies/);
     expect(text).toContain("statically links JavaScriptCore");
     expect(text).toContain("GNU LIBRARY GENERAL PUBLIC LICENSE");
-    expect(text).not.toContain("vitest");
+    expect(text).toContain(`Additions for Bun ${Bun.version}`);
+    expect(text).toContain("based in part on the work of the Independent JPEG Group");
+    expect(text).toMatch(/Copyright © \S+ Unicode, Inc/);
+    expect(text).not.toMatch(/^vitest \d/m);
   });
 
   it("is not part of the complete manual", async () => {
