@@ -63,12 +63,13 @@ const storeMetadata: Schema<StoreMetadata> = struct({
   }),
   members: list(
     struct({
+      // The order is that of `readRegistration`, so that a loaded member is written as before.
       id: memberId,
+      clientUrls: list(anyText, Infinity),
       name: anyText,
       version: anyText,
       loopbackId: anyText,
       incarnation: anyText,
-      clientUrls: list(anyText, Infinity),
       index: uint,
     }),
     MAX_MEMBERS,
