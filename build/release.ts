@@ -120,7 +120,7 @@ function formatReadme(isWindows: boolean): string {
 The executable needs no installation. Open a terminal in this directory:
 
     ${raft} help getting-started    # set up a cluster
-    ${raft} help lab                # learn Raft in six exercises
+    ${raft} help lab                # learn Raft in seven exercises
     ${raft} --help                  # list all commands
 
 The directory docs has the guides as Markdown files. Their links that begin
