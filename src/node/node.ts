@@ -312,7 +312,7 @@ export class RaftNode implements NodeHandle {
     const { bootstrapper, shutdown, description } = this.#components;
     const discovery = this.#discovery;
     return [
-      ...(discovery === null ? [] : bootstrapper.diagnose(discovery.report())),
+      ...(discovery === null ? [] : bootstrapper.diagnose(discovery.report(), nowMs)),
       // A node that is shutting down does not report unresponsive members.
       ...(shutdown.isShuttingDown ? [] : (this.#memberWatch?.check(nowMs) ?? [])),
       ...(this.#replica?.diagnostics ?? []),

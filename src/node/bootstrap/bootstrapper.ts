@@ -127,8 +127,9 @@ export class Bootstrapper {
    * Call this method once, after the replica of an existing member has been started.
    */
   start(): BootstrapRecord | null {
-    this.#abstainUntilMs = this.#deps.clock.monotonicMs() + SUCCESSOR_WAIT_MS;
-    this.#updateAbstention();
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#abstainUntilMs = nowMs + SUCCESSOR_WAIT_MS;
+    this.#updateAbstention(nowMs);
     return this.advance();
   }
 
@@ -264,13 +265,15 @@ export class Bootstrapper {
    *
    * To have time to discover a successor, the node also abstains briefly after it starts, and after
    * it has lost contact with all other voters. That wait is skipped if all members are reachable.
+   *
+   * @param nowMs - The time at which the node last read its sockets. If the process has been paused
+   *   since, a later time would count that pause as silence of the voters, and abort an election.
    */
-  #updateAbstention(): void {
+  #updateAbstention(nowMs: MonotonicMs): void {
     const { self, bootstrapState, directory, peers, endpoint, clock } = this.#deps;
     const core = this.#deps.core();
     const { bootstrapRecord, successors: known } = directory.identity;
     if (core === undefined || bootstrapRecord === null) return;
-    const nowMs = clock.monotonicMs();
     const isLeader = core.role === "leader";
     const successors = mergeSuccessors(known, bootstrapRecord, isLeader, bootstrapState.hellos);
     if (JSON.stringify(successors) !== JSON.stringify(known)) {
@@ -289,7 +292,7 @@ export class Bootstrapper {
       ({ id, role }) => id !== self.id && role === "joining",
     );
     if (others.length > 0 && [...others, ...joining].every((member) => missing.includes(member)))
-      this.#abstainUntilMs = nowMs + SUCCESSOR_WAIT_MS;
+      this.#abstainUntilMs = clock.monotonicMs() + SUCCESSOR_WAIT_MS;
     // Wait for missing learners too, because a successor cluster can be created from a learner's
     // log.
     const isWaiting = missing.length > 0 && nowMs < this.#abstainUntilMs;
@@ -335,10 +338,12 @@ export class Bootstrapper {
   /**
    * Returns the problems that keep this node from forming, joining or taking part in its cluster.
    * Also updates whether the node withholds its vote, so call this method periodically.
+   *
+   * @param nowMs - The time at which the current iteration of the event loop began.
    */
-  diagnose(discovery: DiscoveryReport): readonly Diagnostic[] {
+  diagnose(discovery: DiscoveryReport, nowMs: MonotonicMs): readonly Diagnostic[] {
     const { options, bootstrapState, peers, directory } = this.#deps;
-    this.#updateAbstention();
+    this.#updateAbstention(nowMs);
     const successor = this.#awaitedSuccessor;
     if (successor !== undefined) return this.#deps.superseded.diagnostics(successor);
     this.#maybeReportWaiting();

@@ -50,11 +50,15 @@ function setUp(
   const core = {
     configuration: localConfiguration ?? configuration(0, []),
     reportRemoved: () => {},
+    isAbstaining: false,
+    setAbstaining: (isAbstaining: boolean) => void (core.isAbstaining = isAbstaining),
   };
+  /** The clock, and the start of the current iteration. Every peer last responded at time 0. */
+  const time = { nowMs: 0, iterationMs: 0 };
   const deps = stub<BootstrapperDependencies>({
     options: { key: KEY, timings: DEFAULT_TIMINGS },
     self,
-    clock: { monotonicMs: () => 0, wallMs: () => 5_000 },
+    clock: { monotonicMs: () => time.nowMs, wallMs: () => 5_000 },
     bootstrapState,
     directory: {
       clusterId: "A",
@@ -69,6 +73,7 @@ function setUp(
     },
     peers: {
       known: new Map(),
+      connectionTo: () => ({ lastContactMs: 0 }),
       reachableHosts: () => ["10.0.0.4"],
       addressOf: () => ({ host: "10.0.0.1", port: 7_401 }),
       nameOf: (peerId: number) => ({ id: peerId, userHost: null }),
@@ -102,18 +107,16 @@ function setUp(
     bootstrapper.handleHello(hello);
   };
   const diagnose = (...discovered: readonly DiscoveredNode[]) =>
-    bootstrapper.diagnose({
-      interfaces: [],
-      methods: [],
-      discovered,
-      multicastBlocked: [],
-      problems: [],
-    });
+    bootstrapper.diagnose(
+      { interfaces: [], methods: [], discovered, multicastBlocked: [], problems: [] },
+      time.iterationMs,
+    );
   return {
     bootstrapper,
     bootstrapState,
     identity,
     core,
+    time,
     events,
     connected,
     receiveHello,
@@ -133,6 +136,17 @@ describe("Bootstrapper", () => {
       expect(bootstrapState.hellos.length).toBeLessThan(2);
       expect(events).toEqual(["hello"]);
     }
+  });
+
+  it("abstains if the voters are silent, but not if only its own process was paused", () => {
+    const { identity, core, time, diagnose } = setUp(1, configuration(1, [1, 2, 3]));
+    Object.assign(identity, { bootstrapRecord: RECORD });
+    const abstentions = [100, 3_000].map((iterationMs) => {
+      Object.assign(time, { iterationMs, nowMs: 3_000 });
+      diagnose();
+      return core.isAbstaining;
+    });
+    expect(abstentions).toEqual([false, true]);
   });
 
   it("emits 'peer connected' before 'bootstrapped', even if both happen at once", () => {
