@@ -15,7 +15,12 @@ import {
 } from "./append-entries.ts";
 import { advanceCommitIndex } from "./commit.ts";
 import { maybePromote, proposeConfiguration } from "./configuration-change.ts";
-import { detectFalseAlarm, measureVoteSync, sampleCommitDelay } from "./delays.ts";
+import {
+  detectFalseAlarm,
+  measureVoteSync,
+  recordExpiredCampaign,
+  sampleCommitDelay,
+} from "./delays.ts";
 import { isSyncingVote, resetElectionTimer } from "./election-timer.ts";
 import { handleRequestVoteReply, handleRequestVote } from "./election.ts";
 import { canCampaign } from "./eligibility.ts";
@@ -424,6 +429,8 @@ export class Core {
     const state = this.#state;
     state.isAbstaining = isAbstaining;
     if (!isAbstaining || state.candidacy === null) return;
+    // If the votes still arrive, the voters were only slow, and the election timeout must grow.
+    recordExpiredCampaign(state, state.candidacy.round);
     const reason = "a restored or recovered cluster may have replaced this cluster";
     becomeFollower(state, state.hardState.term, null, reason);
   }

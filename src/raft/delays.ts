@@ -105,7 +105,7 @@ export function measureVoteSync(state: CoreState, startedMs: MonotonicMs): void 
   resetElectionTimer(state);
 }
 
-/** Remembers the election or pre-vote that has just timed out, because votes may still arrive. */
+/** Remembers an election or pre-vote that has ended undecided, because votes may still arrive. */
 export function recordExpiredCampaign(state: CoreState, round: number): void {
   const { expiredCampaigns, nowMs } = state;
   expiredCampaigns.set(round, state.electionDeadlineMs - state.electionTimeoutMs);

@@ -54,7 +54,7 @@ export interface CoreState {
   leaderContactMs: MonotonicMs;
   /** The processes that this node last suspected of a crash. Null once one proves to be alive. */
   suspicion: Suspicion | null;
-  /** The start times of the elections and pre-votes that recently timed out, by their round. */
+  /** The start times of the elections and pre-votes that recently ended undecided, by round. */
   readonly expiredCampaigns: Map<number, MonotonicMs>;
   /** The time at which the election timer expires (§5.2). */
   electionDeadlineMs: MonotonicMs;

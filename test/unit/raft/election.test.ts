@@ -95,6 +95,18 @@ describe("Core.expireElectionTimer", () => {
   });
 });
 
+describe("a pre-vote that the node gives up in order to abstain", () => {
+  it("lengthens the election timeout if its votes arrive late", () => {
+    const node = new CoreFixture();
+    node.advance(TIMINGS.electionMaxMs);
+    node.core.setAbstaining(true);
+    node.advance(3 * TIMINGS.electionMinMs);
+    node.grantLast(2, "preVote");
+    expect(node.core.role).toBe("follower");
+    expect(node.core.timings.electionMinMs).toBe(4 * TIMINGS.electionMinMs);
+  });
+});
+
 describe("Raft election restriction (§5.4.1)", () => {
   it.each([
     [
