@@ -157,6 +157,7 @@ export class LogStore {
     const writer = new LogWriter(start, segments, {
       cache: () => this.cache,
       baseIndex: () => this.baseIndex,
+      commitIndex: () => this.commitIndex,
       lastEssentialIndex: () => this.state.lastEssentialIndex,
       stateBefore: (firstIndex, historyFrom) => this.stateBefore(firstIndex, historyFrom),
       onSegmentDurable: () => this.handleSegmentDurable(),

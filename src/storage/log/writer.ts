@@ -68,6 +68,7 @@ export interface WriterSource {
   /** Returns the cache, which holds every record that is not durable yet. */
   cache(): LogCache;
   baseIndex(): LogIndex;
+  commitIndex(): LogIndex;
   /** See `ReplicatedState.lastEssentialIndex`. */
   lastEssentialIndex(): LogIndex;
   /** Returns the snapshot and the preceding term for a new segment that starts at `firstIndex`. */
@@ -354,8 +355,13 @@ export class LogWriter {
       ? []
       : this.segments.all.filter((old) => old.firstIndex < firstIndex);
     // The header of the first segment serves as the snapshot, so it must describe only committed
-    // entries. That holds for any segment that starts at or before `firstReadableIndex`.
-    const firstNeeded = Math.min(this.firstReadableIndex, this.pinnedIndex);
+    // entries. That holds for any segment that starts at or before `firstReadableIndex`. After a
+    // restart, the node must first learn again that the entries which a pin has kept are committed.
+    const firstNeeded = Math.min(
+      this.firstReadableIndex,
+      this.pinnedIndex,
+      source.commitIndex() + 1,
+    );
     const oldestRetained = earlier.findLast(
       ({ header }) => header.snapshot !== null && header.firstIndex <= firstNeeded,
     );

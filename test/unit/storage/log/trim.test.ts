@@ -67,6 +67,20 @@ async function runBackgroundWork(log: LogStore): Promise<void> {
 }
 
 describe("a trim entry (a command to delete old log entries)", () => {
+  it("deletes the segments that a pin has kept only once the restarted log knows that they are committed", async () => {
+    const { disk, log: pinned } = await tenEntries();
+    pinned.pin(1);
+    await trim(pinned, 6);
+    await commit(pinned);
+    pinned.close();
+    const { log } = openTestStore(disk);
+    await fill(log, 12, 16);
+    expect([log.firstReadableIndex, log.baseIndex, log.commitIndex]).toEqual([6, 0, 0]);
+    log.markCommitted(16);
+    await fill(log, 17, 20);
+    expect(log.baseIndex).toBe(4);
+  });
+
   it("deletes old segments as soon as it is committed, without waiting for another append", async () => {
     const { disk, log } = await tenEntries();
     const before = listSegmentNames(disk).length;
