@@ -525,6 +525,8 @@ export class LogWriter {
     this.lastTickMs = nowMs;
     if (this.isStopped) return;
     this.preallocator.tick(nowMs);
+    // The preallocation may have failed just now.
+    if (this.isStopped) return;
     // Write the marker even if a flush is waiting for a new segment. On a full disk that wait can
     // be long, and after a crash recovery would have no space to copy a batch that lacks a marker.
     if (nowMs < this.syncMarkerDueMs || this.inflight !== null || this.mustStartSegment) return;

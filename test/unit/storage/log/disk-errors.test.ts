@@ -3,12 +3,15 @@
  * disk, the log continues by itself once there is free space.
  */
 
-import { describe, expect, it } from "vitest";
-import type { DiskError } from "../../../../src/os/disk.ts";
+import { describe, expect, it, vi } from "vitest";
+import { type DiskError, DiskFailure } from "../../../../src/os/disk.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
+  appendAndFlush,
   appendText,
+  contentsOf,
+  createLogFixture,
   createTestStore,
   corruptRecord,
   startFlush,
@@ -116,6 +119,25 @@ describe("LogStore with disk errors", () => {
       }
     },
   );
+
+  it("writes no sync marker after the preallocation has failed in the same tick", async () => {
+    const errors: string[] = [];
+    let hasSpace = false;
+    const { disk, log } = createLogFixture(undefined, {
+      onFatal: ({ code }) => void errors.push(code),
+      canAllocate: () => hasSpace,
+    });
+    log.tick(0);
+    await appendAndFlush(log, 1, ["a"]);
+    const before = contentsOf(disk, log.activeSegmentName);
+    hasSpace = true;
+    vi.spyOn(disk, "open").mockImplementationOnce((name) => {
+      throw new DiskFailure("EIO", name, "open failed");
+    });
+    log.tick(ITERATION_MS);
+    expect(errors).toEqual(["EIO"]);
+    expect(contentsOf(disk, log.activeSegmentName).equals(before)).toBe(true);
+  });
 
   it("never loses entries silently if a disk read fails", () => {
     for (let after = 0; ; after++) {
