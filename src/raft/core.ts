@@ -68,7 +68,7 @@ import type {
 export class Core {
   readonly #state: CoreState;
 
-  /** Creates a follower from the state recovered from disk, all of which counts as durable. */
+  /** Creates a follower from the state recovered from disk. */
   constructor(options: CoreOptions) {
     const state = createState(options);
     this.#state = state;

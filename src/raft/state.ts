@@ -225,7 +225,7 @@ export function createState(options: CoreOptions): CoreState {
     random: options.random ?? seededRandom(options.seed),
     log: new TermRuns(baseIndex, baseTerm, runs, lastIndex),
     configurations,
-    durability: new DurabilityTracker(lastIndex),
+    durability: new DurabilityTracker(options.durableIndex ?? lastIndex),
     hardState: new HardStateWriter(options.hardState),
     outbox: new Outbox(),
     receiveWindows: new Map(),

@@ -118,6 +118,11 @@ export interface CoreOptions {
   /** The index of the last entry in the log, or `baseIndex` if the log is empty. */
   readonly lastIndex: LogIndex;
   /**
+   * The last index that is synced to disk. The default is `lastIndex`. It is lower at the first
+   * start of a recovered cluster, whose first record is still in memory.
+   */
+  readonly durableIndex?: LogIndex;
+  /**
    * The configuration as of `baseIndex`, followed by every configuration entry in the log. The list
    * is never empty.
    */

@@ -178,6 +178,7 @@ export class Replica {
       baseTerm: log.baseTerm,
       termRuns: [...log.state.termRuns],
       lastIndex: log.lastIndex,
+      durableIndex: log.durableIndex,
       configurations: [...log.state.configurations],
       commitIndex: log.baseIndex,
       minCommitIndexToVote: store.minCommitIndexToVote,
