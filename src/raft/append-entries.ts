@@ -243,6 +243,10 @@ function appendRecords(
 /** Deletes the conflicting entry at `index` and all later entries, including any configurations. */
 function truncateLog(state: CoreState, index: LogIndex, leaderEntryTerm: Term): void {
   assert(
+    state.log.termAt(index) !== leaderEntryTerm || !state.isLogStateKnown,
+    `cannot truncate at index ${index}, because its term does not conflict with the leader's`,
+  );
+  assert(
     index > state.commitIndex,
     `cannot truncate at index ${index}, because the commit index is ${state.commitIndex}`,
   );

@@ -75,6 +75,14 @@ function appendConfiguration(
 ): Configuration {
   const difference = countVoterChanges(state.configurations.latest.members, members);
   assert(difference <= 1, `one configuration entry would change ${difference} voters`);
+  assert(
+    members.some(({ role }) => role === "voter"),
+    "a configuration entry would leave no voter",
+  );
+  assert(
+    state.configurations.latest.index <= state.commitIndex && hasCommittedInTerm(state, leadership),
+    "a membership change has started before the previous one and the leader's no-op are committed",
+  );
   const configuration = { index: state.log.lastIndex + 1, members };
   state.log.append(configuration.index, state.hardState.term);
   state.configurations.append(configuration);

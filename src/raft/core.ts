@@ -549,6 +549,7 @@ export class Core {
       state.lastWriteId += 1;
       return state.lastWriteId;
     });
+    assertInvariants(state);
     const committed = state.commitIndex > state.reportedCommitIndex ? state.commitIndex : null;
     state.reportedCommitIndex = state.commitIndex;
     return state.outbox.takeReady(hardState, committed);

@@ -31,6 +31,7 @@ export class DurabilityTracker {
 
   /** Records the start of a write that covers the log up to `lastIndex`. */
   startWrite(writeId: WriteId, lastIndex: LogIndex, nowMs: MonotonicMs): void {
+    assert(lastIndex >= this.#durableIndex, "a write of the log ends before the durable index");
     this.#pendingWrites.push({ writeId, startedMs: nowMs, lastIndex });
   }
 

@@ -3,6 +3,7 @@
  * pre-vote.ts, and the candidate's transitions are in roles.ts.
  */
 
+import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeIdentity, Term } from "../base/types.ts";
 import { measureLateVote } from "./delays.ts";
 import { resetElectionTimer } from "./election-timer.ts";
@@ -39,6 +40,10 @@ export function handleRequestVote(
   const decision = decideVote(state, from, request);
   if (decision.result === "rejected") return sendVoteReply(state, from, request, decision);
   if (state.hardState.votedFor === null) {
+    assert(
+      !state.isAbstaining && votingDisabledReason(state) === null,
+      "a node has voted although it abstains or its log is unusable",
+    );
     state.hardState.vote({ id: from.id, incarnation: from.incarnation, bootId: from.bootId });
   }
   if (state.role === "pre-candidate") {
@@ -183,7 +188,12 @@ function sendVoteReply(
   request: RequestVote,
   decision: VoteDecision,
 ): void {
-  const { term } = state.hardState;
+  const { term, votedFor } = state.hardState;
+  assert(
+    decision.result !== "granted" ||
+      (term === request.term && votedFor !== null && isVoteFor(votedFor, from)),
+    "a node has granted a vote that it has not recorded (§5.2)",
+  );
   emitDecision(state, from, request, decision);
   reply(state, from, { type: "voteReply", term, round: request.round, result: decision.result });
 }

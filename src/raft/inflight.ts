@@ -1,5 +1,6 @@
 /** Tracks the entries that a leader has sent to one follower, and detects which were lost. */
 
+import { assert } from "../base/assert.ts";
 import { buggify } from "../base/buggify.ts";
 import type { LogIndex } from "../base/types.ts";
 
@@ -161,6 +162,10 @@ export class Inflight {
       this.#start += 1;
       range = this.#ranges[this.#start];
     }
+    assert(
+      !this.isEmpty || (this.#bytes === 0 && this.#inTransit.size === 0),
+      "acknowledged entries still count as in flight",
+    );
     if (this.isEmpty) this.clear();
     else if (this.#start > MAX_DROPPED_RANGES || buggify("early discard")) {
       this.#ranges = this.#ranges.slice(this.#start);

@@ -50,4 +50,40 @@ export function assertInvariants(state: CoreState): void {
     leadership === null || !hasStrandedReads(state, leadership),
     "a pending read is not being processed",
   );
+  assert(hardState.isPending || !state.outbox.hasHeld, "a message waits for a completed write");
+  assertRoleInvariants(state);
+}
+
+/** Asserts what a node may do in its role. */
+function assertRoleInvariants(state: CoreState): void {
+  const { role, self, log, hardState, commitIndex, leadership, candidacy } = state;
+  assert((role === "leader") === (state.leader === self), "the role does not match the leader");
+  assert(
+    role === "leader" || state.outbox.coreEntry === null,
+    "a node that is not the leader has created an entry",
+  );
+  if (role === "follower") return;
+  assert(state.isLogStateKnown, "a node campaigns or leads without knowing the membership");
+  assert(
+    state.lostRange === null && commitIndex >= state.minCommitIndexToVote,
+    "a node campaigns or leads although its log may lack acknowledged entries",
+  );
+  assert(
+    role === "pre-candidate" || hardState.votedFor?.bootId === self.bootId,
+    "a candidate or leader has not voted for itself (§5.2)",
+  );
+  if (candidacy !== null) {
+    assert(candidacy.isPreVote === (role === "pre-candidate"), "a pre-vote counts as an election");
+    assert(state.leader === null, "a node campaigns while it follows a leader");
+    assert(!state.isAbstaining, "a node campaigns while it abstains");
+  }
+  if (leadership === null) return;
+  assert(
+    log.lastIndex >= leadership.noopIndex && log.lastTerm === hardState.term,
+    "the leader has removed its own entries (§5.3, Leader Append-Only)",
+  );
+  assert(
+    commitIndex < log.lastIndex || leadership.uncommitted.isEmpty,
+    "a committed proposal still counts as uncommitted",
+  );
 }

@@ -34,6 +34,11 @@ export class Outbox {
     this.#held.push(outgoing);
   }
 
+  /** Whether any message waits for the term and vote to be synced to disk. */
+  get hasHeld(): boolean {
+    return this.#held.length > 0;
+  }
+
   /** Queues the held messages for sending. Call this method once the term and vote are on disk. */
   releaseHeld(): void {
     for (const held of this.#held) this.#messages.push(held);

@@ -44,6 +44,10 @@ const MAX_BLIND_RETRANSMIT_BYTES = 1_024;
 export function scheduleSends(state: CoreState, leadership: LeaderState): void {
   for (const peer of leadership.peers.values()) {
     if (!canSend(state, peer) || maybeThrottle(state, leadership, peer)) continue;
+    assert(
+      peer.matchIndex < peer.nextIndex && peer.nextIndex <= state.log.lastIndex + 1,
+      "a follower's nextIndex is not between its matchIndex and the end of the log (Figure 2)",
+    );
     const { baseIndex } = state.log;
     // The entries to retransmit may have been trimmed since they were first sent.
     if ((peer.inflight.nextLost()?.firstIndex ?? Infinity) <= baseIndex)
