@@ -206,6 +206,10 @@ export class ReplicatedState {
    * @param historyFrom - The first index for which the snapshot lists terms and configurations.
    */
   snapshotBefore(firstIndex: LogIndex, historyFrom: LogIndex): StateSnapshot {
+    assert(
+      firstIndex > (this.applied[this.firstUnsettled - 1]?.firstIndex ?? -1),
+      `cannot compute the state before index ${firstIndex}, because that entry is settled`,
+    );
     const start = this.positionOfIndex(firstIndex);
     // Go backward through the later records to find the sessions as they were before `firstIndex`.
     const earlierSessions = new Map<string, ClientSession | null>();

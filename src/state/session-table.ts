@@ -110,6 +110,7 @@ export class SessionTable {
   undo(undo: SessionUndo): void {
     const slot = this.slots.get(undo.clientId);
     assert(slot !== undefined, `cannot roll back unknown session ${undo.clientId}`);
+    assert(slot === this.newest, "the appends of the sessions are not undone newest first");
     this.unlink(slot);
     if (undo.previous === null) {
       this.slots.delete(undo.clientId);
@@ -178,6 +179,7 @@ export class SessionTable {
 
   private evictOldest(): { readonly clientId: string; readonly session: ClientSession } {
     const slot = this.oldest;
+    assert(slot !== NO_SLOT, "a full session table has no oldest session");
     const clientId = this.clientIds[slot] ?? "";
     const session = this.rowAt(slot);
     this.unlink(slot);
@@ -192,6 +194,11 @@ export class SessionTable {
     this.clientIds[slot] = clientId;
     writeId(this.rows, slot * SESSION_ROW_BYTES, clientId);
     this.slots.set(clientId, slot);
+    assert(
+      this.slots.size + this.freeSlots.length === this.clientIds.length,
+      "a slot of the session table is lost, or is used twice",
+    );
+    assert(this.slots.size <= this.maxSessions, "the session table exceeds its limit");
     return slot;
   }
 
