@@ -59,6 +59,8 @@ export interface Slot {
 export class HardStateStore {
   /** The term and vote that were last passed to `write`. They may not be durable yet. */
   current: HardState;
+  /** The latest term and vote that are synced to disk. */
+  durable: HardState;
   private readonly file: DiskFile;
   private readonly onFatal: (error: DiskError) => void;
   private counter: number;
@@ -75,6 +77,7 @@ export class HardStateStore {
   ) {
     this.file = file;
     this.current = current;
+    this.durable = current;
     this.counter = counter;
     this.onFatal = onFatal;
   }
@@ -88,6 +91,11 @@ export class HardStateStore {
     assert(
       hardState.term >= this.current.term,
       `the term cannot decrease from ${this.current.term} to ${hardState.term}`,
+    );
+    const { term, votedFor } = this.current;
+    assert(
+      hardState.term > term || votedFor === null || hardState.votedFor?.bootId === votedFor.bootId,
+      `the vote in term ${term} cannot change (§5.2)`,
     );
     this.current = hardState;
     if (this.isWriting) this.queuedWrite = { hardState, done };
@@ -123,6 +131,7 @@ export class HardStateStore {
     this.counter += 1;
     const bytes = encodeSlot(this.counter, hardState);
     this.writeSlot(0, bytes, () => {
+      this.durable = hardState;
       this.writeSlot(1, bytes, () => {
         this.isWriting = false;
         const next = this.queuedWrite;

@@ -6,6 +6,7 @@
  * stays unchanged until the page is reused, which happens no earlier than two syncs after the read.
  */
 
+import { assert } from "../../base/assert.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { readU32 } from "../../protocol/bytes.ts";
@@ -157,6 +158,7 @@ export class LogCache {
         page.offsets.length = row;
       }
     }
+    assert(this.pages.length > 0 || this.bytes === 0, "an empty cache still counts bytes");
     this.lastIndex = index - 1;
     this.lastChecksum = lastChecksum;
   }
@@ -235,6 +237,7 @@ export class LogCache {
       const found = this.find(next);
       if (found === null) break;
       const { page, row } = found;
+      assert(page.firstIndexes[row] === next, "a batch would start in the middle of a record");
       const start = page.offsets[row] ?? 0;
       let end = row;
       while (end < page.offsets.length && (page.firstIndexes[end] ?? 0) <= to) {

@@ -66,6 +66,10 @@ export class SegmentList {
    *   durable.
    */
   activate(segment: SegmentFile): readonly SegmentFile[] {
+    assert(
+      segment.header.segmentNumber > this.active.header.segmentNumber,
+      "the number of a segment was used again",
+    );
     const isReplaced = (old: SegmentFile): boolean => {
       return old.firstIndex >= segment.firstIndex || segment.header.previousSegment === 0;
     };

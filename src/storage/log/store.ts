@@ -636,6 +636,17 @@ export class LogStore {
     this.durableIndex = Math.max(this.durableIndex, index);
     this.settle();
     this.cache.evict(this.durableIndex);
+    const { baseIndex, commitIndex, durableIndex, lastIndex, writer } = this;
+    assert(
+      baseIndex <= commitIndex && baseIndex <= durableIndex,
+      "the log has deleted an entry that is not both committed and durable",
+    );
+    assert(
+      durableIndex <= writer.writtenIndex && writer.writtenIndex <= lastIndex,
+      "an entry counts as durable although it is not written, or as written although it is truncated",
+    );
+    assert(commitIndex <= lastIndex, "the log has lost a committed entry");
+    assert(this.cache.firstIndex <= durableIndex + 1, "an entry is neither cached nor durable");
   }
 
   private handleSegmentRepaired(): void {

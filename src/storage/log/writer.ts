@@ -9,6 +9,7 @@
  * proves to recovery that the previous batch was synced.
  */
 
+import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
@@ -158,7 +159,13 @@ export class LogWriter {
       ? Number.POSITIVE_INFINITY
       : options.nowMs + SYNC_MARKER_DELAY_MS;
     const events = {
-      canAllocate: (bytes: number) => options.canAllocate?.(bytes, this.spacePurpose) ?? true,
+      canAllocate: (bytes: number) => {
+        assert(
+          !this.isWritingHeader,
+          "a segment file was prepared before the previous one was durable",
+        );
+        return options.canAllocate?.(bytes, this.spacePurpose) ?? true;
+      },
       onChange: () => this.step(),
       onFatal: (error: DiskError) => this.fail(error),
     };
@@ -452,6 +459,13 @@ export class LogWriter {
     records: CachedRecords | null,
     header: Uint8Array | null,
   ): void {
+    assert(!this.isStopped, "the log was written after it had failed or was closed");
+    assert(this.inflight === null, "a batch was written before the previous batch was synced");
+    assert(!this.mustStartSegment, "a batch was added to a segment that is truncated or replaced");
+    assert(
+      header === null || header.length === segment.endOffset,
+      "the first batch of a segment does not directly follow its header",
+    );
     const firstIndex = this.writtenIndex + 1;
     const length = records?.bytes ?? 0;
     const batch = {
@@ -465,6 +479,10 @@ export class LogWriter {
     if (header !== null) file.writeSync(0, header);
     const offset = segment.endOffset + BATCH_HEADER_BYTES;
     const batchEnd = offset + length;
+    assert(
+      records === null || batchEnd + BATCH_HEADER_BYTES <= segment.header.segmentBytes,
+      "a batch leaves no room for the sync marker in its segment",
+    );
     const parts = [encodeBatchHeader(batch, segment.seed), ...(records?.views ?? [])];
     writeParts(file, segment.endOffset, parts, BATCH_HEADER_BYTES + length);
     if (records !== null)
