@@ -212,6 +212,10 @@ export class ChunkReceiver {
     assert(this.#streams.get(id) === stream, "an inbound stream was removed twice");
     this.#streams.delete(id);
     this.#unfinishedBytes -= stream.totalBytes;
+    assert(
+      this.#streams.size > 0 || this.#unfinishedBytes === 0,
+      "a receiver without streams still counts bytes",
+    );
     this.#flowControl.unregister(stream);
   }
 
@@ -227,6 +231,7 @@ export class ChunkReceiver {
   }
 
   #markFinished(id: number): void {
+    assert(!this.#finished.has(id), "a large frame was delivered twice");
     this.#finished.add(id);
     this.#highestFinished = Math.max(this.#highestFinished, id);
     for (const old of this.#finished)

@@ -377,6 +377,7 @@ export class ChunkSender {
       stream.sentAtMs[index] = nowMs;
       stream.sendNumbers[index] = ++this.#sendCount;
     }
+    assert(first + count <= stream.chunkCount, "a run extends beyond the end of its frame");
     const { id, chunkBytes } = stream;
     const totalBytes = stream.bytes.length;
     const bytes = stream.bytes.subarray(first * chunkBytes, (first + count) * chunkBytes);
@@ -441,6 +442,10 @@ export class ChunkSender {
     stream.states[index] = state;
     stream.inFlightBytes += bytes;
     this.#inFlightBytes += bytes;
+    assert(
+      stream.inFlightBytes >= 0 && stream.inFlightBytes <= this.#inFlightBytes,
+      "a stream and its connection disagree about the bytes in flight",
+    );
   }
 
   #growWindow(bytes: number, chunkBytes: number): void {

@@ -67,6 +67,11 @@ export class ConnectionTable {
     assert(!this.peers.has(peer.bootId), "a process has two connections");
     this.peers.set(peer.bootId, peer);
     if (isNode(peer) && !peer.hasDuplicateId) this.nodePeers = [...this.nodePeers, peer];
+    assert(
+      this.nodePeers.length <= MAX_NODE_CONNECTIONS &&
+        this.peers.size <= MAX_NODE_CONNECTIONS + MAX_CLIENT_CONNECTIONS,
+      "the table of connections exceeds its limit",
+    );
   }
 
   /**
@@ -74,6 +79,7 @@ export class ConnectionTable {
    * process with that ID becomes active.
    */
   remove(peer: Peer): void {
+    assert(this.peers.get(peer.bootId) === peer, "a connection was closed twice");
     this.nodePeers = this.nodePeers.filter((other) => other !== peer);
     peer.closed = true;
     peer.receiver.expireStalled(Infinity);
@@ -115,6 +121,10 @@ export class ConnectionTable {
    * contact recently.
    */
   maybeActivate(peer: Peer, id: NodeId, nowMs: MonotonicMs): void {
+    assert(
+      !peer.closed && !peer.hasDuplicateId,
+      "a closed connection, or one with this node's own ID, was about to become active",
+    );
     const active = this.#activeByNodeId.get(id);
     if (active === undefined || nowMs - active.lastContactMs >= ACTIVE_PEER_TIMEOUT_MS)
       this.#activeByNodeId.set(id, peer);
