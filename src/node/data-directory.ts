@@ -3,6 +3,7 @@
  * free disk space, and opens the log and the hard state (term and vote) once the node is a member.
  */
 
+import { assert } from "../base/assert.ts";
 import { type Address, formatAddress, parseAddress, splitUserHost } from "../base/hosts.ts";
 import { MAX_MEMBERS, diskReserveBytes } from "../base/limits.ts";
 import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
@@ -264,6 +265,10 @@ export class DataDirectory {
 
   /** Stores the bootstrap record and syncs it to disk. The record never changes afterwards. */
   writeBootstrapRecord(record: BootstrapRecord, createdAtMs: WallMs): void {
+    assert(
+      this.#identity.bootstrapRecord === null,
+      "a data directory has accepted a second bootstrap record",
+    );
     this.#save({ bootstrapRecord: record, createdAtMs });
   }
 
@@ -272,6 +277,10 @@ export class DataDirectory {
    * then on the node never bootstraps again, and a missing hard state counts as data loss.
    */
   becomeMember(record: BootstrapRecord): void {
+    assert(
+      !this.#identity.member,
+      "the log and the vote of a member were about to be created again",
+    );
     const created = createStore(this.#storeOptions(record, () => {}));
     if (!created.ok) throw this.#toStartError(created);
     this.#save({ member: true });

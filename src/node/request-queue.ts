@@ -7,6 +7,7 @@
  * contain thousands of requests.
  */
 
+import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
@@ -80,6 +81,10 @@ export class RequestQueue {
       this.queuedBytes -= frame.body.length + REQUEST_OVERHEAD_BYTES;
       this.#queues.delete(from);
       if (queue.length > 0) this.#queues.set(from, queue);
+      assert(
+        this.#queues.size > 0 || this.queuedBytes === 0,
+        "an empty request queue still counts bytes",
+      );
       const nowMs = this.#clock.monotonicMs();
       if (nowMs - receivedMs > MAX_REQUEST_DELAY_MS) this.dropCount += 1;
       else this.#serveInSlice(from, frame, nowMs);

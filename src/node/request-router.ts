@@ -3,6 +3,7 @@
  * request is forwarded at most once.
  */
 
+import { assert } from "../base/assert.ts";
 import { splitUserHost } from "../base/hosts.ts";
 import type { ClusterId, LogIndex, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
@@ -111,7 +112,10 @@ export class RequestRouter {
     const request = decodeRequest(frame.body);
     const isClientAppend =
       from.remote.kind === "client" && typeof request !== "string" && isAppendRequest(request);
+    let hasResponded = false;
     const sendResponse = (result: Response): void => {
+      assert(!hasResponded, "a request got two responses");
+      hasResponded = true;
       const { peers, endpoint } = this.#deps;
       if (isClientAppend && result.type === "rejected")
         this.rejectedAppends[result.code] = (this.rejectedAppends[result.code] ?? 0) + 1;

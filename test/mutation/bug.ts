@@ -17,6 +17,14 @@ export interface Bug extends Edit {
   readonly detectedBy: readonly string[];
 }
 
+/**
+ * Returns the edit that disables an assertion on one line. A bug needs it to show that a suite's
+ * own checks detect it, because the assertion would stop the node first.
+ */
+export function withoutAssertion(file: string, condition: string): Edit {
+  return { file, find: `assert(${condition},`, replace: "assert(true," };
+}
+
 /** Returns all edits of a bug, in the order in which they must be applied. */
 export function editsOf(bug: Bug): readonly Edit[] {
   return [bug, ...(bug.extraEdits ?? [])];

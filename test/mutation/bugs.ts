@@ -4,7 +4,7 @@
  */
 
 import { RULES } from "../../src/playground/rules.ts";
-import type { Bug } from "./bug.ts";
+import { type Bug, withoutAssertion } from "./bug.ts";
 import { CLEANING_BUGS } from "./cleaning-bugs.ts";
 import { STORE_BUGS } from "./store-bugs.ts";
 
@@ -106,6 +106,9 @@ export const BUGS: readonly Bug[] = [
     file: "src/node/replica/read-queue.ts",
     find: "    if (core.commitIndex < index) {\n",
     replace: "    if (index === Infinity) {\n",
+    extraEdits: [
+      withoutAssertion("src/node/replica/read-queue.ts", "index <= this.#deps.core.commitIndex"),
+    ],
     detectedBy: [SIMULATOR_UNDER_LOAD, "linearizable"],
   },
   {
@@ -116,6 +119,7 @@ export const BUGS: readonly Bug[] = [
     replace:
       "    this.#acknowledge({ firstIndex, lastIndex: firstIndex + request.count - 1, term, timeMs, attempts, appendedMs: nowMs });\n" +
       "    return true;",
+    extraEdits: [withoutAssertion("src/node/replica/append-queue.ts", "lastIndex <= commitIndex")],
     detectedBy: [SIMULATOR, "kill", "pause"],
   },
   {
@@ -124,6 +128,9 @@ export const BUGS: readonly Bug[] = [
     file: "src/node/replica/append-queue.ts",
     find: `    if (sequence === "duplicate") return "duplicate";\n`,
     replace: '    if (request.firstSequence <= (session?.lastSequence ?? 0)) return "append";\n',
+    extraEdits: [
+      withoutAssertion("src/node/replica/append-queue.ts", "firstSequence === lastSequence + 1"),
+    ],
     detectedBy: [SIMULATOR, "linearizable"],
   },
   {

@@ -1,6 +1,6 @@
 /** Lists the bugs that mutation testing inserts into the key-value store. */
 
-import type { Bug } from "./bug.ts";
+import { type Bug, withoutAssertion } from "./bug.ts";
 
 /** The simulator with the key-value store in every run. */
 const SIMULATOR_WITH_STORE = "simulator with the store";
@@ -46,6 +46,7 @@ export const STORE_BUGS: readonly Bug[] = [
     file: "src/node/store/feed.ts",
     find: "committedPrefix(read, core.commitIndex)",
     replace: "committedPrefix(read, log.lastIndex)",
+    extraEdits: [withoutAssertion("src/node/store/feed.ts", "lastIndex <= core.commitIndex")],
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {

@@ -27,4 +27,10 @@ export interface RegressionSeed {
  * A seed reproduces its bug only while the generator stays the same, so the bug also needs a test
  * that does not depend on a seed.
  */
-export const REGRESSION_SEEDS: readonly RegressionSeed[] = [];
+export const REGRESSION_SEEDS: readonly RegressionSeed[] = [
+  {
+    suite: "simulated",
+    seed: 580_001,
+    bug: "A recovered node counted its first record as durable before it had written it.",
+  },
+];

@@ -14,6 +14,7 @@
  * the same data directory can never both have members.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import {
@@ -116,6 +117,7 @@ export class BootstrapState {
    * adopts the cluster's bootstrap record, even though the record may not list this node.
    */
   join(record: BootstrapRecord): void {
+    assert(this.canJoin(record), "a node has joined twice, or with a second bootstrap record");
     this.record = record;
     this.hasJoined = true;
   }

@@ -366,6 +366,8 @@ export class AppendQueue {
   #append(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): boolean {
     const { core, log, clusterClock, recorder } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
+    const lastSequence = log.state.sessions.get(clientId)?.lastSequence ?? 0;
+    assert(firstSequence === lastSequence + 1, "a request was appended twice, or out of order");
     const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
       respond(rejection(proposed.reason));
@@ -476,6 +478,7 @@ export class AppendQueue {
     const { firstIndex, lastIndex, term, timeMs, attempts } = record;
     const { core } = this.#deps;
     const { commitIndex } = core;
+    assert(lastIndex <= commitIndex, "an entry was acknowledged before it was committed");
     const persistedOn = core.persistedOn(lastIndex);
     const type = "appended" as const;
     for (const { respond, offset, count, duplicate } of attempts) {

@@ -6,6 +6,7 @@
  * size and waiting time of held requests are limited. append-queue.ts makes the decisions.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
 import type { Respond } from "../responses.ts";
@@ -114,10 +115,13 @@ export class HeldRequests {
   remove(held: HeldRequest): void {
     const { clientId } = held.request;
     const queue = this.#byClient.get(clientId) ?? [];
-    queue.splice(queue.indexOf(held), 1);
+    const position = queue.indexOf(held);
+    assert(position >= 0, "a held request was released twice");
+    queue.splice(position, 1);
     if (queue.length === 0) this.#byClient.delete(clientId);
     this.count--;
     this.bytes -= held.request.payloads.length;
+    assert(this.count > 0 || this.bytes === 0, "no request is held, but some bytes still count");
   }
 
   /** Removes and returns the requests whose deadline is at or before `nowMs`. */

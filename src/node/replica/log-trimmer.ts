@@ -16,6 +16,7 @@
  * the leader asks the replicas for a snapshot, and then warns the operator.
  */
 
+import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { encode } from "../../base/schema.ts";
 import type { RetentionPolicy, LogIndex, MonotonicMs, Term, WallMs } from "../../base/types.ts";
@@ -410,6 +411,11 @@ export class LogTrimmer {
     const trimmedTo = Math.max(trim.firstEntry, log.firstRetainedIndex);
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
+    const row = oldestStateMachine(log.state.summary.stateMachines);
+    assert(
+      row === undefined || firstEntry <= this.#firstNeededBy(row),
+      `a trim before index ${firstEntry} would delete entries that a state machine needs`,
+    );
     if (hasHadStateMachine(log.state.summary.stateMachines))
       for (const change of offsetsToAdvance(firstEntry, lastClientIndex, log))
         if (append(RECORD_KIND.offset, encode(leaseChange, change)) === null)

@@ -13,6 +13,7 @@
  * its reads move to the end of the queue whenever it has used up the limits of an iteration.
  */
 
+import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
@@ -360,6 +361,7 @@ export class ReadQueue {
 
   /** Serves a read whose read index is committed, or postpones it if its records are not ready. */
   #respond(id: number, pending: PendingRead, index: LogIndex, nowMs: MonotonicMs): void {
+    assert(index <= this.#deps.core.commitIndex, "a read was served before its read index");
     const isOverBudget = this.#iterationBytes >= MAX_BYTES_PER_ITERATION;
     if (!isOverBudget) this.#lastReader = pending.reader;
     if (pending.request === null)
@@ -377,7 +379,8 @@ export class ReadQueue {
   }
 
   #finish(id: number, pending: PendingRead, response: Response): void {
-    this.#pending.delete(id);
+    const wasPending = this.#pending.delete(id);
+    assert(wasPending, "a read got two responses");
     const count = this.#pendingCounts.get(pending.reader)! - 1;
     if (count === 0) this.#pendingCounts.delete(pending.reader);
     else this.#pendingCounts.set(pending.reader, count);
@@ -405,6 +408,10 @@ export class ReadQueue {
       read === null
         ? { bytes: new Uint8Array(0), lastIndex: from - 1 }
         : committedPrefix(read, commitIndex);
+    assert(
+      committed.bytes.length === 0 || committed.lastIndex <= commitIndex,
+      "a read has returned an entry that is not committed",
+    );
     this.#iterationBytes += committed.bytes.length;
     return {
       type: "records",

@@ -57,6 +57,7 @@ import { FormatUpgrade } from "./format-upgrade.ts";
 import { validateRaftFrame } from "./frame-validation.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { PendingResponse } from "./internal-entries.ts";
+import { assertStorageMatches } from "./invariants.ts";
 import { LeadershipTransfer } from "./leadership-transfer.ts";
 import { LeaseManager } from "./lease-manager.ts";
 import { ReadQueue } from "./read-queue.ts";
@@ -623,6 +624,7 @@ export class Replica {
   takeReady(): Ready {
     this.recorder.recordOtherChanges();
     const ready = this.core.takeReady();
+    assertStorageMatches(this.core, ready, this.#store);
     this.recorder.handleReady(ready.events);
     return ready;
   }

@@ -6,6 +6,7 @@
  * the received records, lets the core decide, and then truncates and appends as the core instructs.
  */
 
+import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { Address } from "../../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeIdentity, Term } from "../../base/types.ts";
@@ -249,6 +250,10 @@ export class Replication {
   #removeEarly(early: EarlyAppend): EarlyAppend {
     this.#early.delete(early.message.prevLogIndex);
     this.#earlyBytes -= early.frame.bytes?.length ?? 0;
+    assert(
+      this.#early.size > 0 || this.#earlyBytes === 0,
+      "an empty buffer of early messages still counts bytes",
+    );
     return early;
   }
 

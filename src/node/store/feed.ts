@@ -5,6 +5,7 @@
  * the records stay on disk instead of in a queue.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
 import { FEED_WINDOW_BYTES, type NodeMessage } from "../../protocol/kv/pipe-messages.ts";
@@ -194,6 +195,11 @@ export class StoreFeed {
       if (read === null) return;
       const { bytes, lastIndex } = committedPrefix(read, core.commitIndex);
       if (bytes.length === 0) return;
+      assert(lastIndex <= core.commitIndex, "the feed has read a record that is not committed");
+      assert(
+        read.firstIndex <= position.index + 1 && position.index < lastIndex,
+        "the feed has skipped or repeated a record",
+      );
       examinedBytes += bytes.length;
       const runs = selectRuns(bytes, position, read.firstIndex <= loadedIndexOf(position.row!));
       position.index = lastIndex;

@@ -5,6 +5,7 @@
  * A service works on data that clients have chosen, so each of its messages is validated here.
  */
 
+import { assert } from "../../base/assert.ts";
 import { decode, encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
@@ -246,6 +247,10 @@ export class StoreLink {
         const call = service.calls.get(message.id);
         service.calls.delete(message.id);
         service.pendingBytes -= call?.bytes ?? 0;
+        assert(
+          service.calls.size > 0 || service.pendingBytes === 0,
+          "no call to the store service is pending, but some bytes still count",
+        );
         call?.onReply(message.body);
         break;
       }

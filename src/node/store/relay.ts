@@ -1,5 +1,6 @@
 /** Serves the reads and writes of `client.kv` through the service, without decoding them. */
 
+import { assert } from "../../base/assert.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Request } from "../../protocol/requests.ts";
 import type { Reader } from "../replica/read-queue.ts";
@@ -76,6 +77,7 @@ export class StoreRelay {
     this.#heldBytes += body.length;
     const relay = (isFed: boolean): void => {
       this.#heldBytes -= body.length;
+      assert(this.#heldBytes >= 0, "a query was relayed twice");
       if (isFed) link.query(queries, onReply);
       else onReply(null);
     };
