@@ -6,6 +6,7 @@
  * expires when its age reaches its TTL plus its grace period.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { StoreCommand } from "../../protocol/kv/commands.ts";
@@ -120,6 +121,10 @@ export class Lessor {
     for (const id of ids) {
       const lease = this.#store.lease(id);
       if (lease !== null) this.#restart(lease);
+      assert(
+        lease === null || lease.renewalIndex > this.#takeover.sinceIndex || this.needsCommand(id),
+        "an inherited lease was renewed without a command",
+      );
       if (this.needsCommand(id) && !this.#pendingRenewals.has(id)) unproposed.add(id);
     }
     if (unproposed.size > 0) {
@@ -227,6 +232,7 @@ export class Lessor {
   #checkpoint(nowMs: number): Promise<ReplicaError | null> {
     const { sinceIndex, availableAtMs } = this.#takeover;
     const elapsedMs = nowMs - this.#checkpointMs;
+    assert(elapsedMs >= 0, "the lease clock has run backward");
     this.#checkpointMs = nowMs;
     return this.#write([{ type: "checkpoint", sinceIndex, elapsedMs, availableAtMs }]);
   }
@@ -235,8 +241,15 @@ export class Lessor {
   async #expire(): Promise<void> {
     while (this.#hasExpiries() && (await this.#confirmAvailability()) && this.#hasExpiries()) {
       const batch: StoreCommand[] = [];
+      const nowMs = this.#leaseClock.nowMs();
       for (const id of this.#timers.ended) {
-        const { renewalIndex } = this.#store.lease(id)!;
+        const lease = this.#store.lease(id);
+        assert(lease !== null, "a lease that was removed still has a timer");
+        assert(
+          Math.floor(this.#timers.deadlineMs(id)) <= nowMs,
+          "a lease was about to expire early",
+        );
+        const { renewalIndex } = lease;
         this.#needCommand.add(id);
         if (batch.push({ type: "expire", id, renewalIndex }) === MAX_EXPIRY_BATCH) break;
       }

@@ -11,6 +11,7 @@
  * E is the index of the snapshot record. protocol/state-machines.ts explains S and E.
  */
 
+import { assert } from "../../base/assert.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
@@ -77,6 +78,8 @@ export class StoreApplier {
   otherBytes = 0;
   readonly #listener: ApplyListener;
   #state: Store | Loading;
+  /** The index of the last command that has been applied. It can be below `appliedIndex`. */
+  #lastCommandIndex: LogIndex = 0;
 
   constructor(row: StateMachineRow, limits: SizeLimits, listener: ApplyListener) {
     this.row = row;
@@ -91,7 +94,8 @@ export class StoreApplier {
 
   /** The store after `appliedIndex`. It is available once that index has reached E. */
   get store(): Store {
-    return this.#state as Store;
+    assert(this.#state instanceof Store, "the store was read before its snapshot was loaded");
+    return this.#state;
   }
 
   /**
@@ -101,6 +105,7 @@ export class StoreApplier {
    *   half updated, so the applier must not be used again.
    */
   handleRecords({ runs, lastIndex, lastTerm, otherBytes }: NodeMessage<"records">): void {
+    assert(lastIndex >= this.appliedIndex, "the applied index of the store was about to decrease");
     this.otherBytes += otherBytes;
     for (const run of runs) {
       let offset = 0;
@@ -138,6 +143,8 @@ export class StoreApplier {
     forEachPayload(record, 0, (from, to) => {
       const index = next++;
       if (index < firstNew || readPrefix(record, from, to)?.id !== this.row.id) return;
+      assert(index > this.#lastCommandIndex, "a command was applied twice, or out of order");
+      this.#lastCommandIndex = index;
       let applied: ReturnType<Store["apply"]>;
       try {
         const start = byteArrayStart(record, from + PREFIX_BYTES, to);

@@ -6,6 +6,7 @@
  * content. A late or lost response therefore does not matter.
  */
 
+import { assert } from "../../base/assert.ts";
 import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
@@ -151,8 +152,10 @@ export class StoreProposals {
     const payloads = proposals.map(({ payload }) => payload);
     const request = this.#sessions.createRequest("command", payloads);
     const batch: Batch = { request, proposals, isInTerm: term !== null, cancelDelivery() {} };
+    assert(!this.#batches.has(request.clientId), "a session has two requests in flight");
     this.#batches.set(request.clientId, batch);
     if (!batch.isInTerm) this.#inFlight++;
+    assert(this.#inFlight <= MAX_BATCHES_IN_FLIGHT, "too many batches are in flight");
     // The batch ends with the last of its calls, in `#expire`.
     const limits = { term, deadlineMs: Infinity };
     batch.cancelDelivery = this.#link.deliver(request, limits, (outcome) =>

@@ -6,6 +6,7 @@
  *         +---------------------------- result ---------------------------+
  */
 
+import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
 import type { Entropy } from "../../os/entropy.ts";
@@ -213,6 +214,7 @@ export class StoreReplica {
    * @throws {UnusableEntryError} As `StoreApplier.handleRecords` does. Call `stop` then.
    */
   handleRecords(message: NodeMessage<"records">): void {
+    assert(!this.#isStopped, "a replica that has stopped has received records");
     if (message.hasChunk) this.#snapshots.handleChunk();
     this.#applier.handleRecords(message);
     this.#lastContactMs = this.#link.clock.monotonicMs();

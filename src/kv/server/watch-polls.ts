@@ -3,6 +3,7 @@
  * position in the history. The server retains nothing between them, so any server can continue.
  */
 
+import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../os/clock.ts";
 import { type KeyInterval, rangeContains, toInterval } from "../../protocol/kv/keys.ts";
 import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
@@ -61,6 +62,7 @@ export class WatchPolls {
         cancelTimer();
         this.#index.delete(poll);
         this.#size--;
+        assert(this.#size === this.#index.size, "a poll has ended twice");
         // The watched keys did not change before `revision`, so continue there. Reading from the
         // original revision would fail if that was compacted during the wait.
         const from = Math.max(revision, page.from);

@@ -327,6 +327,10 @@ export class KeySpace {
       this.#historyBytes -= records.historyBytes(address);
       this.#processedKeys++;
     }
+    assert(
+      revision < this.#revision ? this.#historyBytes >= 0 : this.#historyBytes === 0,
+      "the size of the history does not match its writes",
+    );
     // A compaction beyond the current revision skips revisions after a restore or recovery. The
     // previous cluster may have deleted any key in those, so forget what is known about deletions.
     if (revision > this.#revision)
@@ -445,6 +449,7 @@ export class KeySpace {
     const bytes = this.#sizeAt(address);
     this.#size--;
     this.#currentBytes -= bytes;
+    assert(this.#size > 0 || this.#currentBytes === 0, "a store without keys still counts data");
     return bytes;
   }
 

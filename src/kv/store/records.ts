@@ -95,6 +95,10 @@ class RecordBuffer {
 
   /** Claims the next `size` bytes for a record, and returns its address. */
   claim(size: number, revision: Revision): RecordAddress {
+    assert(
+      this.usedBytes < MAX_BUFFER_BYTES && this.usedBytes + size <= this.bytes.length,
+      "a record lies outside its buffer, or beyond the reach of an address",
+    );
     const address = this.addressAt(this.usedBytes);
     this.usedBytes += size;
     this.newestRevision = Math.max(this.newestRevision, revision);
@@ -398,6 +402,7 @@ export class Records extends RecordReader {
   /** Records that the index does not refer to a record. No lease may list it. */
   release(address: RecordAddress): void {
     const buffer = this.bufferOf(address);
+    assert(this.link(address, LINK.previous) !== DEAD, "a dead record was released again");
     buffer.fields.setUint32(offsetOf(address) + LINK.previous, DEAD, true);
     buffer.liveBytes -= buffer.sizeAt(offsetOf(address));
   }
@@ -427,6 +432,7 @@ export class Records extends RecordReader {
    */
   evacuate(onMoved: (from: RecordAddress, to: RecordAddress) => void): number {
     const source = this.#sparse.pop()!;
+    let movedBytes = 0;
     for (let offset = 0; offset < source.usedBytes; offset += source.sizeAt(offset)) {
       if (source.fields.getUint32(offset + LINK.previous, true) === DEAD) continue;
       const from = source.addressAt(offset);
@@ -435,8 +441,10 @@ export class Records extends RecordReader {
       const to = target.claim(size, this.modRevision(from));
       target.bytes.set(source.view(offset, size), offsetOf(to));
       target.liveBytes += size;
+      movedBytes += size;
       onMoved(from, to);
     }
+    assert(movedBytes === source.liveBytes, "a buffer has miscounted its live records");
     this.#free(source);
     return source.usedBytes - source.liveBytes;
   }

@@ -359,7 +359,8 @@ export class Store {
   ): { readonly result: AppliedResult; readonly change: StoreChange } {
     // An import leaves this object unchanged, so it counts as a command without events.
     const keys = this.#keys;
-    const { revision, historyBytes, processedKeys } = keys;
+    const { revision, compactRevision, historyBytes, processedKeys } = keys;
+    const { dataBytes, quotaBytes } = this;
     this.#writeRevision = revision + 1;
     this.#renewedLease = null;
     this.#removedLeaseId = null;
@@ -370,8 +371,21 @@ export class Store {
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
     );
+    assert(
+      typeof result !== "string" ||
+        (this.dataBytes === dataBytes && this.compactRevision === compactRevision),
+      "a command that failed has changed the data, or compacted it",
+    );
+    assert(
+      this.dataBytes <= Math.max(dataBytes, quotaBytes) || command.type === "import",
+      "a command has increased the data beyond the quota",
+    );
     if (keys.revision !== revision) this.#imports.cancel();
     const events = keys.latestEventsAfter(revision);
+    assert(
+      keys.revision === revision || events.length > 0 || command.type === "setClusterId",
+      "a command has created a revision without events",
+    );
     if (events.length > 0) this.#compactAfterWrite(revision, historyBytes, context);
     const change = {
       events,
@@ -391,6 +405,7 @@ export class Store {
   #compactAfterWrite(revision: Revision, historyBytes: number, { timeMs }: CommandOrigin): void {
     this.#history.handleWrite(revision, timeMs);
     const target = this.#history.nextCompaction(this.#keys, historyBytes, this.quotaBytes);
+    assert(target === null || target <= revision, "a write was about to compact its own revision");
     if (target !== null) this.#compactAt(target);
   }
 

@@ -1,5 +1,6 @@
 /** Lists the versions and tombstones in the order in which they were written. */
 
+import { assert } from "../../base/assert.ts";
 import { partitionRange } from "../../base/lists.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
 import { NO_ADDRESS, type RecordAddress, type Records } from "./records.ts";
@@ -72,6 +73,7 @@ export class WriteLog {
 
   /** Appends a write. Its revision must be at least `lastRevision`. */
   push(address: RecordAddress, revision: Revision): void {
+    assert(revision >= this.#lastRevision, "the writes are not in the order of their revisions");
     if (revision > this.#lastRevision) this.#lastRevisionStart = this.#end;
     this.#lastRevision = revision;
     this.#records.setPosition(address, this.#end);
