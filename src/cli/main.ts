@@ -12,7 +12,7 @@ import { currentHost } from "../lookup/paths.ts";
 import { PROGRAM_VARIABLE } from "../lookup/variables.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
-import { LAUNCHER_VARIABLE } from "../os/npm.ts";
+import { createDuplicateDetector, hasLauncher } from "../os/launcher-signals.ts";
 import { checkParentBuild, restoreProcessName } from "../os/same-build.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
 import { ListenError } from "../service/listen.ts";
@@ -37,12 +37,6 @@ import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
 const INTERRUPT_GRACE_MS = 1_000;
-
-/**
- * The time within which a repeated signal counts as the same one, if the npm package has launched
- * this process. Ctrl-C then arrives from the terminal, from the launcher, and possibly from npm.
- */
-const DUPLICATE_SIGNAL_WINDOW_MS = 1_000;
 
 /** The system error codes that mean that the user chose a wrong path. Others are disk failures. */
 const BAD_PATH_ERROR_CODES = new Set(
@@ -76,16 +70,10 @@ const context: CommandContext = {
   interceptFailures: (handler) => void (failureInterceptor = handler),
 };
 
-/** True if the parent is the `raft` command of the npm package (library/launcher.ts). */
-const hasLauncher = machine.environment[LAUNCHER_VARIABLE] === String(process.ppid);
-
 let receivedSignal: TerminationSignal | null = null;
-let receivedSignalMs = -Infinity;
+const isDuplicate = createDuplicateDetector(systemClock);
 onTerminationSignal((signal) => {
-  const nowMs = systemClock.monotonicMs();
-  const isRecent = nowMs - receivedSignalMs < DUPLICATE_SIGNAL_WINDOW_MS;
-  if (hasLauncher && signal === receivedSignal && isRecent) return;
-  receivedSignalMs = nowMs;
+  if (isDuplicate(constants.signals[signal])) return;
   if (receivedSignal !== null && signalInterceptor === null) exit(EXIT.interrupted);
   receivedSignal = signal;
   if (signalInterceptor === null) interruption.abort();
@@ -95,8 +83,8 @@ process.on("uncaughtException", (error) => process.exit(reportError(error, "raft
 process.on("unhandledRejection", (error) => process.exit(reportError(error, "raft", process.argv)));
 
 restoreProcessName();
-// The launcher cannot forward SIGKILL.
-if (hasLauncher) (await import("../os/posix/process-tree.ts")).dieWithParent();
+// The launcher of the npm package cannot forward SIGKILL.
+if (hasLauncher()) (await import("../os/posix/process-tree.ts")).dieWithParent();
 const exitCode = await dispatch(context.argv);
 await terminal.flush();
 const finalExitCode = reportLostOutput(

@@ -1,7 +1,7 @@
 /**
  * The `raft` command of the npm package. Node.js 20 cannot replace itself with another program, so
  * this launcher runs the executable as a child with the same terminal, forwards signals to it, and
- * ends in the same way as it does. cli/main.ts has the executable's half of this arrangement.
+ * ends in the same way as it does.
  */
 
 import { spawn } from "node:child_process";
@@ -9,12 +9,12 @@ import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { StartError } from "../node/start-error.ts";
 import { realPath } from "../os/file-system.ts";
-import { LAUNCHER_VARIABLE, NPX_COMMAND } from "../os/npm.ts";
+import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../os/launcher-signals.ts";
+import { NPX_COMMAND } from "../os/npm.ts";
 import { findExecutable, spawnError } from "./executable.ts";
 
 /** The exit code if the executable cannot run. Shells use it for a missing command. */
 const EXIT_NOT_FOUND = 127;
-const FORWARDED_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
 /** The interval at which the launcher checks whether npx has been terminated. */
 const PARENT_CHECK_INTERVAL_MS = 200;
 

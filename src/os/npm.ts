@@ -14,9 +14,6 @@ export const SERVER_PACKAGE = "raft-lan-server";
  */
 export const NPX_COMMAND = `npx ${SERVER_PACKAGE}`;
 
-/** The environment variable in which the package's `raft` command states its own process ID. */
-export const LAUNCHER_VARIABLE = "RAFT_LAUNCHER_PID";
-
 /** The platforms of a release. Bun's name for each target is the same with `bun-` before it. */
 export const TARGETS = [
   "linux-x64",

@@ -9,6 +9,7 @@ import { type ChildProcess, spawn, type SpawnOptions } from "node:child_process"
 import * as fs from "node:fs";
 import { basename } from "node:path";
 import { orNull } from "./disk.ts";
+import { NPX_COMMAND } from "./npm.ts";
 
 declare const RAFT_COMMIT: string | undefined;
 
@@ -78,8 +79,9 @@ export function ownExecutable(): string {
 
 /** Names a child of {@link spawnSameBuild} after its `argv0`, because ps(1) would show "exe". */
 export function restoreProcessName(): void {
+  const name = process.argv0 === NPX_COMMAND ? "raft" : basename(process.argv0);
   if (process.platform === "linux" && process.env[PARENT_BUILD_VARIABLE] !== undefined)
-    orNull(() => fs.writeFileSync("/proc/self/comm", basename(process.argv0)));
+    orNull(() => fs.writeFileSync("/proc/self/comm", name));
 }
 
 function formatBuild(version: string): string {

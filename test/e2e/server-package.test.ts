@@ -159,6 +159,27 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
       expect(await run(`${launcher} stop 1`)).toMatchObject({ code: 0 });
     });
 
+    it.each(["its group", "the launcher"])(
+      "passes one SIGINT to the command of a lock if it is sent to %s",
+      async (receiver) => {
+        project.write("signals", {
+          "count.cjs": `
+            let count = 0;
+            process.on("SIGINT", () => count++ || setTimeout(() => process.exit(40 + count), 500));
+            process.stdin.resume();
+            console.log("waiting");`,
+        });
+        const { start } = createMachine();
+        const node = start(`${launcher} up --id 1 --size 1`);
+        await node.ready();
+        const lock = start(`${launcher} lock job -- node signals/count.cjs`);
+        await lock.waitForLine(/^waiting$/);
+        process.kill(receiver === "its group" ? -lock.pid : lock.pid, "SIGINT");
+        expect(await lock.exited).toMatchObject({ code: 41 });
+        await node.stop();
+      },
+    );
+
     it("names itself in a way that works outside npx", async () => {
       const { run } = createMachine();
       expect((await run(launcher)).output).toContain(`Usage: ${executable} <command>`);

@@ -4,6 +4,7 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
 import { sinceBootMs } from "../../os/posix/boot-clock.ts";
 import { ExecutableLookupError } from "../../os/posix/launch.ts";
+import { createDuplicateDetector } from "../../os/launcher-signals.ts";
 import { libcProblem } from "../../os/posix/libc.ts";
 import { isLeaseName, LEASE_NAME_RULE } from "../../protocol/leases.ts";
 import { CommandRunner, type Program } from "../../supervisor/command-runner.ts";
@@ -75,7 +76,10 @@ export async function withSupervisor(
         runner.start({ ...options, environment: { ...environment(), ...options.environment } }),
       catchSignals(handler) {
         context.interceptSignals(() => {});
-        runner.catchSignals(handler);
+        const isDuplicate = createDuplicateDetector(clock);
+        runner.catchSignals((signal) => {
+          if (!isDuplicate(signal.number)) handler(signal);
+        });
       },
       onEvent: (event) => printProgress(formatLeaseEvent(event, file, suggestions)),
       onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(commandClient, context),
