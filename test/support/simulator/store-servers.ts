@@ -197,7 +197,7 @@ export class StoreServers {
 
   #startService(machine: SimMachine): SimStoreService {
     const { electionTimeoutMs } = this.#cluster;
-    const { log, count } = this.#observer;
+    const { log, count, spawn } = this.#observer;
     const { hasSnapshot } = log();
     const service: SimStoreService = new SimStoreService(this.#cluster, machine, {
       createsStore: true,
@@ -215,8 +215,8 @@ export class StoreServers {
           this.#servers.set(service, { api: event.etcd, program: service.program, killed });
         } else if (event.type === "stopped") this.#servers.delete(service);
         else if (event.type === "reloading") count("server overtaken by a trim");
-        else if (event.type === "internal error") throw event.error;
-        else if ("problem" in event) throw new Error(event.problem);
+        else if (event.type === "internal error") spawn(Promise.reject(event.error));
+        else if ("problem" in event) spawn(Promise.reject(new Error(event.problem)));
       },
     });
     const { process } = service.program;
