@@ -135,7 +135,9 @@ describe("a client key", () => {
     const { core, log } = sim.scenario.replica(lagging.id);
     const { summary } = log.state;
     log.state.summaryAt = () => summary;
-    Object.defineProperty(core, "commitIndex", { value: core.commitIndex });
+    const { commitIndex } = log;
+    for (const holder of [core, log])
+      Object.defineProperty(holder, "commitIndex", { get: () => commitIndex, set: () => {} });
     const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
     await fixture.startServices([sim.scenario.leader()!.id]);
     const { client, simClient } = await sim.connect({ key: toClientKey(cluster.key) });
