@@ -197,7 +197,7 @@ export function describeDecision({ main }: NodeGroup, { cluster }: SentenceConte
     ? `a delayed ${request} request from node ${vote.candidate}`
     : `the ${request} for node ${vote.candidate}`;
   if (vote.reason === "abstaining")
-    return `Node ${node} declines ${declined}: it has been out of contact with the cluster, and waits up to a second before it votes again (not in the paper).`;
+    return `Node ${node} declines ${declined}: it has been out of contact, and waits up to a second before it votes again (not in the paper).`;
   if (vote.leader === node)
     return `Node ${node} declines ${declined}: it believes that it is still the leader (thesis §4.2.3).`;
   const reason = `heard from leader ${vote.leader} too recently to give up on it (thesis §4.2.3).`;

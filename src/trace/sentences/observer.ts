@@ -82,7 +82,7 @@ export function describeObserved(
       if (context.cluster.viewOf(event.target)?.state?.role === "leader")
         return `Node ${event.target} cannot time out, because it has just become the leader.`;
       return event.isAbstaining
-        ? `Node ${event.target} cannot time out now: it has been out of contact with the cluster, and starts no election until shortly after it is back (not in the paper).`
+        ? `Node ${event.target} cannot time out now: it has been out of contact, and starts no election until shortly after it is back (not in the paper).`
         : `Node ${event.target} cannot time out now, because it is still saving its vote to disk.`;
     case "idle":
       return event.isStable
