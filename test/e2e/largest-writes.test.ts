@@ -19,8 +19,7 @@ const digestOf = (text: string): string => createHash("sha256").update(text).dig
 const ENTRY = textOf(2_097_152);
 /** With the key "a", the command of a Put request has exactly 1.5 MiB. */
 const ETCD_VALUE = textOf(1_572_864 - 8);
-/** `raft kv` sends a put as a transaction, which takes four more bytes. */
-const KV_VALUE = textOf(1_572_864 - 12);
+const KV_VALUE = textOf(ETCD_VALUE.length);
 
 describe.skipIf(skipReason !== null)("the largest entry and the largest put", () => {
   it("reach a lagging follower, and survive a restart and a restore", async () => {

@@ -101,7 +101,7 @@ export function formatRange({ key, rangeEnd }: KeyRange): string {
 }
 
 function formatTxn({ compare, success, failure }: TxnRequest): string {
-  // `raft kv` sends even a plain put or deletion as a transaction.
+  // A single operation without a condition has the same effect as the operation by itself.
   if (compare.length === 0 && success.length === 1) return formatOperations(success);
   if (compare.length === 0) return `transaction: ${formatOperations(success)}`;
   const conditions = compare.map(formatCondition).join(" and ");
