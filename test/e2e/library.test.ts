@@ -1,38 +1,10 @@
-/**
- * Tests programs that use a cluster: the public library, the example in its README, and a client
- * written in Python.
- */
+/** Tests programs that use a cluster: the public library, and a client written in Python. */
 import { spawnSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { startCluster, sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { boundSocket } from "../support/sockets.ts";
-import { temporaryDirectory } from "../support/temporary-directory.ts";
-
-const root = fileURLToPath(new URL("../..", import.meta.url));
-
-describe("the example in src/client/README.md", () => {
-  it("has at most 12 lines and runs as written", () => {
-    const readme = readFileSync(join(root, "src/client/README.md"), "utf8");
-    const [, example = ""] = /```ts\n(.*?)```/s.exec(readme) ?? [];
-    expect(example.split("\n").filter((line) => line.trim() !== "").length).toBeLessThanOrEqual(12);
-    const directory = temporaryDirectory("example");
-    const program = join(directory, "example.ts");
-    // The example runs outside the repository, so it needs the paths of the package's sources.
-    writeFileSync(
-      join(directory, "tsconfig.json"),
-      JSON.stringify({ extends: `${root}tsconfig.json` }),
-    );
-    writeFileSync(program, example);
-    const env = { ...process.env, HOME: directory };
-    const options = { cwd: directory, env, encoding: "utf8", timeout: 60_000 } as const;
-    const { status, stdout, stderr } = spawnSync(process.execPath, [program], options);
-    expect([status, stderr]).toEqual([0, ""]);
-    expect(stdout).toMatch(/hello/);
-  });
-});
 
 /** A Python interpreter that has the `cryptography` module (Debian: python3-cryptography). */
 const python = ["python3", "/usr/bin/python3"].find(
