@@ -309,6 +309,7 @@ export class LogStore {
   markCommitted(index: LogIndex): void {
     this.commitIndex = Math.max(this.commitIndex, Math.min(index, this.lastIndex));
     this.settle();
+    this.writer.handleCommit(this.commitIndex);
   }
 
   /**
@@ -321,7 +322,7 @@ export class LogStore {
 
   /**
    * Keeps the entries from `index` on available to `read`, until this method is called with null. A
-   * trim still hides them from clients. A restart or an installed snapshot deletes them regardless.
+   * trim still hides them from clients. A restart or an installed snapshot ends the pin.
    */
   pin(index: LogIndex | null): void {
     this.writer.pin(index ?? Infinity);

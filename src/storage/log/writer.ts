@@ -134,6 +134,8 @@ export class LogWriter {
   private isLogStartPending = false;
   /** The first index that stays on disk even if it is trimmed, or Infinity. */
   private pinnedIndex: LogIndex = Infinity;
+  /** The last index of the segments that a pin has kept before the restart, or Infinity. */
+  private leftoverIndex: LogIndex;
   private job: FlushJob | null = null;
   private inflight: InflightWrite | null = null;
   private isStepping = false;
@@ -151,6 +153,8 @@ export class LogWriter {
     this.writtenIndex = options.lastIndex;
     this.writtenChecksum = options.lastChecksum;
     this.firstReadableIndex = segments.active.header.firstReadableIndex;
+    const start = lastPossibleStart(segments.all.slice(1), this.firstReadableIndex);
+    this.leftoverIndex = start === undefined ? Infinity : start.firstIndex - 1;
     this.nextBatch = options.nextBatch;
     this.nextSegmentBytes = this.computeNextSegmentBytes();
     this.lastTickMs = options.nowMs;
@@ -240,6 +244,16 @@ export class LogWriter {
     const hasKeptEntries = this.pinnedIndex < Math.min(index, this.firstReadableIndex);
     this.pinnedIndex = index;
     if (hasKeptEntries) this.persistLogStart();
+  }
+
+  /**
+   * Deletes the segments that a pin has kept before the restart, once they are known to be
+   * committed. That must not wait until the active segment fills up, because the disk may be full.
+   */
+  handleCommit(commitIndex: LogIndex): void {
+    if (commitIndex < this.leftoverIndex) return;
+    this.leftoverIndex = Infinity;
+    this.persistLogStart();
   }
 
   /**
@@ -369,9 +383,7 @@ export class LogWriter {
       this.pinnedIndex,
       source.commitIndex() + 1,
     );
-    const oldestRetained = earlier.findLast(
-      ({ header }) => header.snapshot !== null && header.firstIndex <= firstNeeded,
-    );
+    const oldestRetained = lastPossibleStart(earlier, firstNeeded);
     const fields = {
       segmentBytes: 0,
       segmentNumber: 0,
@@ -605,6 +617,14 @@ export class LogWriter {
       this.options.onFatal(toDiskError(thrown, active.name));
     }
   }
+}
+
+/** Returns the last of `segments` with which a log that needs the entry at `index` can start. */
+function lastPossibleStart(
+  segments: readonly SegmentFile[],
+  index: LogIndex,
+): SegmentFile | undefined {
+  return segments.findLast(({ header }) => header.snapshot !== null && header.firstIndex <= index);
 }
 
 /**

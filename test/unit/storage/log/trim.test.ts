@@ -81,6 +81,18 @@ describe("a trim entry (a command to delete old log entries)", () => {
     expect(log.baseIndex).toBe(4);
   });
 
+  it("deletes those segments without another append, which a full disk would reject", async () => {
+    const { disk, log: pinned } = await tenEntries();
+    pinned.pin(1);
+    await trim(pinned, 6);
+    await commit(pinned);
+    pinned.close();
+    const { log } = openTestStore(disk);
+    await commit(log);
+    expect(log.baseIndex).toBe(4);
+    log.close();
+  });
+
   it("deletes old segments as soon as it is committed, without waiting for another append", async () => {
     const { disk, log } = await tenEntries();
     const before = listSegmentNames(disk).length;
