@@ -75,7 +75,8 @@ export interface KvPutOptions extends KvDeleteOptions {
   /**
    * The time after which the cluster deletes the key, in milliseconds. It is at least 2,000, and is
    * rounded up to whole seconds. An outage or a leader change extends it. The key gets a new lease,
-   * so this option cannot be combined with `lease`.
+   * so this option cannot be combined with `lease`. That lease counts toward the quota until it
+   * expires, even if the key is overwritten. To extend the life of a key often, use `keepAlive`.
    */
   readonly ttlMs?: number | undefined;
   /** The ID of an existing lease with which the key expires. */
