@@ -11,7 +11,7 @@
  * E is the index of the snapshot record. protocol/state-machines.ts explains S and E.
  */
 
-import { assert } from "../../base/assert.ts";
+import { assert, InvariantError } from "../../base/assert.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
 import { readControlCommand } from "../../protocol/control-command.ts";
@@ -152,7 +152,10 @@ export class StoreApplier {
         const command = decodeCommand(record.subarray(start, to));
         applied = store.apply(command, { index, timeMs }, onCompacting);
       } catch (error) {
-        throw new UnusableEntryError("apply the command", index, firstIndex, messageOf(error));
+        // Any other error may be the fault of the command's bytes.
+        const note = error instanceof InvariantError ? " (this is a bug in raft)" : "";
+        const reason = `${messageOf(error)}${note}`;
+        throw new UnusableEntryError("apply the command", index, firstIndex, reason);
       }
       if (index > this.appliedIndex) this.appliedIndex = index;
       this.commandBytes += store.extraWorkBytes;

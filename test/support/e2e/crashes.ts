@@ -3,12 +3,8 @@
  * crashed server, so the assertions of a test usually notice neither.
  */
 
-/**
- * An internal error, a failed assertion in the store, or a panic of the runtime. The store stops on
- * purpose at a command that it cannot decode.
- */
-const BUG_LINE =
-  /This is a bug in raft \d|replica_stopped.*cannot apply(?!.*Cannot decode)|Bun has crashed/;
+/** An internal error, a failed assertion in the store, or a panic of the runtime. */
+const BUG_LINE = /This is a bug in raft \d|\(this is a bug in raft\)|Bun has crashed/;
 /** The death of a server, or of a node of `raft up --local`, as its parent process reports it. */
 const KILLED_LINE = /(\.restarting|process\.failed)\b.* was killed( by SIG|, because it used)/;
 const SERVER_EXIT_LINE = /(http|kv|ui)\.restarting\b.* exited with code/;

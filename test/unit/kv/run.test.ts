@@ -2,9 +2,11 @@
 
 import { once } from "node:events";
 import { connect } from "node:net";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { assert } from "../../../src/base/assert.ts";
 import { decode, encode } from "../../../src/base/schema.ts";
 import { type StoreEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
+import { Store } from "../../../src/kv/store/store.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { encodeCommand } from "../../../src/protocol/kv/commands.ts";
 import {
@@ -16,6 +18,7 @@ import {
 import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
 import { encodePrefixed, encodeStorePayload } from "../../../src/protocol/state-machines.ts";
+import { findCrashes } from "../../support/e2e/crashes.ts";
 import { until } from "../../support/e2e/wait.ts";
 
 const ROW = { name: "kv", id: 2, snapshot: null, version: 1 };
@@ -150,6 +153,19 @@ describe("StoreService", () => {
       problem: expect.stringContaining("not a byte array"),
       stoppedAt: { index: 3 },
     });
+    expect(findCrashes([service.status().problem!])).toEqual([]);
     await until("it asks again", () => sent.filter(({ type }) => type === "subscribe").length > 1);
+  });
+
+  it("reports a failed assertion of the store as a bug, which fails a test on real nodes", async () => {
+    const apply = vi.spyOn(Store.prototype, "apply").mockImplementation(() => {
+      assert(false, "an invariant does not hold");
+    });
+    onTestFinished(() => apply.mockRestore());
+    const { service, load } = await start();
+    load(setClusterId(CLUSTER_ID));
+    expect(findCrashes([service.status().problem!])).toEqual([
+      expect.stringContaining("at index 3: an invariant does not hold (this is a bug in raft)"),
+    ]);
   });
 });
