@@ -290,16 +290,20 @@ function unknownCommandError(first: string, rest: readonly string[]): UsageError
   return new UsageError(`unknown command ${quoted(first)}${question}`);
 }
 
-/** Returns the text of `raft help [TOPIC [SECTION]]`. A guide wins over a command. */
+/**
+ * Returns the text of `raft help [TOPIC [SECTION]]`. A guide takes precedence over a command of the
+ * same name, unless the next word is one of its subcommands, such as "put" after "kv".
+ */
 async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<string> {
   const { executable } = context;
   if (topic === undefined || ["help", "--help", "-h"].includes(topic)) return formatOverview();
   if (topic === "--all") return formatManual();
   if (topic === "licenses") return (await import("./help/licenses.ts")).LICENSE_NOTICES.trimEnd();
-  const section = rest.filter((word) => !word.startsWith("-")).join(" ");
-  const guide = await formatGuide(topic, executable, section);
-  if (guide !== null) return guide.trimEnd();
+  const words = rest.filter((word) => !word.startsWith("-"));
   const command = await loadCommand(topic);
+  const isSubcommand = command?.positionals.choices?.includes(words[0] ?? "") === true;
+  const guide = isSubcommand ? null : await formatGuide(topic, executable, words.join(" "));
+  if (guide !== null) return guide.trimEnd();
   if (command !== null) return formatCommandHelp(executable, command);
   const suggestions = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
   const question = didYouMean(suggestions.map((name) => `${executable} help ${name}`));

@@ -61,6 +61,12 @@ describe("raft help", () => {
     expect(text).toContain(await fixture.mustRun(["help", "operations", "Add", "a", "machine"]));
   });
 
+  it("prints a command's help for a subcommand, although a guide has the same name", async () => {
+    const fixture = createFixture();
+    const help = await fixture.mustRun(["kv", "--help"]);
+    expect(await fixture.mustRun(["help", "kv", "put"])).toBe(help);
+  });
+
   it("lists the sections of a guide if the requested one does not exist", async () => {
     const { code, stderr } = await createFixture().run(["help", "operations", "backup"]);
     expect(stderr).toMatch(/has no section "backup"[^]* help operations backups\n/);
