@@ -23,8 +23,8 @@ const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }
  * as lab-07.local.
  *
  * On Bun, the lookup runs in a child process because it can block for ten seconds, and a lookup in
- * this process cannot be canceled. Node.js runs only clients,
- * and its `process.execPath` may be a packaged application that cannot run a script.
+ * this process cannot be canceled. Node.js runs only clients, and its `process.execPath` may be a
+ * packaged application that cannot run a script.
  */
 export function systemResolve(name: string, signal: AbortSignal): Promise<string | null> {
   if (process.versions.bun !== undefined) return resolveInChildProcess(name, signal);

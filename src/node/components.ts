@@ -38,7 +38,7 @@ import { StoreLink } from "./store/link.ts";
 import { StoreRelay } from "./store/relay.ts";
 import type { NodeOptions } from "./types.ts";
 
-/** The resources that `startNode` acquires before it creates a node. */
+/** The resources that `startNodeIn` acquires before it creates a node. */
 export interface NodeResources {
   readonly env: NodeEnvironment;
   /** The data directory, already locked. */

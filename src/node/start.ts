@@ -18,8 +18,8 @@ import { commandSuggestionsFor, type NodeOptions } from "./types.ts";
 const NETWORK_CHECK_INTERVAL_MS = 10_000;
 
 /**
- * Starts a node like `startNode`, but in the given environment. The simulator uses this function to
- * supply its own clock, disk and network.
+ * Starts a node like `startSystemNode`, but in the given environment. The simulator uses this
+ * function to supply its own clock, disk and network.
  *
  * @param createEnvironment - Creates the environment, which must run all callbacks through `enter`.
  */

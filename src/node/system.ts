@@ -26,11 +26,11 @@ const NO_FULL_SYNC_TEXT =
   "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
 
 /**
- * Starts a node on this machine. The node runs until it is stopped or killed, or until it fails.
+ * Starts a node in this process. The node runs until it is stopped or killed, or until it fails.
  *
  * @throws {StartError} If the data directory or the UDP port cannot be used.
  */
-export function startNode(options: NodeOptions): Promise<NodeHandle> {
+export function startSystemNode(options: NodeOptions): Promise<NodeHandle> {
   return startNodeIn(systemEnvironment, options);
 }
 

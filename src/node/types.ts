@@ -1,4 +1,4 @@
-/** The public types and default settings for running a node, from a program or from `raft up`. */
+/** Defines the options, the interface and the default settings of a node. */
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
@@ -29,11 +29,7 @@ export interface NodeOptions {
   readonly hasExplicitVoters: boolean;
   /** The name of the cluster, and its secret key if it has one. */
   readonly key: ClusterKey;
-  /**
-   * Returns the state of the key file that the node's process watches. Must not access the file.
-   *
-   * @internal
-   */
+  /** Returns the state of the key file that this process watches. Must not access the file. */
   readonly keyFile?: () => KeyFileState;
   /** Addresses to contact in addition to discovery, as HOST, HOST:PORT or ID=HOST:PORT. */
   readonly peers: readonly string[];
@@ -78,13 +74,11 @@ export interface NodeOptions {
    * requests.
    */
   readonly beforeStop?: () => Promise<void>;
-  /** The services that run beside this node. By default there are none. */
+  /** The services that run beside this node. Only the nodes of tests and simulations have none. */
   readonly services?: NodeServices;
   /**
    * The TCP ports that the node's services open, or that the operator has turned off. If it is
    * undefined, the node is never reported to lack a port.
-   *
-   * @internal
    */
   readonly ports?: readonly PortSetting[] | undefined;
 }
@@ -105,11 +99,7 @@ export interface NodeServices {
   handleStoreChange(): void;
 }
 
-/**
- * A node's end of the pipe to one process of its store service.
- *
- * @internal
- */
+/** A node's end of the pipe to one process of its store service. */
 export interface StoreConnection {
   /**
    * Handles a message of the service (protocol/kv/pipe-messages.ts). The bytes are borrowed.

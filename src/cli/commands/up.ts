@@ -14,7 +14,7 @@ import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
 import { platformPath } from "../../lookup/paths.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
-import { startNode } from "../../node/system.ts";
+import { startSystemNode } from "../../node/system.ts";
 import type { NodeOptions, NodeHandle } from "../../node/types.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import {
@@ -337,7 +337,7 @@ async function startNodeOrThrow(
   context: CommandContext,
 ): Promise<NodeHandle> {
   try {
-    return await startNode(options);
+    return await startSystemNode(options);
   } catch (error) {
     if (!(error instanceof StartError)) throw error;
     throw new CommandError(

@@ -90,8 +90,9 @@ export function findPackagedService(
 }
 
 /**
- * Returns the directory in which an executable keeps its key file, which is its own. Returns null
- * for that of an npm package, because the next installation would delete the key.
+ * Returns the executable's own directory, which is the first default place for its key file.
+ * Returns null if npm has installed the executable, because the next installation would delete the
+ * key.
  */
 export function keyDirectoryOf(executable: string): string | null {
   return executable.split(sep).includes("node_modules") ? null : directoryOf(executable);

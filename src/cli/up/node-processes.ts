@@ -15,7 +15,7 @@ import { CHILD_VARIABLE, type NodeSettings } from "./node-options.ts";
 /** The time that stopping nodes get to transfer leadership and sync, before they are killed. */
 const STOP_TIMEOUT_MS = 5_000;
 
-interface NodeProcess {
+interface NodeChild {
   readonly process: ChildProcess;
   /** Resolves with "" when the node has opened its data, or with the reason why it has exited. */
   readonly started: Promise<string>;
@@ -30,7 +30,7 @@ export class NodeProcesses implements LocalClusterControl {
   readonly #context: CommandContext;
   readonly #log: Logger;
   /** The running children of this process, oldest first. */
-  readonly #children = new Map<NodeId, NodeProcess>();
+  readonly #children = new Map<NodeId, NodeChild>();
   #isClosed = false;
 
   constructor(nodes: readonly NodeSettings[], context: CommandContext, log: Logger) {
@@ -78,7 +78,7 @@ export class NodeProcesses implements LocalClusterControl {
   }
 
   /** Starts node `id` as a child process that runs this same command line with `--id` added. */
-  start(id: NodeId): NodeProcess {
+  start(id: NodeId): NodeChild {
     const context = this.#context;
     const child = spawnSameBuild(context, context.argv.toSpliced(1, 0, `--id=${id}`), {
       // The node inherits standard output, on which it tells `raft up -d` that it has started.

@@ -9,7 +9,7 @@ import { JSON_CODEC } from "../../library/node-pipe.ts";
 import type { NodeMethods, ProgramMethods, ProgramSettings } from "../../library/node-pipe.ts";
 import type { NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
-import { startNode } from "../../node/system.ts";
+import { startSystemNode } from "../../node/system.ts";
 import type { NodeHandle } from "../../node/types.ts";
 import { dieWithParent } from "../../os/posix/process-tree.ts";
 import { Pipe } from "../../service/pipe.ts";
@@ -47,7 +47,7 @@ export async function runProgramNode(context: CommandContext): Promise<ExitCode>
   const services = new Services(context, log);
   let stopping: Promise<void> | null = null;
   try {
-    node = await startNode({
+    node = await startSystemNode({
       ...settings,
       key: key ?? unauthenticatedKey(settings.cluster),
       version: context.version,

@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { unauthenticatedKey } from "../../../src/index.ts";
-import { startNode } from "../../../src/node/system.ts";
+import { startSystemNode } from "../../../src/node/system.ts";
 import { type DataDirectory, openDataDirectory } from "../../../src/node/data-directory.ts";
 import { errorToNodeEnd } from "../../../src/node/shutdown.ts";
 import { systemClock } from "../../../src/os/clock.ts";
@@ -204,7 +204,7 @@ describe("DataDirectory", () => {
   );
 });
 
-describe("startNode", () => {
+describe("startSystemNode", () => {
   it("removes a newly created data directory if the start fails, but keeps existing files", async () => {
     const folder = temporaryDirectory("refused");
     const other = await boundSocket("127.0.0.1");
@@ -212,29 +212,29 @@ describe("startNode", () => {
     const { port } = other.address();
     const dataDir = join(folder, "4");
     const start = nodeOptionsWith({ key: unauthenticatedKey("raft"), id: 4, port, dataDir });
-    await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
+    await expect(startSystemNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
     expect(existsSync(dataDir)).toBe(false);
     writeIdentity(openRealDisk(dataDir, true), { ...FRESH_IDENTITY, cluster: "raft", id: 4 });
-    await expect(startNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
+    await expect(startSystemNode(start)).rejects.toThrow(`cannot listen on UDP port ${port}`);
     expect(readdirSync(dataDir)).toContain("identity");
     const foreignDir = join(folder, "theirs");
     mkdirSync(foreignDir);
     writeFileSync(join(foreignDir, "notes.txt"), "");
-    await expect(startNode({ ...start, dataDir: foreignDir })).rejects.toThrow(
+    await expect(startSystemNode({ ...start, dataDir: foreignDir })).rejects.toThrow(
       "theirs: it contains unrelated files, such as notes.txt",
     );
     expect(readdirSync(foreignDir)).toEqual(["notes.txt"]);
   });
 });
 
-describe("startNode on the data of an earlier build", () => {
+describe("startSystemNode on the data of an earlier build", () => {
   it("fails with UNSUPPORTED_FORMAT before it locks the directory", async () => {
     const dataDir = temporaryDirectory("earlier-build");
     const identity = '{"format":10000}';
     writeFileSync(join(dataDir, "identity"), `${identity}\n${textChecksum(identity)}\n`);
     // Taking the lock would replace this file, and releasing the lock would delete it.
     writeFileSync(join(dataDir, "lock.holder"), "{}");
-    const starting = startNode(
+    const starting = startSystemNode(
       nodeOptionsWith({ id: 1, key: unauthenticatedKey("raft"), dataDir }),
     );
     await expect(starting).rejects.toMatchObject({ code: "UNSUPPORTED_FORMAT" });

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { InvariantError } from "../../../src/base/assert.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { unauthenticatedKey, RaftClient } from "../../../src/index.ts";
-import { startNode } from "../../../src/node/system.ts";
+import { startSystemNode } from "../../../src/node/system.ts";
 import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { RaftNode } from "../../../src/node/node.ts";
 import {
@@ -157,8 +157,8 @@ describe("RaftNode", () => {
         multicastPort: await freePort(),
       };
       const options = nodeOptionsWith({ ...network, id: 1, initialVoters: [1], port: 0, dataDir });
-      const node = await startNode(options);
-      if (!(node instanceof RaftNode)) throw new Error("startNode must return a RaftNode");
+      const node = await startSystemNode(options);
+      if (!(node instanceof RaftNode)) throw new Error("startSystemNode must return a RaftNode");
       const { host, port } = node.address;
       const client = await RaftClient.connect({ ...network, peers: [`${host}:${port}`] });
       await client.send("hello");
@@ -169,7 +169,7 @@ describe("RaftNode", () => {
       await client.close();
       await done;
       // A new node can use the same data directory, because the failed node has released its lock.
-      const next = await startNode(options);
+      const next = await startSystemNode(options);
       await next.stop();
     },
   );
