@@ -7,4 +7,4 @@ export type { RunningNode } from "./library/node-process.ts";
 export { startNode, type StartOptions } from "./library/start-node.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";
 export { StartError, type StartErrorCode } from "./node/start-error.ts";
-export { DEFAULT_TIMINGS } from "./node/types.ts";
+export { DEFAULT_TIMINGS, type NodeMetrics, type NodeStats } from "./node/types.ts";

@@ -38,29 +38,45 @@ export interface RunningNode {
   /**
    * Shuts the node down gracefully, and resolves when its process has exited. A leader first
    * transfers its leadership. If `beforeStop` throws, the node stops anyway, and this call rejects.
+   *
+   * @example
+   * process.once("SIGTERM", () => void node.stop());
    */
   stop(): Promise<void>;
   /**
    * Stops the node immediately, as a crash would, without a leadership transfer or a notice to
    * peers. Await `ended` before you use the data directory again.
+   *
+   * @example
+   * node.kill();
+   * await node.ended;
    */
   kill(): void;
   /**
    * Fetches the status that `raft status` shows for this node.
    *
    * @throws {RaftError} `CLOSED` if the node has ended.
+   *
+   * @example
+   * const { role, term } = await node.report();
    */
   report(): Promise<NodeReport>;
   /**
    * Fetches the counters and latency histograms that the node has collected.
    *
    * @throws {RaftError} `CLOSED` if the node has ended.
+   *
+   * @example
+   * const { leaderChanges, longestSilenceMs } = await node.stats();
    */
   stats(): Promise<NodeStats>;
   /**
    * Collects further values for monitoring. Takes up to 1 s if a voter does not respond.
    *
    * @throws {RaftError} `CLOSED` if the node has ended.
+   *
+   * @example
+   * const { reachableVoters } = await node.metrics();
    */
   metrics(): Promise<NodeMetrics>;
   /** A promise that resolves with the reason when the process has exited. It never rejects. */

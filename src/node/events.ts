@@ -21,7 +21,7 @@ import type { ElectionTimeoutStatus } from "../raft/status.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
 /**
- * An event that a node passes to `NodeOptions.onEvent`. The `type` field identifies the variant.
+ * An event that a node passes to its option `onEvent`. The `type` field identifies the variant.
  *
  * @example
  *     const onEvent = (event: NodeEvent) => {

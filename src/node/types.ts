@@ -226,6 +226,10 @@ export interface CorruptionCounts {
  *
  * The minimum timeout is high enough to tolerate most pauses of a leader on a busy machine. The
  * range is narrow because the pre-vote resolves ties between nodes that time out together.
+ *
+ * @example
+ * const timings = { ...DEFAULT_TIMINGS, electionMinMs: 1_000, electionMaxMs: 1_600 };
+ * await startNode({ id: 1, key, dataDir: "data/1", timings });
  */
 export const DEFAULT_TIMINGS: RaftTimings = {
   heartbeatMs: 50,
