@@ -140,6 +140,15 @@ describe("raft kv", () => {
     await until(terminal.text, () => terminal.text() === "\\x1b[\\xff\\x00\\x0a\r\n");
   });
 
+  it("keeps the previous value if the command that is piped into a put fails", async () => {
+    await put("piped", "kept");
+    expect(await shell("raft kv get absent --raw | raft kv put piped -")).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/standard input is empty[^]*kv put KEY ""/),
+    });
+    expect(await mustKv("get", "piped")).toBe("kept\n");
+  });
+
   it("rejects a value that is too large, and keeps the previous one", async () => {
     const value = "x".repeat(1_572_800);
     await fixture.mustRun(["kv", "put", "large", "-"], { stdin: value });

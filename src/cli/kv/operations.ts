@@ -2,11 +2,11 @@
 
 import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
-import { formatCount } from "../../diagnostics/format.ts";
+import { advice, formatCount } from "../../diagnostics/format.ts";
 import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
 import { keyValueJson } from "./keys.ts";
 import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
@@ -129,8 +129,12 @@ export function keyNotFoundError(request: KvRequest): CommandError {
   return new CommandError(message, EXIT.keyNotFound, details);
 }
 
-/** Reads the value from standard input. An input that is too long is not read to its end. */
-async function readInput({ terminal }: CommandContext): Promise<Uint8Array> {
+/**
+ * Reads the value from standard input. An input that is too long is not read to its end.
+ *
+ * @throws {UsageError} If the input is empty, as it is if the command before a pipe has failed.
+ */
+async function readInput({ terminal, executable }: CommandContext): Promise<Uint8Array> {
   if (terminal.stdinIsTerminal) terminal.printMessage("Enter the value, then press Ctrl-D.");
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -143,6 +147,13 @@ async function readInput({ terminal }: CommandContext): Promise<Uint8Array> {
         { code: "TOO_LARGE" },
       );
     chunks.push(chunk);
+  }
+  if (bytes === 0) {
+    const nextStep = advice(
+      "Nothing was changed. To store an empty value:",
+      `${executable} kv put KEY ""`,
+    );
+    throw new UsageError(`standard input is empty\n${nextStep}`, false);
   }
   return Buffer.concat(chunks);
 }
