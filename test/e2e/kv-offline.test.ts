@@ -71,6 +71,8 @@ describe("raft kv --offline", () => {
     const hint = /It was deleted at revision 3, on \d+ \w+ \d\d:\d\d\./;
     const notFound = await expectFailure(fixture, offline, 9, hint);
     expect(await fixture.mustRun(suggestedArgs(notFound))).toBe("secret\n");
+    const rawNotFound = await expectFailure(fixture, [...offline, "--raw"], 9, "was deleted");
+    expect(suggestedArgs(rawNotFound)).toContain("--raw");
     expect(JSON.parse((await fixture.run([...offline, "--json"])).stdout)).toMatchObject({
       code: "KEY_NOT_FOUND",
       deleted: { revision: deletion.revision, timeMs: expect.any(Number) },

@@ -241,12 +241,13 @@ function formatTrace(
 
 /** Returns the command that makes the same request at another revision. */
 function formatCommand(
-  { key, isPrefix }: KvRequest,
+  { key, isPrefix, keysOnly, format }: KvRequest,
   path: string,
   revision: Revision,
   executable: string,
 ): string {
-  const options = `--offline ${shellQuote(path)} --revision ${revision}`;
+  const output = `${keysOnly ? " --keys-only" : ""}${format === "text" ? "" : ` --${format}`}`;
+  const options = `--offline ${shellQuote(path)} --revision ${revision}${output}`;
   const argument = key === "" ? "" : `${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
   return `${executable} kv ${isPrefix ? "list" : "get"} ${options}${argument}`;
 }

@@ -51,6 +51,15 @@ const REVISION_HINTS: Readonly<Partial<Record<Action, string>>> = {
   watch: "\nTo watch from a revision, use --from.",
 };
 
+const OFFLINE_HINT = "\nTo read a backup or a stopped node, use --offline DIR.";
+
+/** The probable mistakes behind one argument too many. */
+const EXTRA_ARGUMENT_HINTS: Readonly<Partial<Record<Action, string>>> = {
+  put: "\nPut quotes around a value that contains spaces.",
+  get: OFFLINE_HINT,
+  list: OFFLINE_HINT,
+};
+
 const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 
 const MIN_TTL_MS = MIN_LEASE_TTL_SECONDS * 1_000;
@@ -161,9 +170,10 @@ function checkPositionals(
   const fromInput = `${executable} kv put KEY - < FILE`;
   const extra = given[names.length];
   if (extra !== undefined) {
-    const quoteHint = action === "put" ? "\nPut quotes around a value that contains spaces." : "";
     const isLateOption = /^--?[a-z]/.test(extra) && literals.includes(extra);
-    const hint = isLateOption ? '\nOptions must come before "--".' : quoteHint;
+    const hint = isLateOption
+      ? '\nOptions must come before "--".'
+      : (EXTRA_ARGUMENT_HINTS[action] ?? "");
     args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
   } else if (action === "import") {
     if (!key) args.problems.push(`missing file\n${usage}`);

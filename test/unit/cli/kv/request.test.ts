@@ -37,6 +37,7 @@ describe("readKvRequest", () => {
     ["put k \ufffd", "raft kv put KEY - < FILE"],
     ["delete --prefix", "missing key"],
     ["list a b", 'unexpected argument "b"'],
+    ["get k backups/raft", "use --offline DIR"],
     ["watch k --revision 2", "use --from"],
     ["put k v --revision 2", "use --if-revision"],
     ["defrag k", 'unexpected argument "k"'],
