@@ -125,7 +125,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     expect(await shop.ctl("lease", "revoke", lease)).toContain("revoked");
     await waitForText(
       node.process,
-      /"other" .* Lease\/LeaseRevoke, because the lease belongs to another name/,
+      /"other" .* Lease\/LeaseRevoke, because the lease was not granted under its name/,
     );
   });
 

@@ -61,7 +61,7 @@ const UNREAD_TIMEOUT_MS = 60_000;
  */
 const LIMITED_CALL_SHARE = 1 / 4;
 /** The only reason for which the server itself denies a call. */
-const LEASE_REFUSAL = "the lease belongs to another name, or has keys outside its prefixes";
+const LEASE_REFUSAL = "the lease was not granted under its name, or has keys outside its prefixes";
 
 const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
