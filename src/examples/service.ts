@@ -60,7 +60,7 @@ const tasks = [followConfig, lead].map(async (task) => {
       if (stopping.signal.aborted) return;
       if (!isRaftError(error) || !(error.isRetryable || RESTART_CODES.includes(error.code)))
         throw error;
-      console.log(`retrying after ${error.code}`);
+      console.log(`retrying after ${error.code}: ${error.message}`);
       await sleep(RETRY_DELAY_MS);
     }
   }

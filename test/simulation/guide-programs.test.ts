@@ -102,7 +102,9 @@ describe("the example service", () => {
       await admin.kv.compact((await admin.kv.put("greeter/text", "hey")).revision);
       await untilEntry(cluster, admin, /^hey from B$/);
       cluster.heal();
-      await until(cluster, () => first.lines.includes("retrying after COMPACTED"));
+      await until(cluster, () =>
+        first.lines.some((line) => line.startsWith("retrying after COMPACTED")),
+      );
 
       second.process.emit("SIGTERM");
       await second.exited;
