@@ -22,7 +22,7 @@ import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
 import { formatSudoAdvice, type CommandContext, type ListedCommand } from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
-import { formatGuide, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
+import { findSections, formatGuide, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
 import {
   formatCommandHelp,
   formatMainHelp,
@@ -305,7 +305,9 @@ async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<str
   const guide = isSubcommand ? null : await formatGuide(topic, executable, words.join(" "));
   if (guide !== null) return guide.trimEnd();
   if (command !== null) return formatCommandHelp(executable, command);
-  const suggestions = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
+  const sections = await findSections([topic, ...words].join(" "));
+  const suggestions =
+    sections.length > 0 ? sections : suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
   const question = didYouMean(suggestions.map((name) => `${executable} help ${name}`));
   throw new UsageError(`there is no command or guide named ${quoted(topic)}${question}`);
 }

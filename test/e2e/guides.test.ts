@@ -72,6 +72,11 @@ describe("raft help", () => {
     expect(stderr).toMatch(/has no section "backup"[^]* help operations backups\n/);
     expect(code).toBe(2);
   });
+
+  it("names the guide of a section that is given without it", async () => {
+    const { stderr } = await createFixture().run(["help", "leader-election"]);
+    expect(stderr).toContain("help locks leader-election");
+  });
 });
 
 describe("the operations guide", () => {

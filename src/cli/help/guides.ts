@@ -123,6 +123,15 @@ export const GUIDE_NAMES: readonly string[] = GUIDES.map(({ name }) => name);
 /** The topics of `raft help` that are not commands. */
 export const HELP_TOPICS: readonly string[] = [...GUIDE_NAMES, "licenses"];
 
+/** Returns the arguments of `raft help` for each section that has this name, in any guide. */
+export async function findSections(name: string): Promise<readonly string[]> {
+  const matches: string[] = [];
+  for (const guide of GUIDES)
+    for (const section of sectionsOf((await guide.load()).default))
+      if (section.name === toSectionName(name)) matches.push(`${guide.name} ${section.name}`);
+  return matches;
+}
+
 /** The line width if standard output is not a terminal. */
 const DEFAULT_COLUMNS = 80;
 /** The line width on a wide terminal, where longer lines would be hard to read. */
