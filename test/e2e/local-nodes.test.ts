@@ -111,7 +111,7 @@ describe("local node management (raft stop, wipe and status)", () => {
     await expectFailure(fixture, ["wipe", "all", "--yes"], 8, advice);
     const stopped = await fixture.run(["stop", "all"]);
     expect(stopped.stderr).toMatch(
-      /^Stopped nodes 1, 2 and 3\.\nwarning: the cluster has lost its quorum/,
+      /^Stopped nodes 1, 2 and 3\.\nnote: the whole cluster is now stopped/,
     );
     // The lock must already be released, so that the node can be started again immediately.
     expect(lockHolder(fixture.dataDirOf(2))).toBe(null);

@@ -176,9 +176,7 @@ async function stopNodes(
     if (ids.length === 0)
       terminal.printMessage(`No node of cluster "${cluster}" is running on this machine.`);
     if (before !== null && quorumLost === true)
-      terminal.printMessage(
-        labeled("warning", formatQuorumLost(before, stopped, kill, suggestions, clock.wallMs())),
-      );
+      terminal.printMessage(formatQuorumLost(before, stopped, kill, suggestions, clock.wallMs()));
   }
   const [failure, ...others] = failures;
   if (failure !== undefined) {
@@ -364,9 +362,12 @@ function formatQuorumLost(
   for (const diagnostic of diagnoseCluster(before))
     if (diagnostic.type === "unreachable" && !ids.includes(diagnostic.peer.id))
       diagnostics.push(diagnostic);
-  return [
-    "the cluster has lost its quorum",
+  // A user who stops every voter with one command expects the cluster to stop.
+  const isShutdown = stoppedVoters.length > 1 && stoppedVoters.length === before.voters;
+  const text = [
+    isShutdown ? "the whole cluster is now stopped" : "the cluster has lost its quorum",
     "No acknowledged entries are lost, but nothing can be appended until enough voters are running again.",
     ...formatDiagnosticParagraphs(diagnostics, before, suggestions),
   ].join("\n");
+  return labeled(isShutdown ? "note" : "warning", text);
 }
