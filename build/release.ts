@@ -25,17 +25,19 @@ const RELEASE_TARGETS = [...TARGETS, "npm"];
 
 /** Matches the files of any release, so that a new run deletes nothing else in its directory. */
 const RELEASE_FILE =
-  /^(raft(-|_|-lan-([a-z][\w-]*-)?)\d+\.\d+\.\d+.*\.(tar\.gz|zip|deb|tgz)|SHA256SUMS)$/;
+  /^(raft(-|_|-lan-([a-z][\w-]*-)?)\d+\.\d+\.\d+.*\.(tar\.gz|zip|deb|tgz)|INSTALL\.txt|SHA256SUMS)$/;
 
-const HELP = `Usage: npm run release -- [--targets LIST] [--out DIR]
+const HELP = `Usage: npm run release -- [--targets LIST] [--out DIR] [--for-registry]
 
 Creates an archive and an npm tarball for each platform, the Debian packages,
-and SHA256SUMS. The target "npm" is the tarballs of raft-lan and
+INSTALL.txt and SHA256SUMS. The target "npm" is the tarballs of raft-lan and
 raft-lan-server. Needs Git, GNU tar, zip and dpkg-deb. Publishes nothing.
 
   --targets LIST  Comma-separated targets (default: all)
   --out DIR       The directory, in which earlier release files are replaced
                   (default: build/out/dist)
+  --for-registry  Make raft-lan-server download its executable from the
+                  registry. Use this only for "npm publish".
 
 Targets:
   ${RELEASE_TARGETS.join("\n  ")}`;
@@ -45,6 +47,7 @@ async function main(): Promise<void> {
     options: {
       targets: { type: "string", default: "all" },
       out: { type: "string", default: join(root, "build/out/dist") },
+      "for-registry": { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
     },
   });
@@ -64,9 +67,11 @@ async function main(): Promise<void> {
   const licenses = runBuildScript("executable-licenses.ts");
   for (const [index, target] of targets.entries()) {
     console.log(`[${index + 1}/${targets.length}] ${target}`);
-    if (target === "npm") packLibraries(out);
+    if (target === "npm") packLibraries(out, values["for-registry"]);
     else await packPlatform(target, licenses, out);
   }
+  const instructions = readFileSync(join(root, "build/release-install.txt"), "utf8");
+  writeFileSync(join(out, "INSTALL.txt"), instructions.replaceAll("{version}", version));
   const sums = listFiles().map(
     (file) => `${Bun.CryptoHasher.hash("sha256", readFileSync(join(out, file)), "hex")}  ${file}\n`,
   );

@@ -3,7 +3,8 @@
  *
  *     bun build/tarballs.ts                  write them into build/out/npm
  *     bun build/tarballs.ts --out DIR        write them into DIR
- *     bun build/tarballs.ts --no-executable  pack only the other two, as for a release
+ *     bun build/tarballs.ts --no-executable  pack only the other two
+ *     bun build/tarballs.ts --for-registry   pack the server as `npm publish` needs it
  */
 import { execSync, execFileSync } from "node:child_process";
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
@@ -24,12 +25,15 @@ const { version, license, type, engines } = manifest;
 /**
  * Compiles and packs `raft-lan` and `raft-lan-server` into `out`. Returns the tarballs' paths.
  *
- * @param targets - The platforms whose packages are the server's optional dependencies.
+ * @param isForRegistry - Makes npm download the executable's package with the server. Otherwise,
+ *   the user installs it from its file. See "The npm packages" in README.md for the reasons.
  */
-export function packLibraries(out: string, targets: readonly string[] = TARGETS): string[] {
+export function packLibraries(out: string, isForRegistry: boolean): string[] {
   execFileSync(process.execPath, ["build/package.ts"], { cwd: root, stdio: "pipe" });
   const { name, description, main, types, typesVersions, exports } = manifest;
   const client = { name, description, type, main, types, typesVersions, exports, engines };
+  const forEachPlatform = (value: unknown) =>
+    Object.fromEntries(TARGETS.map((target) => [platformPackageOf(target), value]));
   const server = {
     name: SERVER_PACKAGE,
     description: "The raft command, and startNode for Node.js and Bun",
@@ -43,10 +47,11 @@ export function packLibraries(out: string, targets: readonly string[] = TARGETS)
     },
     engines,
     // A peer is the program's own copy, so both packages throw the same class of error.
-    peerDependencies: { [name]: version },
-    optionalDependencies: Object.fromEntries(
-      targets.map((target) => [platformPackageOf(target), version]),
-    ),
+    peerDependencies: { [name]: version, ...(!isForRegistry && forEachPlatform(version)) },
+    // npm checks the version of an optional peer, but never installs one by itself.
+    ...(isForRegistry
+      ? { optionalDependencies: forEachPlatform(version) }
+      : { peerDependenciesMeta: forEachPlatform({ optional: true }) }),
   };
   const copy = (from: string, to: string) => cpSync(join(root, from), to, { recursive: true });
   return [
@@ -121,13 +126,12 @@ function main(): void {
     options: {
       out: { type: "string", default: join(root, "build/out/npm") },
       "no-executable": { type: "boolean", default: false },
+      "for-registry": { type: "boolean", default: false },
     },
   });
   const out = resolve(values.out);
-  const hasExecutable = !values["no-executable"];
-  // `npm ci` of npm 11 fails if an optional dependency is neither installed nor in the registry.
-  const files = packLibraries(out, hasExecutable ? [hostTarget()] : TARGETS);
-  if (hasExecutable) {
+  const files = packLibraries(out, values["for-registry"]);
+  if (!values["no-executable"]) {
     const licenses = runBuildScript("executable-licenses.ts");
     const executable = defaultOutputPath();
     files.push(packExecutable({ target: hostTarget(), executable, licenses }, out));

@@ -81,6 +81,7 @@ jobs:
         run: |
           mkdir project && cd project && npm init --yes
           npm install --offline ../dist/raft-lan-{,server-,${{ matrix.target }}-}[0-9]*.tgz
+          npm ci --offline
           npx --offline raft-lan-server version
           sed -n '/^import /,/^await node.stop/p' node_modules/raft-lan-server/README.md >main.mjs
           node main.mjs
@@ -107,4 +108,4 @@ jobs:
           changelog="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/src/docs/changelog.md"
           gh release create "$GITHUB_REF_NAME" ./* --draft --verify-tag \
             --title "raft $GITHUB_REF_NAME" \
-            --notes "See the [change log]($changelog). Verify your download against SHA256SUMS."
+            --notes "See the [change log]($changelog). INSTALL.txt says which files you need, and how to verify them."

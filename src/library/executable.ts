@@ -21,7 +21,7 @@ export function findExecutable(): string {
   const install = `install the release's file for this machine:\n    npm install ./${name}-${version}.tgz`;
   throw unavailable(
     found === null
-      ? `the package ${name} is not installed\nIt is an optional dependency of ${SERVER_PACKAGE}. Do not use --omit=optional, copy node_modules from another platform, or bundle ${SERVER_PACKAGE}. To add the package, ${install}`
+      ? `the package ${name} is not installed\nIt has the executable that ${SERVER_PACKAGE} runs. Do not use --omit=optional, copy node_modules from another platform, or bundle ${SERVER_PACKAGE}. To add the package, ${install}`
       : `${name} has version ${found.version}, but ${SERVER_PACKAGE} has version ${version}\nIf you have just upgraded both, restart this program. Otherwise, ${install}`,
   );
 }

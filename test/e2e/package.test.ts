@@ -70,7 +70,7 @@ describe("the npm package", () => {
     ]);
   });
 
-  it("comes with a server that depends on the executable of each platform", () => {
+  it("comes with a server for the registry that depends on each platform's executable", () => {
     const file = join(project.unpackServer("server"), "package.json");
     const { optionalDependencies } = JSON.parse(readFileSync(file, "utf8")) as Record<
       string,

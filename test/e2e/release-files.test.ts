@@ -1,9 +1,10 @@
 /** Creates the release files for this machine, and uses them with tar, dpkg and systemd. */
 import { execFileSync } from "node:child_process";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { version } from "../../package.json";
+import { TARGETS } from "../../src/os/npm.ts";
 import { bootSystemd, noSystemdReason } from "../support/e2e/systemd-fixture.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -13,7 +14,8 @@ const scripts = join(import.meta.dirname, "../../build");
 const target = `linux-${process.arch}`;
 const name = `raft-${version}-${target}`;
 const tarball = `raft-lan-${target}-${version}.tgz`;
-const debianFile = `raft_${version}_${process.arch === "x64" ? "amd64" : process.arch}.deb`;
+const debianArchitecture = process.arch === "x64" ? "amd64" : process.arch;
+const debianFile = `raft_${version}_${debianArchitecture}.deb`;
 
 const skipReason = checkInstalled("dpkg-deb", "dpkg") ?? checkInstalled("man", "man-db");
 if (skipReason !== null) console.warn(`skipped: the release files (${skipReason})`);
@@ -36,6 +38,7 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
 
   it("replaces only earlier release files, and writes the checksums of the new ones", () => {
     expect(readdirSync(out).toSorted()).toEqual([
+      "INSTALL.txt",
       "SHA256SUMS",
       "notes",
       `${name}.tar.gz`,
@@ -43,8 +46,17 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       debianFile,
     ]);
     expect(run("sha256sum", "-c", "SHA256SUMS")).toBe(
-      `${name}.tar.gz: OK\n${tarball}: OK\n${debianFile}: OK\n`,
+      `INSTALL.txt: OK\n${name}.tar.gz: OK\n${tarball}: OK\n${debianFile}: OK\n`,
     );
+  });
+
+  it("writes instructions that name every platform, and the files as they are", () => {
+    const text = readFileSync(join(out, "INSTALL.txt"), "utf8");
+    for (const platform of TARGETS) expect(text).toContain(platform);
+    const local = text.replaceAll("linux-x64", target).replace("_amd64", `_${debianArchitecture}`);
+    const libraries = [`raft-lan-${version}.tgz`, `raft-lan-server-${version}.tgz`];
+    const files = local.match(/raft[\w.-]+\.(tar\.gz|deb|tgz)/g);
+    expect(files).toEqual([`${name}.tar.gz`, debianFile, ...libraries, tarball]);
   });
 
   it("creates an archive whose executable passes the smoke test", () => {

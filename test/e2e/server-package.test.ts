@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { version } from "../../package.json";
 import { orNull } from "../../src/os/disk.ts";
-import { hostTarget, platformPackageOf } from "../../src/os/npm.ts";
+import { hostTarget, platformPackageOf, TARGETS } from "../../src/os/npm.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { RunningProcess } from "../support/e2e/running-process.ts";
 import { readDocument } from "../support/guides.ts";
@@ -107,7 +107,9 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
     expect(platform).toMatchObject({ version, os: ["linux"], cpu: [process.arch] });
   });
 
-  it("leaves a lock file that npm ci accepts", async () => {
+  it("names every platform, and still leaves a lock file that npm ci accepts", async () => {
+    const server = readFileSync(join(modules, "raft-lan-server/package.json"), "utf8");
+    for (const target of TARGETS) expect(server).toContain(`"raft-lan-${target}": "${version}"`);
     expect(await createMachine().run("npm ci --dry-run")).toMatchObject({ code: 0 });
   });
 

@@ -61,11 +61,11 @@ export class ProjectFixture {
    * Packs the packages, and installs the client without using the network.
    *
    * @param options.withServer - Also installs `raft-lan-server` and the executable, which must
-   *   have been built.
+   *   have been built. Otherwise, the server is only packed, in its form for a registry.
    */
   install({ withServer = false } = {}): void {
-    const flags = ["--out", this.directory, ...(withServer ? [] : ["--no-executable"])];
-    runTool(process.execPath, ["build/tarballs.ts", ...flags], root);
+    const flags = withServer ? [] : ["--no-executable", "--for-registry"];
+    runTool(process.execPath, ["build/tarballs.ts", "--out", this.directory, ...flags], root);
     this.write(".", { "package.json": JSON.stringify({ private: true, type: "module" }) });
     const all = readdirSync(this.directory).filter((name) => name.endsWith(".tgz"));
     const tarballs = withServer ? all.map((name) => `./${name}`) : [this.tarball];
