@@ -14,6 +14,7 @@ const RUNTIME_LICENSES = [
   "MIT",
   "LGPL-2.0",
   "LGPL-2.1",
+  "GPL-2.0",
   "Apache-2.0",
   "BSD-2-Clause",
   "BSD-3-Clause",
@@ -51,7 +52,7 @@ function readRuntimeAdditions(): string {
   if (additions.startsWith(`Additions for Bun ${Bun.version}\n`)) return additions;
   throw new Error(
     `cannot embed Bun ${Bun.version}: build/bun-notice.txt is for another version. Compare it ` +
-      "with LICENSE.md in Bun's repository, and then update its first line.",
+      "with the sources that it names, and then update its first lines.",
   );
 }
 
@@ -63,14 +64,23 @@ function formatRuntimeNotice(): string {
   const notice = read("node_modules/bun-types/docs/project/license.mdx")
     .replace(/^---[^]*?---\s*/, "")
     .replaceAll(/([ -])\1{3,}/g, "$1");
-  return `This executable contains the Bun runtime, which includes libraries under the
-GNU LGPL. The source code, with the copyright notices of its parts, is at:
+  return `This executable contains the Bun runtime. Bun statically links JavaScriptCore
+and other parts of WebKit, which are under the GNU Library General Public
+License, version 2 or later, and TinyCC, which is under the GNU Lesser General
+Public License, version 2.1. Both texts are below. The source code, with the
+copyright notices of its parts, is at these commits:
 
   https://github.com/oven-sh/bun     ${Bun.revision}
   https://github.com/oven-sh/WebKit  ${process.versions["webkit"]}
+  https://github.com/oven-sh/tinycc  ${process.versions["tinycc"]}
 
-To use raft with a modified library, build Bun as described below, and run
-"bun build/build.ts" with it in raft's source code.
+You may modify these libraries, link raft with the result, and reverse engineer
+raft to debug your changes. To do so:
+
+  1. Check out that commit of Bun, and build it as described below.
+  2. In raft's source code, run "npm ci".
+  3. There, run "/path/to/your/bun build/build.ts --force". The executable
+     build/out/raft then contains the runtime that ran this command.
 
 The following notice is docs/project/license.mdx of the npm package
 bun-types ${version}.
@@ -92,6 +102,9 @@ const licenses = {
   ...PAGE_LICENSES,
   [`Bun ${Bun.version}`]: formatRuntimeNotice(),
   "ICU (part of Bun), as distributed with Node.js 20": read("build/bun-icu.LICENSE"),
+  "TypeScript (part of Bun), from its npm package": read(
+    "node_modules/typescript/NOTICE.txt",
+  ).replaceAll("\r", ""),
   ...Object.fromEntries(
     RUNTIME_LICENSES.map((id) => [
       `${id} (standard text, for parts of Bun)`,

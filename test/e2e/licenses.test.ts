@@ -16,15 +16,33 @@ describe("raft help licenses", () => {
     }
     expect(text).toMatch(/Copyright .* Buf Technologies/);
     expect(text).toContain("statically links JavaScriptCore");
-    expect(text).toContain("GNU LIBRARY GENERAL PUBLIC LICENSE");
     expect(text).toContain(`Additions for Bun ${Bun.version}`);
     expect(text).toContain("based in part on the work of the Independent JPEG Group");
     expect(text).toMatch(/Copyright © \S+ Unicode, Inc/);
     expect(text).not.toMatch(/^vitest \d/m);
   });
 
+  it("has the text, the source and the relinking steps that the LGPL requires", async () => {
+    const text = await createFixture().mustRun(["help", "licenses"]);
+    expect(text).toContain("GNU LIBRARY GENERAL PUBLIC LICENSE");
+    expect(text).toContain("GNU LESSER GENERAL PUBLIC LICENSE");
+    for (const name of ["bun", "WebKit", "tinycc"])
+      expect(text).toMatch(RegExp(`github.com/oven-sh/${name} +[0-9a-f]{40}\n`));
+    expect(text).toContain("bun build/build.ts --force");
+    expect(text).toMatch(/Copyright .* Apple Inc/);
+  });
+
   it("is not part of the complete manual", async () => {
     expect(await createFixture().mustRun(["help", "--all"])).not.toContain("hereby granted");
+  });
+});
+
+describe("bun-notice.txt", () => {
+  // The build checks only the version, so that it still accepts a Bun that the user has modified.
+  it("was written for the installed version and commit of Bun", () => {
+    const notice = readFileSync(join(import.meta.dirname, "../../build/bun-notice.txt"), "utf8");
+    const firstLines = [`Additions for Bun ${Bun.version}`, `Commit ${Bun.revision}`];
+    expect(notice.split("\n", 2)).toEqual(firstLines);
   });
 });
 
