@@ -17,6 +17,7 @@ import type { NodeReport } from "../protocol/status-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
 import { indexGaps } from "../protocol/successor.ts";
+import type { TimeLimit } from "./call.ts";
 import { ignoreRaftError, isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {
   MIN_DISCOVERY_MS,
@@ -204,17 +205,18 @@ export class AdminClient extends LeaseClientBase {
    * const { id, term } = await client.leader({ wait: true, timeoutMs: 10_000 });
    */
   async leader(options: LeaderOptions = {}): Promise<LeaderInfo> {
-    checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean });
-    return this.#findLeader(this.deadlineMs(options), options.wait === true);
+    checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean, waitedMs: RULES.duration });
+    const startedMs = this.nowMs - (options.waitedMs ?? 0);
+    const limit = { startedMs, deadlineMs: this.deadlineMs(options) };
+    return this.#findLeader(limit, options.wait === true);
   }
 
-  async #findLeader(deadlineMs: MonotonicMs, shouldWait = true): Promise<LeaderInfo> {
+  async #findLeader(limit: TimeLimit, shouldWait = true): Promise<LeaderInfo> {
     const { rpc: calls } = this;
-    const startedMs = this.nowMs;
     let pollMs = shouldWait ? MIN_LEADER_POLL_INTERVAL_MS : MAX_LEADER_POLL_INTERVAL_MS;
     let queryMs = LEADER_QUERY_TIMEOUT_MS;
-    for (let leaderlessRounds = 0; this.nowMs < deadlineMs;) {
-      const hint = await this.#queryLeader(Math.min(deadlineMs, this.nowMs + queryMs));
+    for (let leaderlessRounds = 0; this.nowMs < limit.deadlineMs;) {
+      const hint = await this.#queryLeader(Math.min(limit.deadlineMs, this.nowMs + queryMs));
       if (hint === "no response") {
         if (shouldWait) queryMs = Math.min(MAX_LEADER_QUERY_TIMEOUT_MS, 2 * queryMs);
       } else if (hint !== null) {
@@ -231,7 +233,7 @@ export class AdminClient extends LeaseClientBase {
       if (nodes.length > 0 && ++leaderlessRounds % LEADERLESS_ROUNDS === 0) {
         // Request status reports from all nodes, including newly connected ones, so that the error
         // can explain why there is no leader.
-        const untilMs = Math.min(deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
+        const untilMs = Math.min(limit.deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
         const statusRequests = nodes.map(({ remote: { identity } }) =>
           calls.request({ type: "status", targetId: null }, identity.id, untilMs).catch(() => null),
         );
@@ -240,10 +242,10 @@ export class AdminClient extends LeaseClientBase {
           break;
         }
       }
-      await sleep(calls.clock, Math.min(pollMs, deadlineMs - this.nowMs));
+      await sleep(calls.clock, Math.min(pollMs, limit.deadlineMs - this.nowMs));
       pollMs = Math.min(MAX_LEADER_POLL_INTERVAL_MS, pollMs * 2);
     }
-    throw timeoutError(null, "leader", calls.failureContext(startedMs));
+    throw timeoutError(null, "leader", calls.failureContext(limit.startedMs));
   }
 
   /**
@@ -287,9 +289,9 @@ export class AdminClient extends LeaseClientBase {
    */
   async stopLeader(options: StopOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, STOP_OPTION_RULES);
-    const deadlineMs = this.deadlineMs(options);
-    const leader = await this.#findLeader(deadlineMs);
-    await this.#stop(leader.id, options, deadlineMs, true);
+    const limit = this.timeLimit(options);
+    const leader = await this.#findLeader(limit);
+    await this.#stop(leader.id, options, limit, true);
     return leader;
   }
 
@@ -306,7 +308,7 @@ export class AdminClient extends LeaseClientBase {
   async stopNode(id: NodeId, options: StopOptions = {}): Promise<void> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, STOP_OPTION_RULES);
-    return this.#stop(id, options, this.deadlineMs(options), false);
+    return this.#stop(id, options, this.timeLimit(options), false);
   }
 
   /**
@@ -316,12 +318,12 @@ export class AdminClient extends LeaseClientBase {
   async #stop(
     id: NodeId,
     { kill = false }: StopOptions,
-    deadlineMs: MonotonicMs,
+    limit: TimeLimit,
     asLeader: boolean,
   ): Promise<void> {
-    const { bootId } = await this.rpc.request({ type: "leader" }, id, deadlineMs);
+    const { bootId } = await this.rpc.request({ type: "leader" }, id, limit);
     const request = { type: "stop", bootId, kill, by: this.userHost, asLeader } as const;
-    await this.rpc.request(request, id, deadlineMs).catch((error: unknown) => {
+    await this.rpc.request(request, id, limit).catch((error: unknown) => {
       // The rejection "outdated" means that the process has already exited, which is the requested
       // result.
       if (rejectionCodeOf(error) !== "outdated") throw error;
@@ -346,9 +348,9 @@ export class AdminClient extends LeaseClientBase {
   ): Promise<TransferResult> {
     checkArgument("to", to, orValue(RULES.nodeId, null));
     checkOptions(options, CALL_OPTION_RULES);
-    let deadlineMs = this.deadlineMs(options);
-    const before = await this.#findLeader(deadlineMs);
-    deadlineMs = this.changeDeadlineMs(options, deadlineMs);
+    let limit = this.timeLimit(options);
+    const before = await this.#findLeader(limit);
+    limit = this.changeTimeLimit(options, limit);
     if (before.id === to) return { ...before, wasAlreadyLeader: true };
     let failureReason = "no other voter took over before the timeout";
     let nextAttemptMs = -Infinity;
@@ -359,7 +361,7 @@ export class AdminClient extends LeaseClientBase {
       // Repeat the request until another node is the leader, because the leader abandons a transfer
       // after one election timeout. The request names the term, so the next leader ignores it.
       if (attempts < MAX_TRANSFER_ATTEMPTS && this.nowMs >= nextAttemptMs) {
-        const rejection = await this.#requestTransfer(before.term, to, deadlineMs).catch(
+        const rejection = await this.#requestTransfer(before.term, to, limit).catch(
           (error: unknown) => {
             throw attempts === 0 ? error : transferUnconfirmed(error);
           },
@@ -370,8 +372,8 @@ export class AdminClient extends LeaseClientBase {
         nextAttemptMs = this.nowMs + TRANSFER_RETRY_INTERVAL_MS;
         attempts++;
       }
-      const remainingMs = deadlineMs - this.nowMs;
-      const current = await this.#findLeader(deadlineMs).catch((error: unknown) => {
+      const remainingMs = limit.deadlineMs - this.nowMs;
+      const current = await this.#findLeader(limit).catch((error: unknown) => {
         // If almost no time remained for this query, its failure does not mean that the old leader
         // is gone.
         if (remainingMs >= POLL_INTERVAL_MS) throw transferUnconfirmed(error);
@@ -403,10 +405,10 @@ export class AdminClient extends LeaseClientBase {
   async #requestTransfer(
     term: Term,
     to: NodeId | null,
-    deadlineMs: MonotonicMs,
+    limit: TimeLimit,
   ): Promise<RaftError | null> {
     try {
-      await this.rpc.request({ type: "transfer", term, to }, "leader", deadlineMs);
+      await this.rpc.request({ type: "transfer", term, to }, "leader", limit);
     } catch (error) {
       if (!(error instanceof RaftError) || rejectionOf(error) === null) throw error;
       if (rejectionCodeOf(error) !== "outdated") return error;
@@ -424,7 +426,7 @@ export class AdminClient extends LeaseClientBase {
    */
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
     checkOptions(options, CALL_OPTION_RULES);
-    const report = await this.#leaderReport(this.deadlineMs(options));
+    const report = await this.#leaderReport(this.timeLimit(options));
     const { retention, commitIndex, disk } = report;
     const gaps = indexGaps(report.predecessor);
     return {
@@ -460,13 +462,12 @@ export class AdminClient extends LeaseClientBase {
   ): Promise<LogIndex> {
     checkOptions(policy, RETENTION_POLICY_RULES, "policy");
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
-    let deadlineMs = this.deadlineMs(options);
-    const { retention } = await this.#leaderReport(deadlineMs);
-    deadlineMs = this.changeDeadlineMs(options, deadlineMs);
+    let limit = this.timeLimit(options);
+    const { retention } = await this.#leaderReport(limit);
+    limit = this.changeTimeLimit(options, limit);
     const replacesIndex = options.dryRun === true ? null : retention.index;
-    return (
-      await this.rpc.request({ type: "retention", replacesIndex, policy }, "leader", deadlineMs)
-    ).firstEntry;
+    return (await this.rpc.request({ type: "retention", replacesIndex, policy }, "leader", limit))
+      .firstEntry;
   }
 
   /**
@@ -484,12 +485,11 @@ export class AdminClient extends LeaseClientBase {
   async trim(firstEntry: LogIndex, options: CallOptions = {}): Promise<LogIndex> {
     checkArgument("firstEntry", firstEntry, RULES.index);
     checkOptions(options, CALL_OPTION_RULES);
-    let deadlineMs = this.deadlineMs(options);
-    await this.#findLeader(deadlineMs);
-    deadlineMs = this.changeDeadlineMs(options, deadlineMs);
+    let limit = this.timeLimit(options);
+    await this.#findLeader(limit);
+    limit = this.changeTimeLimit(options, limit);
     try {
-      return (await this.rpc.request({ type: "trim", firstEntry }, "leader", deadlineMs))
-        .firstEntry;
+      return (await this.rpc.request({ type: "trim", firstEntry }, "leader", limit)).firstEntry;
     } catch (error) {
       if (rejectionOf(error)?.code !== "bad request") throw error;
       const retention = await this.retention(options).catch(ignoreRaftError);
@@ -507,7 +507,7 @@ export class AdminClient extends LeaseClientBase {
    */
   async members(options: CallOptions = {}): Promise<Configuration> {
     checkOptions(options, CALL_OPTION_RULES);
-    return configurationOf(await this.#leaderReport(this.deadlineMs(options)));
+    return configurationOf(await this.#leaderReport(this.timeLimit(options)));
   }
 
   /**
@@ -573,7 +573,7 @@ export class AdminClient extends LeaseClientBase {
   async removeMember(id: NodeId, options: CallOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, CALL_OPTION_RULES);
-    return this.#changeMembership({ type: "remove", id }, options, this.deadlineMs(options));
+    return this.#changeMembership({ type: "remove", id }, options, this.timeLimit(options));
   }
 
   /**
@@ -589,7 +589,7 @@ export class AdminClient extends LeaseClientBase {
     const changed = await this.#changeMembership(
       change,
       { timeoutMs },
-      this.nowMs + (timeoutMs ?? ADD_MEMBER_TIMEOUT_MS),
+      this.timeLimit({ timeoutMs: timeoutMs ?? ADD_MEMBER_TIMEOUT_MS }),
     ).catch((error: unknown) => this.#explainRejectedJoin(change, error));
     if (memberOf(changed, id)?.role === "learner") return changed;
     let failure: RaftError = new RaftError(
@@ -597,12 +597,16 @@ export class AdminClient extends LeaseClientBase {
       `node ${id} is still joining and will become a voter when it has caught up`,
       { advice: JOIN_CONTINUES_ADVICE },
     );
+    /** The start of the first poll since the last report, from which an error counts. */
+    let startedMs: MonotonicMs | null = null;
     for (let entries = -1; this.nowMs < deadlineMs;) {
       if (signal?.aborted === true) break;
       const remainingMs = deadlineMs - this.nowMs;
-      const report = await this.#leaderReport(
-        this.nowMs + Math.min(remainingMs, LEADER_REPORT_TIMEOUT_MS),
-      ).catch((error: unknown) => {
+      startedMs ??= this.nowMs;
+      const report = await this.#leaderReport({
+        startedMs,
+        deadlineMs: this.nowMs + Math.min(remainingMs, LEADER_REPORT_TIMEOUT_MS),
+      }).catch((error: unknown) => {
         // The advice of `CLOSED` says that nothing was changed, but the node has been added.
         if (isRaftError(error, "CLOSED")) throw failure;
         return returnIfRetryable(error);
@@ -615,6 +619,7 @@ export class AdminClient extends LeaseClientBase {
             JOIN_CONTINUES_ADVICE,
           );
       } else {
+        startedMs = null;
         const joining = diagnoseJoining(id, report);
         const configuration = configurationOf(report);
         const isCommitted = report.commitIndex >= Math.max(changed.index, configuration.index);
@@ -648,7 +653,9 @@ export class AdminClient extends LeaseClientBase {
    */
   async #explainRejectedJoin({ type, id }: MembershipChange, error: unknown): Promise<never> {
     if (type === "replace" || rejectionCodeOf(error) !== "bad request") throw error;
-    const report = await this.#leaderReport(this.nowMs + LEADER_REPORT_TIMEOUT_MS);
+    const report = await this.#leaderReport(
+      this.timeLimit({ timeoutMs: LEADER_REPORT_TIMEOUT_MS }),
+    );
     const hasNonMember = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!hasNonMember || memberOf(configurationOf(report), id) === undefined) throw error;
     throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.rpc.tracker.key.cluster), {
@@ -665,10 +672,10 @@ export class AdminClient extends LeaseClientBase {
   async #changeMembership(
     change: MembershipChange,
     options: CallOptions,
-    callDeadlineMs: MonotonicMs,
+    callLimit: TimeLimit,
   ): Promise<Configuration> {
-    const first = configurationOf(await this.#leaderReport(callDeadlineMs));
-    const deadlineMs = this.changeDeadlineMs(options, callDeadlineMs);
+    const first = configurationOf(await this.#leaderReport(callLimit));
+    const limit = this.changeTimeLimit(options, callLimit);
     // The leader is "busy" while the node to add is not running. Only the commit of a change may
     // need the longer deadline.
     const awaitsNode = "incarnation" in change && options.timeoutMs === undefined;
@@ -676,15 +683,15 @@ export class AdminClient extends LeaseClientBase {
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
-        const { configuration } = await this.rpc.request(request, "leader", deadlineMs, { traits });
-        return configuration ?? configurationOf(await this.#leaderReport(deadlineMs));
+        const { configuration } = await this.rpc.request(request, "leader", limit, { traits });
+        return configuration ?? configurationOf(await this.#leaderReport(limit));
       } catch (error) {
         if (rejectionCodeOf(error) !== "configuration changed") throw error;
-        const current = await this.#committedMembers(deadlineMs);
+        const current = await this.#committedMembers(limit);
         // If the configuration already shows the change, an earlier attempt succeeded and its
         // response was lost.
         if (current.index > first.index && isChangeApplied(current, change, first)) return current;
-        if (callDeadlineMs - this.nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
+        if (callLimit.deadlineMs - this.nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
         if (current.index === before.index) await sleep(this.rpc.clock, POLL_INTERVAL_MS);
         before = current;
       }
@@ -697,14 +704,14 @@ export class AdminClient extends LeaseClientBase {
    * @throws {RaftError} `OUTCOME_UNKNOWN` at the deadline, because the uncommitted configuration
    *   may come from an earlier attempt and the next leader may still discard it.
    */
-  async #committedMembers(deadlineMs: MonotonicMs): Promise<Configuration> {
+  async #committedMembers(limit: TimeLimit): Promise<Configuration> {
     try {
       do {
-        const report = await this.#leaderReport(deadlineMs);
+        const report = await this.#leaderReport(limit);
         const configuration = configurationOf(report);
         if (configuration.index <= report.commitIndex) return configuration;
         await sleep(this.rpc.clock, POLL_INTERVAL_MS);
-      } while (this.nowMs < deadlineMs);
+      } while (this.nowMs < limit.deadlineMs);
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
     }
@@ -718,12 +725,12 @@ export class AdminClient extends LeaseClientBase {
   }
 
   /** Finds the leader and returns its status report. */
-  async #leaderReport(deadlineMs: MonotonicMs): Promise<NodeReport> {
+  async #leaderReport(limit: TimeLimit): Promise<NodeReport> {
     for (;;) {
-      const { id } = await this.#findLeader(deadlineMs);
-      const { report } = await this.rpc.request({ type: "status", targetId: null }, id, deadlineMs);
+      const { id } = await this.#findLeader(limit);
+      const { report } = await this.rpc.request({ type: "status", targetId: null }, id, limit);
       if (report.role === "leader") return report;
-      if (this.nowMs >= deadlineMs)
+      if (this.nowMs >= limit.deadlineMs)
         throw new RaftError("NO_LEADER", "the leader changed too often to complete the request", {
           details: { status: null },
           advice: SAFE_TO_RETRY,

@@ -87,6 +87,15 @@ export type ResponseTo<R extends Request> = ResponsesByRequestType[R["type"]];
 /** The node that must handle a call: the current leader, any node, or the node with a given ID. */
 export type CallTarget = "leader" | "any" | NodeId;
 
+/**
+ * The time that several requests share, because they are the steps of one operation. If a step
+ * times out, its error reports the wait since `startedMs`, and not the time that was left for it.
+ */
+export interface TimeLimit {
+  readonly startedMs: MonotonicMs;
+  readonly deadlineMs: MonotonicMs;
+}
+
 /** What the routing and the retries must know about a request, apart from its target. */
 export interface CallTraits {
   /**

@@ -275,14 +275,14 @@ export class RaftClient extends AdminClient {
     checkOptions(options, DELETE_STATE_MACHINE_OPTION_RULES);
     const { id, allowReserved, ...callOptions } = options;
     checkNotReserved(name, allowReserved);
-    const changeMs = this.changeDeadlineMs(callOptions, this.deadlineMs(callOptions)) - this.nowMs;
-    return deleteStateMachine(this.#tableAccess(callOptions), changeMs, name, id);
+    const access = this.#tableAccess(callOptions);
+    const changeLimit = () => this.changeTimeLimit(callOptions, this.timeLimit(callOptions));
+    return deleteStateMachine(access, changeLimit, name, id);
   }
 
   #tableAccess(options: CallOptions): TableAccess {
     checkOptions(options, CALL_OPTION_RULES);
-    const timeoutMs = this.deadlineMs(options) - this.nowMs;
-    return { rpc: this.rpc, timeoutMs };
+    return { rpc: this.rpc, limit: () => this.deadlineMs(options) };
   }
 
   /**
@@ -497,8 +497,8 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async changeRevocations(change: RevocationChange): Promise<void> {
-    const deadlineMs = this.changeDeadlineMs({}, this.deadlineMs());
-    await this.rpc.request({ type: "changeRevocations", change }, "leader", deadlineMs);
+    const limit = this.changeTimeLimit({}, this.timeLimit());
+    await this.rpc.request({ type: "changeRevocations", change }, "leader", limit);
   }
 
   /**

@@ -21,6 +21,7 @@ import {
   MAX_JOB_DURATION_MS,
   truncateUserHost,
 } from "../protocol/leases.ts";
+import type { TimeLimit } from "./call.ts";
 import { RaftError } from "./errors.ts";
 import { withSinceTime } from "./failures.ts";
 import { type CallOptions, CALL_OPTION_RULES } from "./options.ts";
@@ -165,15 +166,24 @@ export class LeaseClientBase {
   }
 
   /**
-   * Returns the deadline for a change that starts now, after the leader has been found. That is the
-   * call's `deadlineMs` if the caller has chosen a timeout, and otherwise `CHANGE_TIMEOUT_MS` from
+   * Returns the time limit of a call that starts now and sends several requests.
+   *
+   * @internal
+   */
+  protected timeLimit(options: CallOptions = {}): TimeLimit {
+    return { startedMs: this.nowMs, deadlineMs: this.deadlineMs(options) };
+  }
+
+  /**
+   * Returns the time limit for a change that starts now, after the leader has been found. That is
+   * the call's `limit` if the caller has chosen a timeout, and otherwise `CHANGE_TIMEOUT_MS` from
    * now.
    *
    * @internal
    */
-  protected changeDeadlineMs({ timeoutMs }: CallOptions, deadlineMs: MonotonicMs): MonotonicMs {
+  protected changeTimeLimit({ timeoutMs }: CallOptions, limit: TimeLimit): TimeLimit {
     const isChosen = timeoutMs !== undefined || this.#timeoutMs !== undefined;
-    return isChosen ? deadlineMs : this.nowMs + CHANGE_TIMEOUT_MS;
+    return isChosen ? limit : this.timeLimit({ timeoutMs: CHANGE_TIMEOUT_MS });
   }
 
   /**
@@ -201,19 +211,19 @@ export class LeaseClientBase {
     checkOptions(options, ACQUIRE_OPTION_RULES);
     const { holderId, ttlMs, offset = null, waitForToken, signal } = options;
     const waitMs = waitForToken === undefined ? 0 : MAX_RELEASE_WAIT_MS;
-    const deadlineMs = this.deadlineMs(options) + waitMs;
+    const limit = { startedMs: this.nowMs, deadlineMs: this.deadlineMs(options) + waitMs };
     const holder = { id: holderId, userHost: truncateUserHost(options.userHost) };
     const acquire = { type: "acquire", name, kind, holder, ttlMs, offset } as const;
     const getRequest = { type: "get", name, token: 0 } as const;
     let query: LeaseRequest =
       waitForToken === undefined ? getRequest : { type: "wait", name, token: waitForToken, waitMs };
     for (; ; query = getRequest) {
-      const observed = await this.#request(query, deadlineMs, { signal });
+      const observed = await this.#request(query, limit, { signal });
       let [lease] = observed.rows;
       checkKind(lease, kind);
       if (lease === undefined || lease.holder === null)
         [lease] = (
-          await this.#request({ ...acquire, afterIndex: observed.commitIndex }, deadlineMs)
+          await this.#request({ ...acquire, afterIndex: observed.commitIndex }, limit)
         ).rows;
       // If the lease has no holder, another client's acquisition or release has not committed yet.
       if (lease !== undefined && lease.holder !== null) {
@@ -358,14 +368,14 @@ export class LeaseClientBase {
   async deleteLease(name: string, kind: LeaseKind): Promise<void> {
     checkArgument("name", name, RULES.leaseName);
     checkArgument("kind", kind, RULES.leaseKind);
-    const deadlineMs = this.deadlineMs();
-    const [lease] = (await this.#request({ type: "get", name, token: 0 }, deadlineMs)).rows;
+    const limit = this.timeLimit();
+    const [lease] = (await this.#request({ type: "get", name, token: 0 }, limit)).rows;
     if (lease === undefined)
       throw new RaftError("LEASE_NOT_FOUND", `there is no ${KIND_NOUNS[kind]} named "${name}"`);
     checkKind(lease, kind);
     const { token } = lease;
     const deletion = { type: "release", name, token, deletes: true } as const;
-    const [remaining] = (await this.#request(deletion, this.changeDeadlineMs({}, deadlineMs))).rows;
+    const [remaining] = (await this.#request(deletion, this.changeTimeLimit({}, limit))).rows;
     if (remaining?.token !== token) return;
     throw notDeletedError(remaining);
   }
@@ -379,12 +389,8 @@ export class LeaseClientBase {
     isApplied: (lease: Lease) => boolean,
   ): Promise<void> {
     const { name, token } = change;
-    for (
-      const deadlineMs = this.deadlineMs();
-      ;
-      await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS)
-    ) {
-      const [lease] = (await this.#request(change, deadlineMs)).rows;
+    for (const limit = this.timeLimit(); ; await sleep(this.rpc.clock, CONFLICT_RETRY_DELAY_MS)) {
+      const [lease] = (await this.#request(change, limit)).rows;
       if (lease?.token === token) {
         checkKind(lease, change.type === "done" ? "once" : "consumer");
         if (isApplied(lease)) return;
@@ -398,8 +404,12 @@ export class LeaseClientBase {
     }
   }
 
-  #request(request: LeaseRequest, deadlineMs = this.deadlineMs(), options?: RpcOptions) {
-    return this.rpc.request({ type: "leases", operation: request }, "leader", deadlineMs, options);
+  #request(
+    request: LeaseRequest,
+    limit: MonotonicMs | TimeLimit = this.deadlineMs(),
+    options?: RpcOptions,
+  ) {
+    return this.rpc.request({ type: "leases", operation: request }, "leader", limit, options);
   }
 }
 

@@ -209,6 +209,13 @@ export interface AddMemberOptions extends JoinOptions {
 export interface LeaderOptions extends CallOptions {
   /** If true, the call waits until the timeout for a leader to be elected. */
   readonly wait?: boolean;
+  /**
+   * The time for which the caller has already waited with other clients. An error includes it in
+   * the wait that it reports.
+   *
+   * @internal
+   */
+  readonly waitedMs?: number;
 }
 
 /** The options of `setRetention`. */

@@ -40,6 +40,7 @@ import {
   REJECTION_ACTIONS,
   type CallTarget,
   type CallTraits,
+  type TimeLimit,
 } from "./call.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
@@ -126,21 +127,24 @@ export class RpcClient {
   /**
    * Sends a request, with retries, and returns its response.
    *
+   * @param limit - The deadline, or the time limit of the operation that the request belongs to.
    * @throws {RaftError} If a node rejects the request permanently, or the deadline passes.
    */
   request<R extends Request>(
     request: R,
     target: CallTarget,
-    deadlineMs: MonotonicMs,
+    limit: MonotonicMs | TimeLimit,
     { retryIntervalMs, traits, signal }: RpcOptions = {},
   ): Promise<ResponseTo<R>> {
     return new Promise((resolve, reject) => {
       this.throwIfUnusable();
       signal?.throwIfAborted();
+      const deadlineMs = typeof limit === "number" ? limit : limit.deadlineMs;
       const call: CallbackCall<R> = new CallbackCall(request, target, deadlineMs, (response) => {
         signal?.removeEventListener("abort", abort);
-        if (response !== null) resolve(response);
-        else reject(requestError(call, this.failureContext(call.startedMs)));
+        if (response !== null) return resolve(response);
+        const { startedMs } = typeof limit === "number" ? call : limit;
+        reject(requestError(call, this.failureContext(startedMs)));
       });
       call.retryIntervalMs = retryIntervalMs ?? null;
       if (traits !== undefined) call.traits = traits;

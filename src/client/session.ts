@@ -125,6 +125,20 @@ export class Session {
     entries: Entry | readonly Entry[],
     options: SendOptions = NO_OPTIONS,
   ): Promise<AppendResult> {
+    return this.sendSince(this.#group.rpc.clock.monotonicMs(), entries, options);
+  }
+
+  /**
+   * Appends entries as `send` does, as a later step of an operation. The timeout, and the wait that
+   * an error reports, count from `startedMs`.
+   *
+   * @internal
+   */
+  sendSince(
+    startedMs: MonotonicMs,
+    entries: Entry | readonly Entry[],
+    options: SendOptions,
+  ): Promise<AppendResult> {
     return new Promise((resolve, reject) => {
       checkArgument("entries", entries, RULES.entries);
       if (options !== NO_OPTIONS) checkOptions(options, SEND_OPTION_RULES);
@@ -135,7 +149,6 @@ export class Session {
           advice: "Nothing was appended. It is safe to retry in another session.",
         });
       const payloads = toPayloads(entries);
-      const startedMs = rpc.clock.monotonicMs();
       const submission: Submission = {
         kind: this.#kind,
         payloads,

@@ -49,6 +49,13 @@ describe("cluster bootstrap", () => {
   });
 });
 
+describe("raft leader --wait", () => {
+  it("reports its whole timeout, and not that of its last attempt", async () => {
+    const args = ["leader", "--wait", "--timeout", "5s"];
+    await expectFailure(createFixture(), args, 3, /no node responded within ([5-9]|\d\d)\.\d s/);
+  });
+});
+
 describe("raft up --local (several nodes on one machine)", () => {
   it("starts a cluster that clients can find without the --cluster option", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });

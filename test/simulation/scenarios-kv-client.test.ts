@@ -237,6 +237,16 @@ describe("client.kv with a condition or a TTL", () => {
   });
 });
 
+describe("client.kv.keepAlive", () => {
+  it("reports the whole outage, and not the time that was left for the last renewal", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const keepAlive = kv.keepAlive((await sim.wait(kv.grantLease(12_000))).id);
+    await sim.runFor(1_000);
+    for (const id of [1, 2, 3]) sim.scenario.machine(id).process!.pause();
+    expect((await sim.failure(keepAlive)).message).toMatch(/within 8\.0 s/);
+  });
+});
+
 describe("client.kv with a string in place of a prefix", () => {
   it("shows the right form, and selects nothing", async () => {
     const { sim, kv } = await SimulatedKvFixture.start();
@@ -297,6 +307,19 @@ describe("client.kv in a cluster without a store", () => {
     const error = await sim.failure(sim.admin.kv.put("a", "1"));
     expect(error).toMatchObject({ code: "STORE_UNAVAILABLE" });
     expect(await sim.wait(sim.admin.stateMachines())).toEqual([]);
+  });
+
+  it("reports the whole timeout of a first put that spends most of it on finding the store", async () => {
+    const { sim, kv, etcd, program } = await SimulatedKvFixture.start();
+    const put = kv.put("a", "1", { timeoutMs: 5_000 });
+    program.simClient.process.pause();
+    await sim.runFor(2_000);
+    program.simClient.process.resume();
+    // The cluster fails after the client has found the store, and before the put is committed.
+    const { lastIndex } = etcd;
+    await sim.until("the leader has the put", () => etcd.lastIndex > lastIndex);
+    for (const id of [1, 2, 3]) sim.scenario.machine(id).process!.pause();
+    expect((await sim.failure(put)).summary).toMatch(/(within|waited) 5\.0 s/);
   });
 
   it("creates the store with the first put, which an earlier watch reports", async () => {

@@ -60,7 +60,8 @@ export const leaderCommand: RaftCommand = {
   async run(args, context) {
     const { terminal, clock, signal } = context;
     const shouldWait = args.isEnabled("wait");
-    const deadlineMs = clock.monotonicMs() + args.read("timeout", parseTimeout, Infinity);
+    const startedMs = clock.monotonicMs();
+    const deadlineMs = startedMs + args.read("timeout", parseTimeout, Infinity);
     args.throwIfInvalid();
     // Double the timeout after each attempt, because the first timeout may be too short on a busy
     // machine.
@@ -73,9 +74,10 @@ export const leaderCommand: RaftCommand = {
       // If too little time remains for two full attempts, give all of that time to this attempt.
       const isLastAttempt = !shouldWait || remainingMs < 2 * attemptMs;
       const timeoutMs = isLastAttempt ? Math.max(0, remainingMs) : attemptMs;
+      const waitedMs = clock.monotonicMs() - startedMs;
       const reportsLongWait = attemptMs === DEFAULT_CALL_TIMEOUT_MS;
       const show = async ({ client }: CommandClient): Promise<ExitCode> => {
-        const leader = await client.leader(shouldWait ? { wait: true, timeoutMs } : {});
+        const leader = await client.leader(shouldWait ? { wait: true, timeoutMs, waitedMs } : {});
         const text = args.isEnabled("json")
           ? JSON.stringify(leaderJson(leader))
           : formatLeader(leader);

@@ -2,6 +2,7 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
+import type { TimeLimit } from "../call.ts";
 import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import { unavailableError } from "./errors.ts";
@@ -12,9 +13,7 @@ const MAX_PENDING_CALLS = 100_000;
 const DIAGNOSIS_LEAD_MS = 250;
 
 /** The limits of one call of `client.kv`, which cover all of its steps. */
-export interface CallLimits {
-  readonly startedMs: MonotonicMs;
-  readonly deadlineMs: MonotonicMs;
+export interface CallLimits extends TimeLimit {
   readonly signal: AbortSignal | undefined;
 }
 

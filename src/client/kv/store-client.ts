@@ -333,6 +333,8 @@ export class StoreClient implements KvClient {
     const leaseId = toLeaseId(id);
     /** The time until which the lease certainly lasts, or Infinity before the first renewal. */
     let validUntilMs = Infinity;
+    /** The start of the first attempt since the last renewal, from which an error counts. */
+    let startedMs: number | null = null;
     for (;;) {
       // The TTL counts from the sending, because the cluster may start its timer at any later time.
       const sentMs = clock.monotonicMs();
@@ -341,9 +343,11 @@ export class StoreClient implements KvClient {
         // lasted.
         const remainingMs = Math.max(RETRY_DELAY_MS, validUntilMs - sentMs);
         const timeoutMs = Math.min(this.#timeoutMs, remainingMs);
-        const limits = this.#begin({ timeoutMs, signal });
+        startedMs ??= sentMs;
+        const limits = { startedMs, deadlineMs: sentMs + timeoutMs, signal };
         const { ttlMs } = toLease(await this.#queryLease("renew", leaseId, limits));
         validUntilMs = sentMs + ttlMs;
+        startedMs = null;
         await this.#pause(sentMs + ttlMs / RENEWALS_PER_TTL - clock.monotonicMs(), signal);
       } catch (error) {
         if (signal?.aborted === true || this.#rpc.isClosed) return;

@@ -111,7 +111,7 @@ export class StoreWriter {
     for (;;) {
       const served = await this.#reads.send(QUOTA_QUERY, "quota", limits);
       if (served !== null || !createsStore) return served?.storeId ?? null;
-      const access = { rpc: this.#group.rpc, ...this.#remaining(limits) };
+      const access = { rpc: this.#group.rpc, limit: () => limits, signal: limits.signal };
       await findOrCreate(access, RESERVED_NAME);
     }
   }
@@ -125,7 +125,9 @@ export class StoreWriter {
     let index: LogIndex | null = null;
     try {
       const payload = encodeStorePayload(storeId, command);
-      const appended = await this.#session.send(payload, this.#remaining(limits));
+      const { startedMs, deadlineMs, signal } = limits;
+      const options = { timeoutMs: deadlineMs - startedMs, signal };
+      const appended = await this.#session.sendSince(startedMs, payload, options);
       ({ index } = appended);
       const query = { type: "result", storeId, index, skip: 0 } as const;
       const sent = this.#replyIn(appended);
@@ -160,10 +162,6 @@ export class StoreWriter {
       this.#decoded = { body, replies: typeof batch === "string" ? [] : batch.replies };
     }
     return this.#decoded.replies[index - firstIndex] ?? null;
-  }
-
-  #remaining({ deadlineMs, signal }: CallLimits) {
-    return { timeoutMs: Math.max(0, deadlineMs - this.#group.rpc.clock.monotonicMs()), signal };
   }
 }
 

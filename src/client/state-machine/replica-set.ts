@@ -85,7 +85,8 @@ export class ReplicaSet {
   ): Promise<StateMachineReplica<State, Command, Result>> {
     const group = this.#group;
     const { timeoutMs = group.timeoutMs } = options;
-    const access = { rpc: group.rpc, timeoutMs, signal };
+    const limit = (): number => group.rpc.clock.monotonicMs() + timeoutMs;
+    const access = { rpc: group.rpc, limit, signal };
     const version = versionOf(definition);
     let failed: { readonly row: StateMachineRow; readonly error: RaftError } | null = null;
     for (;;) {

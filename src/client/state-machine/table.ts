@@ -1,6 +1,6 @@
 /** Reads and changes the cluster's table of state machines. */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { StateMachineRequest } from "../../protocol/requests.ts";
 import {
   MAX_STATE_MACHINES,
@@ -8,7 +8,7 @@ import {
   RESERVED_NAME_REASON,
   type StateMachineStatus,
 } from "../../protocol/state-machines.ts";
-import type { ResponseTo } from "../call.ts";
+import type { ResponseTo, TimeLimit } from "../call.ts";
 import { RaftError, RETRY_WILL_FAIL } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import { tooManyError } from "./errors.ts";
@@ -16,8 +16,8 @@ import { tooManyError } from "./errors.ts";
 /** The dependencies and options with which the functions in this file send requests. */
 export interface TableAccess {
   readonly rpc: RpcClient;
-  /** The timeout of each request. */
-  readonly timeoutMs: number;
+  /** Returns the deadline or the time limit of a request that starts now. */
+  readonly limit: () => MonotonicMs | TimeLimit;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -80,13 +80,13 @@ export async function upgradeStateMachine(
 /**
  * Deletes a state machine, and returns its last row.
  *
- * @param timeoutMs - The timeout of the deletion itself, after the state machine has been found.
+ * @param changeLimit - Returns the time limit of the deletion itself, after the row has been found.
  * @param expectedId - The ID that the state machine must have, or undefined to accept any.
  * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
  */
 export async function deleteStateMachine(
   access: TableAccess,
-  timeoutMs: number,
+  changeLimit: () => TimeLimit,
   name: string,
   expectedId?: LogIndex,
 ): Promise<StateMachineStatus> {
@@ -99,15 +99,18 @@ export async function deleteStateMachine(
       { advice: "Nothing was changed. Check whether you also want to delete that state machine." },
     );
   // The request has the ID, so a delayed attempt cannot delete a later state machine of that name.
-  await request({ ...access, timeoutMs }, { type: "deleteStateMachine", id: row.id, name });
+  await request(
+    { ...access, limit: changeLimit },
+    { type: "deleteStateMachine", id: row.id, name },
+  );
   return row;
 }
 
 function request<R extends StateMachineRequest>(
-  { rpc, timeoutMs, signal }: TableAccess,
+  { rpc, limit, signal }: TableAccess,
   body: R,
 ): Promise<ResponseTo<R>> {
-  return rpc.request(body, "leader", rpc.clock.monotonicMs() + timeoutMs, { signal });
+  return rpc.request(body, "leader", limit(), { signal });
 }
 
 function notFoundError(name: string): RaftError {
