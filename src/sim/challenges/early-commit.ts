@@ -56,7 +56,8 @@ export const earlyCommit: Scenario = {
     script.drop(({ type }) => type === "append");
     await script.untilLeader(2, RIVAL.term);
     await script.untilHeartbeat();
-    // If node 1 did not know term 2, its first election would fail.
+    // Let node 1 learn of term 2 before it crashes. After its restart, it would otherwise campaign
+    // for term 2, in which node 3 has already voted for node 2, and would need a second election.
     script.reconnect(1);
     await script.until("node 1 hears from node 2", () => script.node(1).leader === 2);
     await script.wait(1);
