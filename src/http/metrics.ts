@@ -224,12 +224,12 @@ function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStat
 function addStateMachineMetrics(builder: MetricsBuilder, { stateMachines = [] }: NodeReport): void {
   builder.gauge(
     "state_machine_snapshot_bytes",
-    "The size of a state machine's latest snapshot, or 0 if it has none.",
+    "The size of the latest snapshot of a state machine or of the key-value store (kv), or 0 if it has none.",
     { state_machine: stateMachines.map(({ name, snapshot }) => [name, snapshot?.bytes ?? 0]) },
   );
   builder.gauge(
     "state_machine_snapshot_timestamp_seconds",
-    "The Unix time at which a state machine's latest snapshot was written.",
+    "The Unix time at which the latest snapshot of a state machine or of the key-value store (kv) was written.",
     {
       state_machine: stateMachines.flatMap(({ name, snapshot }) =>
         snapshot === null ? [] : [[name, snapshot.timeMs / 1_000] as const],
@@ -238,7 +238,7 @@ function addStateMachineMetrics(builder: MetricsBuilder, { stateMachines = [] }:
   );
   builder.gauge(
     "state_machine_retained_log_bytes",
-    "The size of the log that cannot be trimmed until a state machine has a newer snapshot.",
+    "The size of the log that cannot be trimmed until a state machine or the key-value store (kv) has a newer snapshot.",
     { state_machine: stateMachines.map(({ name, retainedBytes }) => [name, retainedBytes]) },
   );
 }
