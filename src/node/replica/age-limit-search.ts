@@ -10,6 +10,7 @@ import { recordHeadersOf, RECORD_KIND } from "../../protocol/record.ts";
 import type { Steps } from "../../base/steps.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
+import { type LogSearch, LogSearches } from "./log-searches.ts";
 
 /**
  * The fraction of the age limit for which a search result is reused, so an entry may outlive the
@@ -20,13 +21,6 @@ const REUSE_FRACTION = 0.01;
 const MIN_REUSE_MS = 1_500;
 /** The time within which a search must finish and its caller must collect the result. */
 const COLLECT_TIMEOUT_MS = 60_000;
-/**
- * The maximum number of searches in memory. One is for the age limit of the retention policy, and
- * the others are for limits that operators try out in dry runs.
- */
-const MAX_SEARCHES = 4;
-/** The number of reads, of `STEP_BYTES` each, in one step of a search. */
-const READS_PER_STEP = 4;
 
 type Log = Pick<LogStore, "readRetained" | "isRetainedReadPending" | "commitIndex">;
 
@@ -38,32 +32,22 @@ export interface ExpiredEntries {
   readonly afterCommands: LogIndex;
 }
 
-interface Search {
+interface Search extends LogSearch<ExpiredEntries> {
   readonly startedMs: WallMs;
-  readonly steps: Steps<ExpiredEntries>;
-  /** The result, or null while the search is in progress. */
-  result: ExpiredEntries | null;
   /** Whether a caller has received the result. */
   isCollected: boolean;
 }
 
 /**
- * Searches the log for expired entries. Each search runs in small steps, because a segment takes
- * too long to read in one iteration of the event loop.
+ * Searches the log for expired entries. One search is for the age limit of the retention policy,
+ * and the others are for limits that operators try out in dry runs.
  */
-export class AgeLimitSearches {
+export class AgeLimitSearches extends LogSearches<Search> {
   readonly #log: Log;
-  /** The searches by their age limit, the least recently used one first. */
-  readonly #searches = new Map<number, Search>();
 
   constructor(log: Log) {
+    super();
     this.#log = log;
-  }
-
-  /** Whether any search is in progress, so that `step` has work to do. */
-  get isBusy(): boolean {
-    for (const { result } of this.#searches.values()) if (result === null) return true;
-    return false;
   }
 
   /**
@@ -74,7 +58,7 @@ export class AgeLimitSearches {
    *   because trims between two searches would add segments, whose expiry causes further trims.
    */
   findExpired(from: LogIndex, ageMs: number, wallMs: WallMs): ExpiredEntries | null {
-    let search = this.#searches.get(ageMs);
+    let search = this.find(ageMs);
     const elapsedMs = wallMs - (search?.startedMs ?? 0);
     const minLifetimeMs = search?.isCollected === true ? MIN_REUSE_MS : COLLECT_TIMEOUT_MS;
     // Restart a search that is too old. Also restart a search whose start time is in the future,
@@ -82,27 +66,10 @@ export class AgeLimitSearches {
     const isOutdated = elapsedMs < 0 || elapsedMs > Math.max(minLifetimeMs, ageMs * REUSE_FRACTION);
     if (search === undefined || isOutdated) {
       const steps = skipExpired(this.#log, from, wallMs - ageMs);
-      search = { startedMs: wallMs, steps, result: null, isCollected: false };
-      advance(search);
+      search = this.start(ageMs, { startedMs: wallMs, steps, result: null, isCollected: false });
     }
-    this.#searches.delete(ageMs);
-    this.#searches.set(ageMs, search);
-    const [oldest] = this.#searches.keys();
-    if (this.#searches.size > MAX_SEARCHES) this.#searches.delete(oldest!);
     search.isCollected = search.result !== null;
     return search.result;
-  }
-
-  /** Continues every search that is in progress. */
-  step(): void {
-    for (const search of this.#searches.values()) advance(search);
-  }
-}
-
-function advance(search: Search): void {
-  for (let reads = 0; reads < READS_PER_STEP && search.result === null; reads += 1) {
-    const step = search.steps.next();
-    if (step.done === true) search.result = step.value;
   }
 }
 

@@ -12,32 +12,15 @@ import { RECORD_KIND, recordHeadersOf } from "../../protocol/record.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { lastClientIndexNear } from "./idle-consumers.ts";
-
-/** The maximum number of searches in memory, which is that of concurrent trim requests. */
-const MAX_SEARCHES = 4;
-/** The number of reads, of `STEP_BYTES` each, in one step of a search. */
-const READS_PER_STEP = 4;
-
-interface Search {
-  readonly steps: Steps<LogIndex>;
-  /** The result, or null while the search is in progress. */
-  result: LogIndex | null;
-}
+import { type LogSearch, LogSearches } from "./log-searches.ts";
 
 /** Runs the searches, and keeps their results for the retries of the trim requests. */
-export class UserEntrySearches {
+export class UserEntrySearches extends LogSearches<LogSearch<LogIndex>> {
   readonly #log: LogStore;
-  /** The searches by the index before which they search, the oldest one first. */
-  readonly #searches = new Map<LogIndex, Search>();
 
   constructor(log: LogStore) {
+    super();
     this.#log = log;
-  }
-
-  /** Whether any search is in progress, so that `step` has work to do. */
-  get isBusy(): boolean {
-    for (const { result } of this.#searches.values()) if (result === null) return true;
-    return false;
   }
 
   /**
@@ -46,27 +29,10 @@ export class UserEntrySearches {
    * search is in progress; call again later.
    */
   findLastBefore(before: LogIndex): LogIndex | null {
-    const search = this.#searches.get(before) ?? {
-      steps: findLastUserEntry(this.#log, before),
-      result: null,
-    };
-    this.#searches.set(before, search);
-    const [oldest] = this.#searches.keys();
-    if (this.#searches.size > MAX_SEARCHES) this.#searches.delete(oldest!);
-    advance(search);
+    const search =
+      this.find(before) ??
+      this.start(before, { steps: findLastUserEntry(this.#log, before), result: null });
     return search.result;
-  }
-
-  /** Continues every search that is in progress. */
-  step(): void {
-    for (const search of this.#searches.values()) advance(search);
-  }
-}
-
-function advance(search: Search): void {
-  for (let reads = 0; reads < READS_PER_STEP && search.result === null; reads += 1) {
-    const step = search.steps.next();
-    if (step.done === true) search.result = step.value;
   }
 }
 
