@@ -267,6 +267,22 @@ describe("client.kv with a string in place of a prefix", () => {
   });
 });
 
+describe("client.kv with the arguments of the command line", () => {
+  it("says where a prefix, a TTL and other options belong", async () => {
+    const { sim, kv } = await SimulatedKvFixture.withoutStore();
+    const asPrefix = { prefix: true } as never;
+    for (const [call, message] of [
+      [() => kv.get("a/", asPrefix), "as the first argument"],
+      [() => kv.delete("a", asPrefix), "as the first argument"],
+      [async () => kv.watch("a", asPrefix), "as the first argument"],
+      [() => kv.list({ prefix: "a", limit: 1 } as never), 'also has the property "limit"'],
+      [async () => kv.watch({ from: 1, prefix: "a" } as never), 'also has the property "from"'],
+      [() => kv.put("a", "1", { ttl: 30 } as never), "ttlMs, which is in milliseconds"],
+    ] as const)
+      expect.soft((await sim.failure(call())).message, String(call)).toContain(message);
+  });
+});
+
 describe("client.kv in a cluster without a store", () => {
   it("rejects a watch with a callback, although the caller never iterates", async () => {
     const { kv } = await SimulatedKvFixture.withoutStore();

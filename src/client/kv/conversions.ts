@@ -41,16 +41,21 @@ import {
   required,
   type Rule,
   RULES,
+  type Rules,
   stringWhere,
 } from "../validation.ts";
 import {
   ambiguousSelectorError,
   barePrefixError,
+  extraSelectorPropertyError,
   invalidOptionsError,
+  prefixOptionError,
   requestTooLargeError,
   transactionTooLargeError,
+  ttlOptionError,
 } from "./errors.ts";
 import type {
+  KvCallOptions,
   KvCondition,
   KvData,
   KvEntry,
@@ -157,10 +162,27 @@ export function toPrefixRange(prefix: KvData): KeyRange {
   return { key, rangeEnd };
 }
 
+/** Checks the options of a call, with advice for the forms of the command line and of etcd. */
+export function checkCallOptions(options: KvCallOptions, rules: Rules<KvCallOptions>): void {
+  const { prefix, ttl } = (options ?? {}) as Readonly<Record<string, unknown>>;
+  if (prefix !== undefined) throw prefixOptionError();
+  if (ttl !== undefined && "ttlMs" in rules) throw ttlOptionError();
+  checkOptions(options, rules);
+}
+
+function checkSelector(keys: KvSelector, rule: Rule): void {
+  if (rule.accepts(keys)) return;
+  const properties = Object.entries(keys ?? {});
+  const [form] = properties.find(([name, value]) => rule.accepts({ [name]: value })) ?? [];
+  const [extra] = properties.find(([name]) => name !== form) ?? [];
+  if (form !== undefined && extra !== undefined) throw extraSelectorPropertyError(form, extra);
+  checkArgument("keys", keys, rule);
+}
+
 /** Returns the range of a list. */
 export function toListRange(keys: KvPrefix): KeyRange {
   if (typeof keys === "string") throw barePrefixError(keys);
-  checkArgument("keys", keys, PREFIX);
+  checkSelector(keys, PREFIX);
   return toPrefixRange(keys.prefix);
 }
 
@@ -168,7 +190,7 @@ export function toListRange(keys: KvPrefix): KeyRange {
 export function toRange(keys: KvSelector): KeyRange {
   if (typeof keys === "string" && (keys === "" || keys.endsWith("/")))
     throw ambiguousSelectorError(keys);
-  checkArgument("keys", keys, SELECTOR);
+  checkSelector(keys, SELECTOR);
   if (typeof keys === "string" || keys instanceof Uint8Array) return toKeyRange(keys);
   return "key" in keys ? toKeyRange(keys.key) : toPrefixRange(keys.prefix);
 }

@@ -90,6 +90,28 @@ export function ambiguousSelectorError(text: string): RaftError {
   return new RaftError("INVALID_ARGUMENT", summary, { advice });
 }
 
+/** Returns the error for a selector that also has a property which belongs among the options. */
+export function extraSelectorPropertyError(form: string, property: string): RaftError {
+  const summary = `invalid argument: keys must be { ${form} }, but also has the property ${printableJson(property)}`;
+  const advice = "Select the keys in one way, and pass any options in an object of their own.";
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+/** Returns the error for `prefix` among the options, where the command line has it. */
+export function prefixOptionError(): RaftError {
+  const summary = 'invalid argument: options has the unknown property "prefix"';
+  const advice =
+    "To select the keys with a prefix, pass { prefix } as the first argument of list(), watch() or delete().";
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
+/** Returns the error for the option `ttl`, which the command line and etcd's clients have. */
+export function ttlOptionError(): RaftError {
+  const summary = 'invalid argument: options has the unknown property "ttl"';
+  const advice = "Use ttlMs, which is in milliseconds, as in { ttlMs: 30_000 } for 30 seconds.";
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
+}
+
 /** Returns the error for options of a write that pass their rules, but have no clear meaning. */
 export function invalidOptionsError(reason: string, remedy: string): RaftError {
   const advice = `Nothing was changed. ${remedy}`;

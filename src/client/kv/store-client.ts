@@ -26,6 +26,7 @@ import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "../validation.ts";
 import {
+  checkCallOptions,
   DATA,
   LEASE_OPTION,
   QUOTA_QUERY,
@@ -289,7 +290,7 @@ export class StoreClient implements KvClient {
   watch(keys: KvSelector, options: KvWatchOptions = {}): AsyncGenerator<KvEvent, void> {
     // Validate the options now instead of in the generator. A caller that mistakenly passes a
     // callback never iterates, and would otherwise never see the error.
-    checkOptions(options, WATCH_RULES);
+    checkCallOptions(options, WATCH_RULES);
     return this.#watch(toRange(keys), options);
   }
 
@@ -423,7 +424,7 @@ export class StoreClient implements KvClient {
 
   /** Checks the options of a call, and starts its timeout. */
   #begin(options: KvCallOptions, rules = CALL_RULES, defaultMs = this.#timeoutMs): CallLimits {
-    checkOptions(options, rules);
+    checkCallOptions(options, rules);
     const { timeoutMs = defaultMs, signal } = options;
     const startedMs = this.#rpc.clock.monotonicMs();
     return { startedMs, deadlineMs: startedMs + timeoutMs, signal };
