@@ -88,7 +88,7 @@ export class CommandHistory<State extends object, Command, Result> {
   /** Returns the definition for a further replica. */
   addReplica(): ObservedDefinition<State, Command, Result> {
     const { replica, definition } = this.#createParticipant();
-    const detector = new ReducerDetector(false);
+    const detector = new ReducerDetector(definition, false);
     let checkedState: State | null = null;
     const handleStart = (state: State, index: LogIndex): void => {
       if (state === checkedState) return;
@@ -113,7 +113,7 @@ export class CommandHistory<State extends object, Command, Result> {
       const result = this.#apply(replica, step, state, () =>
         definition.apply(state, command, context),
       );
-      if (detector.afterApply(state, command, result)) {
+      if (detector.afterApply(state, command, result) === "strong") {
         const details = `  result: ${formatUserValue(result)}\n${MUTATE_STATE_ADVICE}`;
         this.#report(replica, step, "apply() returns a new state instead of mutating it", details);
       }

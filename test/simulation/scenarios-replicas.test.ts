@@ -247,6 +247,18 @@ describe("an apply that returns a new state", () => {
     expect(await fixture.lines((await fixture.replicate()).replica)).toEqual(["a", "b"]);
   });
 
+  it("causes one warning instead if a query could return the same value", async () => {
+    const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    const initial = () => ["a", "b"];
+    const apply = (state: string[], line: string) => state.filter((each) => each !== line);
+    const { client } = await fixture.connect();
+    const replica = await fixture.wait(client.replicate("lines", { initial, apply }));
+    expect(await fixture.wait(replica.propose("a"))).toEqual(["b"]);
+    expect(await fixture.wait(replica.propose("b"))).toEqual(["a"]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining("must mutate"), "RaftWarning"]]);
+  });
+
   it("causes one warning instead if other commands mutate the state", async () => {
     const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
     onTestFinished(() => warn.mockRestore());

@@ -35,6 +35,7 @@ import {
   applyFailedError,
   decodeFailedError,
   deletedError,
+  ignoredStateWarning,
   incompleteError,
   restoreFailedError,
   stateNotMutatedError,
@@ -49,14 +50,13 @@ import { type StateMachine, versionOf } from "./types.ts";
 export interface ApplierListener<Result> {
   /** Called after `apply` has returned. */
   readonly onApplied: (command: EncodedCommand, result: Result) => void;
-  /** Called if a command cannot be applied, with the error that `handleRecord` then throws. */
-  readonly onFailed: (command: EncodedCommand, error: Error) => void;
   /**
-   * Called before `onApplied` if `apply` has returned the next state instead of mutating the state.
-   *
-   * @param hasMutated - Whether an earlier command may have changed the state.
+   * Called if a command cannot be applied, with the error that `handleRecord` then throws. Also
+   * called before `onApplied` with `STATE_NOT_MUTATED`, after which the applier continues.
    */
-  readonly onNotMutated: (command: EncodedCommand, error: Error, hasMutated: boolean) => void;
+  readonly onFailed: (command: EncodedCommand, error: Error) => void;
+  /** Called before `onApplied` if `apply` seems to return a new state, but may also be correct. */
+  readonly onWarning: (warning: Error) => void;
   /** Called for each chunk of this state machine that follows the loaded snapshot. */
   readonly onChunk: (attemptId: number) => void;
 }
@@ -114,7 +114,7 @@ export class Applier<State extends object, Command, Result> {
     this.appliedIndex = lastIncludedIndexOf(row);
     this.#definition = definition;
     this.#listener = listener;
-    this.#detector = new ReducerDetector(row.snapshot !== null);
+    this.#detector = new ReducerDetector(definition, row.snapshot !== null);
     this.#state = row.snapshot === null ? initialState : null;
   }
 
@@ -273,10 +273,11 @@ export class Applier<State extends object, Command, Result> {
       this.#listener.onFailed(encoded, error);
       throw error;
     }
-    if (this.#detector.afterApply(this.state, command, result)) {
-      const error = stateNotMutatedError(this.row.name, index);
-      this.#listener.onNotMutated(encoded, error, this.#detector.hasMutated);
-    }
+    const evidence = this.#detector.afterApply(this.state, command, result);
+    // If other commands of this program work, this one may be a query, so it must not fail.
+    if (evidence === "strong" && !this.#detector.hasMutated)
+      this.#listener.onFailed(encoded, stateNotMutatedError(this.row.name, index));
+    else if (evidence !== null) this.#listener.onWarning(ignoredStateWarning(this.row.name, index));
     this.#listener.onApplied(encoded, result);
   }
 }

@@ -39,7 +39,7 @@ export const MUTATE_STATE_ADVICE = [
   "  right: apply: (state, n) => { state.value += n; }",
   "To keep a reducer, let the state hold its value:",
   "  apply: (state, command) => { state.current = reducer(state.current, command); }",
-  "If the command is meant to change nothing, wrap its result, as in { preview: result }.",
+  "If the value is only meant as a result, wrap it, as in { preview: result }.",
 ].join("\n");
 
 /** Returns the error for a command for which `apply` has returned the next state. */
@@ -47,6 +47,12 @@ export function stateNotMutatedError(name: string, index: LogIndex): RaftError {
   const summary = `the command at index ${index} has not changed state machine "${name}", because apply() returned a new state instead of mutating the state`;
   const hint = "The command stays in the log, so a corrected apply() may still apply it.";
   return new RaftError("STATE_NOT_MUTATED", summary, { hint, advice: MUTATE_STATE_ADVICE });
+}
+
+/** Returns the warning for a result that is either the next state or the answer to a query. */
+export function ignoredStateWarning(name: string, index: LogIndex): RaftError {
+  const summary = `apply() of state machine "${name}" seems to have returned a new state for the command at index ${index}, but a returned value never replaces the state`;
+  return new RaftError("STATE_NOT_MUTATED", summary, { advice: MUTATE_STATE_ADVICE });
 }
 
 /** Returns the error for a command that the definition's `validate` has rejected. */

@@ -122,10 +122,8 @@ export class StateMachineReplica<State extends object, Command, Result> {
         proposals.handleApplied(command, result);
         this.#changes.handleApplied(applier.state);
       },
-      onNotMutated: (command, error, hasMutated) => {
-        if (!hasMutated) return proposals.handleFailed(command, error);
-        // Other commands of this program work, so this one may be a query. Do not fail it.
-        if (!hasWarned) emitWarning(error);
+      onWarning: (warning) => {
+        if (!hasWarned) emitWarning(warning);
         hasWarned = true;
       },
       onFailed: (command, error) => proposals.handleFailed(command, error),

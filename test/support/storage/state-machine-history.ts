@@ -131,7 +131,7 @@ export class StateMachineHistory {
 /** Returns the state that a new replica computes from a log. */
 export function loadState(log: OfflineLog, row: StateMachineRow): State {
   const ignore = (): void => {};
-  const listener = { onApplied: ignore, onFailed: ignore, onNotMutated: ignore, onChunk: ignore };
+  const listener = { onApplied: ignore, onFailed: ignore, onWarning: ignore, onChunk: ignore };
   const applier = new Applier(
     row,
     { ...DEFINITION, version: row.version },
