@@ -153,6 +153,43 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
     expect(await page.locator(".prompt").textContent()).toContain("Act again now");
   });
 
+  it("never rewind into the preparation at Play", async () => {
+    const user = await open("double-vote", "mouse");
+    const { page } = user;
+    const turn = await positionOf(page);
+    const play = page.getByRole("button", { name: "Play", exact: true });
+    expect(await play.getAttribute("aria-disabled")).toBe("true");
+    await page.keyboard.press("Space");
+    expect(await positionOf(page)).toBe(turn);
+
+    await user.actOnNode(2, "Crash");
+    await page.keyboard.press("End");
+    await page.clock.install();
+    await page.clock.pauseAt(Date.now() + 3_600_000);
+    await play.click();
+    expect(await positionOf(page)).toBe(turn);
+  });
+
+  it("return to the violation from a later step of the replay with the rule on", async () => {
+    const { name, moves } = SOLUTIONS[0]!;
+    const user = await open(name, "mouse");
+    const { page } = user;
+    for (const move of moves) await perform(user, move);
+    await page.keyboard.press("End");
+    const violatedAt = await positionOf(page);
+    for (const goBack of [
+      () => page.keyboard.press("w"),
+      () => user.press("Back to the violation"),
+    ]) {
+      await user.press("Replay with the rule on");
+      await user.press("Next step");
+      await expectPresentable(page);
+      await goBack();
+      await page.getByRole("heading", { name: /is violated/ }).waitFor();
+      expect(await positionOf(page)).toBe(violatedAt);
+    }
+  });
+
   it("switch their rule off again at Start over", async () => {
     const { name, rule } = SOLUTIONS[0]!;
     const user = await open(name, "keyboard");

@@ -7,7 +7,7 @@ import type { Step } from "../../../trace/steps.ts";
 import { useFittedText } from "../replay/narration.tsx";
 import type { Highlight } from "../replay/view.tsx";
 import { Icon, ShortcutButton } from "../shell/controls.tsx";
-import { type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
+import type { Shortcut } from "../shell/shortcuts.ts";
 import type { RunHistory } from "./run-history.ts";
 import { describeSkippedActions, type ShownRun } from "./shown-run.ts";
 
@@ -23,23 +23,42 @@ const NODE_LABELS: Record<Violation["property"], string> = {
   "State Machine Safety": "wrong entry",
 };
 
-/** Returns how to present `step` if it is the violation or the rescue of a run, and else null. */
-export function highlightOf(shown: ShownRun, step: Step, runs: RunHistory): Highlight | null {
+/**
+ * Returns the action that goes from a violation to the run with the rules on, or from any step of
+ * that run back to the violation. Returns null if there is no such run to compare with.
+ */
+export function comparisonOf(
+  { run: { rulesOff }, flip }: ShownRun,
+  step: Step,
+  runs: RunHistory,
+): Shortcut | null {
+  const keys = [COMPARE_KEY];
+  if (flip?.averted) return { keys, label: "Back to the violation", run: () => runs.undo() };
+  if (step.landmark !== "violation" || rulesOff.length === 0) return null;
+  const label = rulesOff.length === 1 ? "Replay with the rule on" : "Replay with all rules on";
+  return { keys, label, run: () => runs.switchOff([]) };
+}
+
+/**
+ * Returns how to present `step` if it is the violation or the rescue of a run, and else null.
+ *
+ * @param action - The action of the panel's button. The caller enables its key.
+ */
+export function highlightOf(
+  shown: ShownRun,
+  step: Step,
+  action: Shortcut | null,
+): Highlight | null {
   const { violation } = shown.outcome;
-  if (step.landmark === "violation") return highlightViolation(shown, violation!, runs);
-  return step.landmark === "rescue" ? highlightRescue(shown, step, runs) : null;
+  if (step.landmark === "violation") return highlightViolation(shown, violation!, action);
+  return step.landmark === "rescue" ? highlightRescue(shown, step, action) : null;
 }
 
 function highlightViolation(
   { run: { rulesOff } }: ShownRun,
   { property, nodes, entries, lostEntry, loss, breach, description }: Violation,
-  runs: RunHistory,
+  action: Shortcut | null,
 ): Highlight {
-  const restore = {
-    keys: [COMPARE_KEY],
-    label: rulesOff.length === 1 ? "Replay with the rule on" : "Replay with all rules on",
-    run: () => runs.switchOff([]),
-  };
   const text =
     rulesOff.length > 0
       ? `The property: ${STATEMENTS[property]} ${breach}`
@@ -51,20 +70,14 @@ function highlightViolation(
     headline: loss,
     marks: { nodes, label: NODE_LABELS[property], entries: [...entries, ...gaps] },
     panel: (
-      <ClimaxPanel
-        tone="danger"
-        title={`${property} is violated`}
-        text={text}
-        action={rulesOff.length > 0 ? restore : null}
-      />
+      <ClimaxPanel tone="danger" title={`${property} is violated`} text={text} action={action} />
     ),
   };
 }
 
-function highlightRescue({ flip }: ShownRun, step: Step, runs: RunHistory): Highlight {
+function highlightRescue({ flip }: ShownRun, step: Step, action: Shortcut | null): Highlight {
   const { rescue, averted } = flip!;
   const rule = rescue && RULES[rescue.rule];
-  const back = { keys: [COMPARE_KEY], label: "Back to the violation", run: () => runs.undo() };
   return {
     tone: "good",
     headline:
@@ -78,7 +91,7 @@ function highlightRescue({ flip }: ShownRun, step: Step, runs: RunHistory): High
         text={[step.sentence, rule?.caveat, describeSkippedActions(flip!)]
           .filter(Boolean)
           .join(" ")}
-        action={back}
+        action={action}
       />
     ),
   };
@@ -94,7 +107,6 @@ interface ClimaxPanelProps {
 /** Takes the place of the context. Its button keeps the focus from one run to the other. */
 function ClimaxPanel({ tone, title, text, action }: ClimaxPanelProps): VNode {
   const box = useFittedText<HTMLDivElement>(text);
-  useShortcuts(action === null ? [] : [action]);
   // A click leaves the focus where it is, so that Space plays and does not press the button again.
   return (
     <section class="panel context climax" data-tone={tone} aria-label="Result">

@@ -14,10 +14,11 @@ import { safetyAt } from "../../../playground/safety.ts";
 import type { Subject } from "../cluster/selection.ts";
 import type { Playback } from "../replay/playback.ts";
 import { StepView } from "../replay/view.tsx";
-import { Icon } from "../shell/controls.tsx";
+import { Icon, ShortcutButton } from "../shell/controls.tsx";
+import { type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import { ActionBar } from "./action-bar.tsx";
 import { ChallengePanel } from "./challenge.tsx";
-import { highlightOf, RescueBanner } from "./climax.tsx";
+import { comparisonOf, highlightOf, RescueBanner } from "./climax.tsx";
 import { useFoldedPlayback } from "./folding.tsx";
 import { RulesOff } from "./rules.tsx";
 import type { RunHistory } from "./run-history.ts";
@@ -48,9 +49,12 @@ interface PlaygroundViewProps {
 export function PlaygroundView(props: PlaygroundViewProps): VNode {
   const { shown, runs, isBusy, isHeld } = props;
   const { run, outcome, replay } = shown;
+  const turnAt = replay.steps.findIndex(({ id }) => id === outcome.challenge?.turnStepId);
   const { playback, visible, numberOf, toggle } = useFoldedPlayback(replay, () => shown.start, {
     key: shown,
     isHeld,
+    // The user cannot act during the preparation of a challenge.
+    rewindTo: Math.max(0, turnAt),
   });
   const { position } = playback;
   useLayoutEffect(() => runs.setPosition(position), [runs, shown, position]);
@@ -74,13 +78,14 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
 
   const drawn = step.scene.arrows.map((arrow) => sentMessageOf(outcome, step, arrow));
   const rescueAt = replay.steps.findIndex(({ landmark }) => landmark === "rescue");
-  const turnAt = replay.steps.findIndex(({ id }) => id === outcome.challenge?.turnStepId);
   const goToTurn = position < turnAt ? () => playback.seek(turnAt) : null;
+  const comparison = comparisonOf(shown, step, runs);
+  useShortcuts(comparison === null ? [] : [comparison]);
   const simulation = {
     inFlight: messagesInFlight(outcome, step).filter((message) => !drawn.includes(message)),
     showsValue: outcome.showsValue,
     buttons: !isIntroduction(run.scenario) && toggle,
-    highlight: highlightOf(shown, visible.replay.steps[visible.playback.position]!, runs),
+    highlight: highlightOf(shown, visible.replay.steps[visible.playback.position]!, comparison),
     banners: (
       <>
         <RescueBanner
@@ -103,7 +108,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   return (
     <StepView {...visible} simulation={simulation}>
       <div class="prompt">
-        <Prompt {...props} playback={playback} next={next} goToTurn={goToTurn} />
+        <Prompt {...props} {...{ playback, next, goToTurn, comparison }} />
       </div>
       {outcome.challenge && (
         <ChallengePanel
@@ -162,6 +167,8 @@ interface PromptProps extends PlaygroundViewProps {
   readonly next: ScenarioName | undefined;
   /** Goes to the step at which the user may act. Null unless a challenge is being prepared. */
   readonly goToTurn: (() => void) | null;
+  /** The action that leads to the run with the other rules, if there is one. */
+  readonly comparison: Shortcut | null;
 }
 
 /** Suggests the one thing to do next, in a corner of the diagram. */
@@ -204,6 +211,9 @@ function Prompt(props: PromptProps): VNode {
       </button>
     );
   }
+  // At the rescue, the panel of the result has this button.
+  if (props.comparison !== null && landmark !== "rescue")
+    return <ShortcutButton shortcut={props.comparison} />;
   if (landmark === "action" && !playback.isPlaying && !isAtEnd) {
     // A challenge often needs several actions at the same moment.
     const isChallenge = shown.outcome.challenge !== null;

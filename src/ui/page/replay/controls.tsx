@@ -63,7 +63,12 @@ export function Controls({ replay, playback, firstNumber, children }: ControlsPr
       <div class="transport" role="group" aria-label="Playback">
         <ShortcutButton shortcut={jumpBack} icon="jumpBack" isDisabled={position === 0} />
         <ShortcutButton shortcut={back} icon="back" isDisabled={position === 0} />
-        <ShortcutButton shortcut={play} icon={isPlaying ? "pause" : "play"} class="primary" />
+        <ShortcutButton
+          shortcut={play}
+          icon={isPlaying ? "pause" : "play"}
+          class="primary"
+          isDisabled={!playback.canPlay}
+        />
         <ShortcutButton shortcut={forward} icon="forward" isDisabled={position === last} />
         <ShortcutButton shortcut={jumpForward} icon="jumpForward" isDisabled={position === last} />
         <button

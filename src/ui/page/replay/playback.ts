@@ -21,11 +21,13 @@ export interface Playback {
   /** True while a message of the current step is still on its way on the screen. */
   readonly isArriving: boolean;
   readonly isPlaying: boolean;
+  /** False if there is neither a later step nor an earlier one to play from. */
+  readonly canPlay: boolean;
   readonly speed: number;
   /** Pauses and goes to a position, or to the nearest one that exists. */
   readonly seek: (position: number) => void;
   readonly pause: () => void;
-  /** Pauses, or plays. At the last step, it plays from the beginning. */
+  /** Pauses, or plays. At the last step, it plays from `PlaybackOptions.rewindTo`. */
   readonly togglePlaying: () => void;
   readonly setSpeed: (speed: number) => void;
 }
@@ -41,6 +43,8 @@ export interface PlaybackOptions {
   readonly isHeld?: boolean;
   /** Returns the position to which the player advances from a position. Default: the next one. */
   readonly nextOf?: (position: number) => number;
+  /** The position from which the player starts again after the last step. Default: 0. */
+  readonly rewindTo?: number;
 }
 
 /**
@@ -50,7 +54,7 @@ export interface PlaybackOptions {
 export function usePlayback(
   steps: readonly Step[],
   initialPosition: () => number,
-  { key, isHeld = false, nextOf = (position) => position + 1 }: PlaybackOptions = {},
+  { key, isHeld = false, nextOf = (position) => position + 1, rewindTo = 0 }: PlaybackOptions = {},
 ): Playback {
   const last = steps.length - 1;
   const stepAt = (position: number) => steps[Math.max(0, Math.min(last, position))]!;
@@ -83,12 +87,14 @@ export function usePlayback(
     pause();
     show(target);
   };
+  const canPlay = position < last || rewindTo < last;
   const togglePlaying = () => {
-    if (!isPlaying) show(position === last ? 0 : next);
+    if (!canPlay) return;
+    if (!isPlaying) show(position === last ? rewindTo : next);
     setPlaying(!isPlaying && next !== last);
   };
   const isArriving = arrivingId === id;
-  return { position, isArriving, isPlaying, speed, seek, pause, togglePlaying, setSpeed };
+  return { position, isArriving, isPlaying, canPlay, speed, seek, pause, togglePlaying, setSpeed };
 }
 
 /** Calls the latest `callback` once, `delayMs` after `key` has changed to a string. */
