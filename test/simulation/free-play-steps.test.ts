@@ -46,6 +46,13 @@ describe("the sentence of an action", () => {
     expect(player.future).toMatch(/Node 3 now appends entry 3 \("bee"\): it had rejected/);
   });
 
+  it("says why the last running node starts no election", async () => {
+    const player = await Player.open("early-commit", undefined, []);
+    await player.goToEnd().act({ type: "restart", node: 1 });
+    await player.goTo(/sends entry 3/).act({ type: "crash", node: 1 });
+    expect(player.future).toMatch(/node 3, but all other voters are down.*not in the paper/);
+  });
+
   it("says why a node that is alone cannot be timed out", async () => {
     const player = await Player.open("two-leaders");
     await player.act({ type: "isolate", node: 2 });

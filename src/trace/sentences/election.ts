@@ -76,7 +76,11 @@ export function describeMissingMajority(state: NodeState, context: SentenceConte
   return `Without ${formatNodeSet(down)}, no majority of the ${state.voters.length} voters can answer, so no leader can be elected and nothing can be committed (§5.2).`;
 }
 
-function findDownVoters({ voters }: NodeState, { cluster }: SentenceContext): readonly NodeId[] {
+/** Returns the voters of a node that are crashed, paused or unreachable. */
+export function findDownVoters(
+  { voters }: NodeState,
+  { cluster }: SentenceContext,
+): readonly NodeId[] {
   return voters.filter((id) => (cluster.viewOf(id)?.down ?? null) !== null);
 }
 
@@ -284,7 +288,7 @@ export function describeStepDown({ main }: NodeGroup): string {
   if (wasLeader && reason.includes("corrupt entries"))
     return `Leader ${node} steps down, because its log has corrupt entries.`;
   if (reason.includes("restored or recovered"))
-    return `Node ${node} stops campaigning while it is alone, in case a cluster restored from a backup has replaced its own. This is not in the paper.`;
+    return `Node ${node} stops campaigning while it is alone. It cannot win, and an operator may have set up a new cluster without it (not in the paper).`;
   if (event.type !== "receive")
     return `Node ${node} may no longer campaign, so it becomes a follower again: ${reason}.`;
   if (state.leader === event.from)

@@ -13,6 +13,7 @@ import {
   describeTally,
   describeVictory,
   describeVoteRequest,
+  findDownVoters,
 } from "./election.ts";
 import { describeHeartbeat, describeReceipt, describeSync } from "./follower.ts";
 import {
@@ -111,11 +112,16 @@ function describeDataLoss({ main: { event } }: NodeGroup): string {
     : `Leader ${node} finds that node ${loss.peer} has lost the acknowledged ${entries}, and no longer counts that node.`;
 }
 
-function describeLostLeader({ main }: NodeGroup): string {
+function describeLostLeader({ main }: NodeGroup, context: SentenceContext): string {
   const { node, state } = main.event;
-  return state.learners.includes(node)
-    ? `No heartbeat reaches node ${node}, but a learner does not start an election (thesis §4.2.1).`
-    : `No heartbeat reaches node ${node}, but it may not start an election, so it waits for a leader.`;
+  const silence = `No heartbeat reaches node ${node}`;
+  if (state.learners.includes(node))
+    return `${silence}, but a learner does not start an election (thesis §4.2.1).`;
+  // The event does not say why the node may not campaign.
+  const down = findDownVoters(state, context);
+  return down.length > 0 && state.voters.every((id) => id === node || down.includes(id))
+    ? `${silence}, but all other voters are down, and a node that is alone starts no election (not in the paper).`
+    : `${silence}, but it starts no election. A node holds back if it was just alone, was removed or has a bad disk (not in the paper).`;
 }
 
 function describeTransferTimeout({ main: { event } }: NodeGroup): string {

@@ -126,7 +126,7 @@ describe("the loss of the quorum", () => {
     expect(sentencesOf(...start, kill(3, 2), ...campaign, end).slice(3)).toEqual([
       "Node 2 starts a pre-vote: it asks node 3 whether it could win term 2, but has no connection to node 1 (thesis §9.6).",
       "Without nodes 1 and 3, no majority of the 3 voters can answer, so no leader can be elected and nothing can be committed (§5.2).",
-      expect.stringMatching(/^Node 2 stops campaigning .* not in the paper/),
+      expect.stringMatching(/^Node 2 stops campaigning .* \(not in the paper\)/),
     ]);
   });
 

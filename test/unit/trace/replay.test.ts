@@ -267,7 +267,7 @@ describe("the sentences of buildReplay", () => {
       { learners: [4] },
     ],
     [
-      "No heartbeat reaches node 2, but it may not start an election, so it waits for a leader.",
+      "No heartbeat reaches node 2, but it starts no election. A node holds back if it was just alone, was removed or has a bad disk (not in the paper).",
       2,
       lostLeader,
     ],
