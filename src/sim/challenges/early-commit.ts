@@ -73,7 +73,7 @@ export const earlyCommit: Scenario = {
     script.note(
       YOUR_TURN,
       `Node 1 has crashed with the only copy of "ant", and node 2 with a no-op of term 2 at the same index.`,
-      `Neither is committed, so the client keeps sending "ant" again. "ant" fills a message, so it travels without a new leader's no-op. "bee" only delays that no-op, to give you time to act.`,
+      `Neither is committed. If node 1 leads again, it sends "ant", "bee" and a new no-op one by one. "bee" is large and slow, so the no-op overtakes it and is rejected. That gives you time to act.`,
     );
   },
 };
@@ -115,7 +115,7 @@ function describeProgress(scene: Scene, wasCommitted: boolean, isNoOpInFlight: b
     first.role === "leader" && first.term > RIVAL.term && reachableFrom(scene, first).length > 1;
   if (wasCommitted)
     return isLeading
-      ? `"ant" is committed, but node 3 has no entry of the new term yet. Leader 1 is still copying its log.`
+      ? `"ant" is committed, but node 3 has no entry of the new term yet. It rejects the no-op until the large, slow "bee" has arrived.`
       : `"ant" is committed, and node 1 is out of the way. The log of node 2 ends with a higher term, so node 3 would vote for it.`;
   if (isLeading)
     return `Node 1 leads again, and will copy its log. It has not committed "ant" yet.`;
