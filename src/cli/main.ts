@@ -305,9 +305,8 @@ async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<str
   const guide = isSubcommand ? null : await formatGuide(topic, executable, words.join(" "));
   if (guide !== null) return guide.trimEnd();
   if (command !== null) return formatCommandHelp(executable, command);
-  const sections = await findSections([topic, ...words].join(" "));
-  const suggestions =
-    sections.length > 0 ? sections : suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
+  const topics = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
+  const suggestions = topics.length > 0 ? topics : await findSections([topic, ...words].join(" "));
   const question = didYouMean(suggestions.map((name) => `${executable} help ${name}`));
   throw new UsageError(`there is no command or guide named ${quoted(topic)}${question}`);
 }
