@@ -46,7 +46,9 @@ describe("a node that was started without the cluster's key file", () => {
       third,
       /"prod" and requires a cluster key.* Copy raft\.key .* restart node 3\./,
     );
-    expect([...first.lines, ...third.lines].join("\n")).not.toMatch(/ up --id \d --cluster/);
+    // A node of another test may be listed too, because it queries the ports that it remembers.
+    const output = [...first.lines, ...third.lines].join("\n");
+    expect(output).not.toMatch(/ up --id \d --cluster (prod|raft)\b/);
 
     copyFileSync(keyPath(keyed), keyPath(keyless));
     const stop = await keyless.run(["stop", "3", "--timeout", "2s"]);
