@@ -63,6 +63,7 @@ let deathPipe: ReturnType<typeof openPipe> | undefined;
  *
  * posix_spawn(3) cannot set PR_SET_PDEATHSIG. Instead, this process holds both ends of a pipe with
  * signal-driven I/O. When the kernel closes one end, it sends SIGKILL to the owner of the other.
+ * The process is already running by then, so it survives if this process dies before this call.
  */
 export function killWhenThisProcessDies(pid: number): void {
   if (!IS_LINUX) return;

@@ -6,7 +6,12 @@
  * holder would. The log may accept such an entry only while that token holds the lock.
  */
 import { pick } from "../../../src/sim/random-streams.ts";
-import { signalProcessChain, startWriter, readTokens } from "../../support/e2e/lock-writer.ts";
+import {
+  isCommandBoundToWatchdog,
+  signalProcessChain,
+  startWriter,
+  readTokens,
+} from "../../support/e2e/lock-writer.ts";
 import { lastReportedLeader } from "../../support/e2e/process-fixture.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
@@ -82,13 +87,17 @@ export const lockCampaign = defineClusterCampaign({
     defer(() => Promise.all(contenders.map((contender) => contender.kill())));
     /**
      * Replaces the contenders that have exited, and returns the one that wrote to the file last.
-     * Returns undefined if that process is no longer running.
+     * Returns undefined if that process is no longer running, or has only just started its command.
+     * The locks guide says that a command survives the death of both processes in that moment.
      */
     const findHolder = (): RunningProcess | undefined => {
       contenders = contenders.filter((contender) => contender.isRunning);
       while (contenders.length < CONTENDER_COUNT) contenders.push(startWriter(nodes, LOCK));
       const acquiredLine = `Acquired lock "${LOCK}" (fencing token ${lastToken()})`;
-      return contenders.find(({ lines }) => lines.some((line) => line.includes(acquiredLine)));
+      return contenders.find(
+        ({ lines, pid }) =>
+          lines.some((line) => line.includes(acquiredLine)) && isCommandBoundToWatchdog(pid),
+      );
     };
 
     /**

@@ -3,10 +3,13 @@
  * file. If the tokens in the file never decrease, no two lock holders wrote at the same time.
  */
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ProcessFixture } from "./process-fixture.ts";
 import type { RunningProcess } from "./running-process.ts";
+
+/** The flag of a file descriptor in signal-driven mode, as fcntl(2) defines it on Linux. */
+const O_ASYNC = 0o20_000;
 
 /** A shell script that appends the fencing token to the file `$0` every 50 ms. */
 export const WRITER_SCRIPT = 'while :; do echo "$RAFT_LOCK_TOKEN"; sleep 0.05; done >>"$0"';
@@ -43,6 +46,23 @@ function processChain(pid: number): readonly number[] {
   } catch {
     // The process has exited in the meantime.
     return [pid];
+  }
+}
+
+/**
+ * Reports whether the kernel would kill the command of `raft lock` if its watchdog died. The
+ * watchdog can arrange that only after the command has started, with a pipe in signal-driven mode.
+ */
+export function isCommandBoundToWatchdog(lockPid: number): boolean {
+  const directory = `/proc/${processChain(lockPid)[1]}/fdinfo`;
+  try {
+    return readdirSync(directory).some((fd) => {
+      const [, flags = "0"] = /^flags:\s+(\d+)/m.exec(readFileSync(join(directory, fd), "utf8"))!;
+      return (Number.parseInt(flags, 8) & O_ASYNC) !== 0;
+    });
+  } catch {
+    // The watchdog has not started yet, or has exited in the meantime.
+    return false;
   }
 }
 
