@@ -18,6 +18,12 @@ import type { NodeMethods, ProgramMethods, ProgramSettings } from "./node-pipe.t
 const MAX_OUTPUT_LENGTH = 4_096;
 
 /**
+ * The signals by which a user stops a node immediately. All but SIGKILL do so only at the start, or
+ * if an earlier signal has begun a graceful shutdown. Any other signal indicates a crash.
+ */
+const KILL_SIGNALS: readonly NodeJS.Signals[] = ["SIGKILL", "SIGTERM", "SIGINT", "SIGHUP"];
+
+/**
  * The environment variables that the node does not inherit. Only the options configure it, and the
  * settings of the program's Bun, such as `BUN_OPTIONS`, would also affect the executable's.
  */
@@ -195,7 +201,7 @@ export class NodeProcess implements RunningNode {
 
   /** Describes an exit that the process has not announced. */
   #explainExit(code: number | null, signal: NodeJS.Signals | null): NodeEnd {
-    if (signal === "SIGKILL") return { type: "killed" };
+    if (signal !== null && KILL_SIGNALS.includes(signal)) return { type: "killed" };
     const outcome = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
     return { type: "bug", text: `its process ${outcome}\n${this.#output}`.trimEnd() };
   }

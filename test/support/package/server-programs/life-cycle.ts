@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatKeyFile, generateKey, RaftClient, RaftError } from "raft-lan";
-import { type NodeEvent, StartError, startNode } from "raft-lan-server";
+import { type NodeEvent, type RunningNode, StartError, startNode } from "raft-lan-server";
 
 const multicastPort = Number(process.env["RAFT_MULTICAST_PORT"]);
 const network = { key: generateKey("program"), loopbackOnly: true, multicastPort };
@@ -67,6 +67,17 @@ assert.deepEqual(await reluctant.ended, { type: "stopped" });
 const terminated = await startNode(options);
 process.kill(terminated.pid, "SIGTERM");
 assert.deepEqual(await terminated.ended, { type: "stopped" });
+
+// A second signal ends the graceful shutdown that the first one has begun.
+const hurried: RunningNode = await startNode({
+  ...options,
+  async beforeStop() {
+    process.kill(hurried.pid, "SIGTERM");
+    await hurried.ended;
+  },
+});
+process.kill(hurried.pid, "SIGTERM");
+assert.deepEqual(await hurried.ended, { type: "killed" });
 
 const controller = new AbortController();
 const isThrown = once(controller.signal, "abort");
