@@ -78,8 +78,8 @@ const REPLACEMENT_CHARACTER = "\ufffd";
 export interface KvRequest {
   readonly action: Action;
   /**
-   * The first argument: a key, a prefix or the file to import. Empty if there is none, and for the
-   * prefix of all keys.
+   * The first argument: a key, a prefix or the file to import. Empty if the argument is omitted.
+   * An empty prefix selects all keys.
    */
   readonly key: string;
   /** The value for `put`. Null if it comes from standard input. */

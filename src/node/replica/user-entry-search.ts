@@ -25,8 +25,8 @@ export class UserEntrySearches extends LogSearches<LogSearch<LogIndex>> {
 
   /**
    * Returns the index of the last user entry before a committed index, or an upper bound for it if
-   * a record is corrupt. Entries that have been trimmed need not count. Returns null while the
-   * search is in progress; call again later.
+   * a record is corrupt. If an earlier trim has deleted that entry, the result may be lower.
+   * Returns null while the search is in progress; call again later.
    */
   findLastBefore(before: LogIndex): LogIndex | null {
     const search =
