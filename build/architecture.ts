@@ -238,8 +238,8 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Only the page and `raft simulate` may load the copy of the simulator with switches.",
-    except: ["ui/html.ts", "cli/commands/simulate.ts"],
-    paths: ["ui/bundled-simulator.ts"],
+    except: ["ui/html.ts", "ui/bundled-simulator.ts", "cli/commands/simulate.ts"],
+    paths: ["ui/bundled-simulator.ts", "ui/browser-code.ts"],
   },
   {
     message: "Node 20 lacks this function.",

@@ -3,8 +3,8 @@
  *
  *     bun build/browser-bundle.ts src/ui/worker/main.ts
  *
- * src/ui/bundle.ts runs this script during the build. It is a separate process, because a macro
- * cannot call the bundler that runs it.
+ * src/ui/bundle.ts runs this script during the build. It is a separate process, because src must
+ * not import from this folder, and because the build needs the result while its own bundler runs.
  *
  * The worker's bundle is the only build in which the rules of src/playground/rules.ts get switches.
  */

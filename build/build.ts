@@ -26,6 +26,25 @@ const MAIN_ENTRY = join(root, "src", "cli", "main.ts");
 /** How long the compiled executable may take to print its version. */
 const VERSION_TIMEOUT_MS = 20_000;
 
+/** The modules whose exports are computed during the build, because they run build scripts. */
+const PRECOMPUTED_MODULES = /src[\\/](ui[\\/]browser-code|cli[\\/]help[\\/]licenses)\.ts$/;
+
+/**
+ * Replaces each of `PRECOMPUTED_MODULES` with the values of its exports. Bun's macros would do the
+ * same, but its ahead-of-time compiler does not run them.
+ */
+const precompute: Bun.BunPlugin = {
+  name: "precomputed modules",
+  setup(build) {
+    build.onLoad({ filter: PRECOMPUTED_MODULES }, async ({ path }) => ({
+      loader: "ts",
+      contents: Object.entries((await import(path)) as object)
+        .map(([name, value]) => `export const ${name} = ${JSON.stringify(value)};`)
+        .join("\n"),
+    }));
+  },
+};
+
 class BuildError extends Error {}
 
 interface CompileOptions {
@@ -35,7 +54,7 @@ interface CompileOptions {
   target: string | null;
 }
 
-function main(): void {
+async function main(): Promise<void> {
   const { values } = parseArgs({
     options: {
       targets: { type: "string" },
@@ -47,12 +66,12 @@ function main(): void {
   const entry = resolve(values.entry);
   if (!existsSync(entry)) throw new BuildError(`the entry point ${entry} does not exist`);
   if (values.targets === undefined)
-    buildHost(entry, resolve(values.out ?? defaultOutputPath()), values.force);
-  else buildTargets(entry, values.targets);
+    await buildHost(entry, resolve(values.out ?? defaultOutputPath()), values.force);
+  else await buildTargets(entry, values.targets);
 }
 
 /** Builds the executable for this machine, unless it is already up to date. */
-function buildHost(entry: string, out: string, force: boolean): void {
+async function buildHost(entry: string, out: string, force: boolean): Promise<void> {
   const currentHash = hashSources(entry);
   const hashFile = `${out}.sources`;
   if (!force && existsSync(out) && existsSync(hashFile)) {
@@ -62,7 +81,7 @@ function buildHost(entry: string, out: string, force: boolean): void {
   const temporaryFile = `${out}.${process.pid}${process.platform === "win32" ? ".exe" : ".new"}`;
   mkdirSync(dirname(out), { recursive: true });
   try {
-    compile({ entry, out: temporaryFile, target: null });
+    await compile({ entry, out: temporaryFile, target: null });
     console.log(runVersion(temporaryFile));
     console.log(checkStartupFiles(temporaryFile));
     rmSync(hashFile, { force: true });
@@ -75,10 +94,10 @@ function buildHost(entry: string, out: string, force: boolean): void {
 }
 
 /** Builds executables into build/out/release. `list` is the value of `--targets`. */
-function buildTargets(entry: string, list: string): void {
+async function buildTargets(entry: string, list: string): Promise<void> {
   for (const target of parseTargets(list, TARGETS)) {
     const name = `raft-${target}${target.startsWith("windows") ? ".exe" : ""}`;
-    buildTarget(target, join(OUT_DIRECTORY, "release", name), entry);
+    await buildTarget(target, join(OUT_DIRECTORY, "release", name), entry);
   }
 }
 
@@ -101,11 +120,11 @@ export function parseTargets(list: string, known: readonly string[]): readonly s
  *
  * @throws {Error} If either step fails. The file is then deleted.
  */
-export function buildTarget(target: string, out: string, entry = MAIN_ENTRY): void {
+export async function buildTarget(target: string, out: string, entry = MAIN_ENTRY): Promise<void> {
   mkdirSync(dirname(out), { recursive: true });
   rmSync(out, { force: true });
   try {
-    compile({ entry, out, target });
+    await compile({ entry, out, target });
     if (canRunOnHost(target)) console.log(`${runVersion(out)}\n${checkStartupFiles(out)}`);
   } catch (error) {
     rmSync(out, { force: true });
@@ -119,24 +138,28 @@ export function buildTarget(target: string, out: string, entry = MAIN_ENTRY): vo
  * Runs the bundler. For this machine it embeds the installed Bun runtime. For another platform it
  * downloads that platform's runtime from the package registry.
  */
-function compile(options: CompileOptions): void {
-  const args = [
-    "build",
-    "--compile",
-    "--bytecode",
-    "--format=esm",
-    // Make each `import()` a separate module, or else every command would load all the bytecode.
-    "--splitting",
-    "--no-compile-autoload-dotenv",
-    "--no-compile-autoload-bunfig",
-    `--define=RAFT_COMMIT=${JSON.stringify(sourceCommit())}`,
-    ...(options.target === null ? [] : [`--target=bun-${options.target}`]),
-    options.entry,
-    `--outfile=${options.out}`,
-  ];
-  const run = Bun.spawnSync([process.execPath, ...args], { cwd: root, stderr: "pipe" });
-  const output = `${run.stdout}${run.stderr}`.trim();
-  if (run.exitCode === 0 && existsSync(options.out) && !/^error/im.test(output)) {
+async function compile(options: CompileOptions): Promise<void> {
+  const { success, logs } = await Bun.build({
+    entrypoints: [options.entry],
+    format: "esm",
+    bytecode: true,
+    // Make each `import()` a separate module, or else every command would load all the code.
+    splitting: true,
+    define: { RAFT_COMMIT: JSON.stringify(sourceCommit()) },
+    plugins: [precompute],
+    throw: false,
+    compile: {
+      outfile: options.out,
+      autoloadDotenv: false,
+      autoloadBunfig: false,
+      ...(options.target !== null && {
+        target: `bun-${options.target}` as Bun.Build.CompileTarget,
+      }),
+    },
+  });
+  const errors = logs.filter(({ level }) => level === "error");
+  const output = errors.map((error) => Bun.inspect(error)).join("\n");
+  if (success && errors.length === 0 && existsSync(options.out)) {
     const isForMac = (options.target ?? process.platform).includes("darwin");
     if (isForMac) writeFileSync(options.out, signMacExecutable(readFileSync(options.out)));
     return;
@@ -148,7 +171,7 @@ function compile(options: CompileOptions): void {
         `It is downloaded once and then cached.\n${output}`,
     );
   }
-  throw new BuildError(`the bundler failed (exit ${run.exitCode}):\n${output}`);
+  throw new BuildError(`the bundler failed:\n${output}`);
 }
 
 function runVersion(file: string): string {
@@ -220,7 +243,7 @@ function megabytes(file: string): number {
 }
 
 try {
-  if (import.meta.main) main();
+  if (import.meta.main) await main();
 } catch (error) {
   if (!(error instanceof Error)) throw error;
   console.error(`build: ${error.message}`);

@@ -27,17 +27,6 @@ const RUNTIME_LICENSES = [
   "OpenSSL",
 ];
 
-/** Turns macros into ordinary imports, because one of them would start this script again. */
-const withoutMacros: Bun.BunPlugin = {
-  name: "without macros",
-  setup(build) {
-    build.onLoad({ filter: /\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, "utf8").replaceAll(' with { type: "macro" }', ""),
-      loader: "ts",
-    }));
-  },
-};
-
 function read(path: string): string {
   return readFileSync(join(root, path), "utf8");
 }
@@ -94,7 +83,6 @@ const { metafile } = await Bun.build({
   target: "bun",
   splitting: true,
   metafile: true,
-  plugins: [withoutMacros],
 });
 const licenses = {
   raft: read("LICENSE"),

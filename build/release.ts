@@ -96,7 +96,7 @@ async function packPlatform(target: string, licenses: string, out: string): Prom
   const staging = mkdtempSync(join(tmpdir(), "raft-release-"));
   try {
     const executable = join(staging, name, executableNameOf(target));
-    buildTarget(target, executable);
+    await buildTarget(target, executable);
     chmodSync(executable, 0o755);
     writeFileSync(join(staging, name, "LICENSES.txt"), licenses);
     writeFileSync(join(staging, name, "README.txt"), formatReadme(isWindows));

@@ -1,6 +1,6 @@
 /**
- * Bundles the page's source, and runs other build scripts. These functions are imported as Bun
- * macros, so the bundler calls them during the build, and the executable contains only the results.
+ * Bundles the page's source, and runs other build scripts. The executable contains only the
+ * results, because the build evaluates the modules that call these functions (see build/build.ts).
  */
 
 import { execFileSync } from "node:child_process";

@@ -5,11 +5,8 @@
  */
 
 import { InvalidRun } from "../playground/run.ts";
-import { bundle } from "./bundle.ts" with { type: "macro" };
+import { WORKER } from "./browser-code.ts";
 import type { WorkerReply, WorkerRequest } from "./portable/api.ts";
-
-/** The code of the worker, and the licenses of its libraries. */
-export const WORKER = bundle("worker/main.ts");
 
 /** A Worker that runs the bundled simulator. It keeps the process alive until `close`. */
 export class BundledSimulator {

@@ -3,12 +3,8 @@
 import { createHash } from "node:crypto";
 import type { Run } from "../playground/run.ts";
 import { PAGE_SIGNATURE, RUN_ELEMENT_ID, WORKER_ELEMENT_ID } from "./portable/api.ts";
-import { WORKER } from "./bundled-simulator.ts";
+import { SCRIPT, STYLE, WORKER } from "./browser-code.ts";
 import type { Bundle } from "./bundle.ts";
-import { bundle } from "./bundle.ts" with { type: "macro" };
-
-const SCRIPT = bundle("page/main.tsx");
-const STYLE = bundle("page/style.css");
 
 /** The license notices of the libraries in the page and its worker, by package name and version. */
 export const PAGE_LICENSES = { ...SCRIPT.licenses, ...STYLE.licenses, ...WORKER.licenses };

@@ -1,6 +1,9 @@
-/** Holds the license notices that are compiled into the executable. */
+/**
+ * Holds the license notices that are compiled into the executable. The build replaces this module
+ * with the value of its export.
+ */
 
-import { runBuildScript } from "../../ui/bundle.ts" with { type: "macro" };
+import { runBuildScript } from "../../ui/bundle.ts";
 
 /** The text of `raft help licenses`, which the build generates from the code that it bundles. */
 export const LICENSE_NOTICES = runBuildScript("executable-licenses.ts");

@@ -17,7 +17,7 @@ export function buildWithPatches(
   ...patches: (readonly [file: string, from: RegExp, to: string])[]
 ): string {
   const directory = temporaryDirectory("changed");
-  // Macros in src run these scripts during the build, which read the license notices beside them.
+  // Modules in src run these scripts during the build, which read the license notices beside them.
   const scripts = new Bun.Glob("build/*").scanSync(root);
   for (const path of ["src", "package.json", "LICENSE", ...scripts])
     cpSync(join(root, path), join(directory, path), { recursive: true });
