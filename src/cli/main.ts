@@ -13,7 +13,7 @@ import { PROGRAM_VARIABLE } from "../lookup/variables.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
 import { createDuplicateDetector, hasLauncher } from "../os/launcher-signals.ts";
-import { checkParentBuild, restoreProcessName } from "../os/same-build.ts";
+import { checkParentBuild, LOOKUP_ARGUMENT, restoreProcessName } from "../os/same-build.ts";
 import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
 import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
@@ -114,6 +114,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   const [first, ...rest] = argv;
   try {
     if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
+    if (first === LOOKUP_ARGUMENT) return await runAsLookup(rest[0] ?? "");
     if (first === "kv" && rest[0] === "serve") return await runAsStoreService(rest.slice(1));
     if (first === "up" && machine.environment[PROGRAM_VARIABLE] !== undefined)
       return await (await import("./up/program-node.ts")).runProgramNode(context);
@@ -141,6 +142,17 @@ async function runAsWatchdog(): Promise<ExitCode> {
   const mismatch = checkParentBuild(version, machine.environment, "this raft command");
   await (mismatch === null ? runWatchdog(context.clock) : refuseCommands(mismatch));
   return 0;
+}
+
+/** Prints the address of a host name, for a parent process that must not block on the lookup. */
+async function runAsLookup(name: string): Promise<ExitCode> {
+  const interrupted = exitCodeAfterAbort(interruption.signal, EXIT.interrupted);
+  const { resolveInThisProcess } = await import("../discovery/resolver.ts");
+  const printed = resolveInThisProcess(name).then(async (address) => {
+    await terminal.writeOutput(address ?? "");
+    return 0 as const;
+  });
+  return Promise.race([printed, interrupted]);
 }
 
 /** Runs the store service that `raft up` starts. */

@@ -2,7 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { lookup } from "node:dns/promises";
-import { ownExecutable } from "../os/same-build.ts";
+import { BUILD_COMMIT, LOOKUP_ARGUMENT, ownExecutable } from "../os/same-build.ts";
 import { isIpv4 } from "../base/hosts.ts";
 
 /**
@@ -14,7 +14,13 @@ export type Resolve = (name: string, signal: AbortSignal) => Promise<string | nu
 /** The time after which a lookup is abandoned if the name server does not respond. */
 const RESOLVE_TIMEOUT_MS = 30_000;
 
-/** The script that the child process runs to resolve the name in its first argument. */
+/** The exit code with which a program that Bun compiled with `--trim` refuses to run a script. */
+const TRIMMED_EXIT_CODE = 70;
+
+/**
+ * The script that resolves the name in its first argument. A child process runs it if this code is
+ * part of a user's program or runs from source, where {@link LOOKUP_ARGUMENT} means nothing.
+ */
 const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }, (_, address = "") =>
   process.stdout.write(address));`;
 
@@ -28,6 +34,11 @@ const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }
  */
 export function systemResolve(name: string, signal: AbortSignal): Promise<string | null> {
   if (process.versions.bun !== undefined) return resolveInChildProcess(name, signal);
+  return resolveInThisProcess(name);
+}
+
+/** Resolves a host name to an IPv4 address, or to null. The lookup cannot be canceled. */
+export function resolveInThisProcess(name: string): Promise<string | null> {
   return lookup(name, { family: 4 }).then(
     ({ address }) => address,
     () => null,
@@ -35,11 +46,13 @@ export function systemResolve(name: string, signal: AbortSignal): Promise<string
 }
 
 function resolveInChildProcess(name: string, signal: AbortSignal): Promise<string | null> {
+  const isOwnExecutable = BUILD_COMMIT !== null;
+  const args = isOwnExecutable ? [LOOKUP_ARGUMENT, name] : ["-e", LOOKUP_SCRIPT, name];
   return new Promise((resolve) => {
     const options = {
-      // `BUN_BE_BUN` makes the compiled executable act as the Bun runtime, so that it runs the
+      // `BUN_BE_BUN` makes a user's compiled program act as the Bun runtime, so that it runs the
       // script.
-      env: { ...process.env, BUN_BE_BUN: "1" },
+      env: isOwnExecutable ? process.env : { ...process.env, BUN_BE_BUN: "1" },
       // Start in the root directory, because Bun would read configuration files from the working
       // directory.
       cwd: "/",
@@ -47,8 +60,9 @@ function resolveInChildProcess(name: string, signal: AbortSignal): Promise<strin
       // A running child would keep the program alive after it has closed its client.
       signal,
     };
-    execFile(ownExecutable(), ["-e", LOOKUP_SCRIPT, name], options, (_, address) =>
-      resolve(isIpv4(address) ? address : null),
-    );
+    execFile(ownExecutable(), args, options, (error, address) => {
+      if (error?.code === TRIMMED_EXIT_CODE) resolve(resolveInThisProcess(name));
+      else resolve(isIpv4(address) ? address : null);
+    });
   });
 }

@@ -16,6 +16,12 @@ declare const RAFT_COMMIT: string | undefined;
 /** The Git commit, which the build compiles in. Null if raft runs from source. */
 export const BUILD_COMMIT = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
 
+/**
+ * The hidden command-line argument that makes the raft executable print the IPv4 address of the
+ * host name in the next argument, or nothing if the name is unknown.
+ */
+export const LOOKUP_ARGUMENT = "_lookup";
+
 /** The environment variable in which a parent names its build. */
 const PARENT_BUILD_VARIABLE = "RAFT_PARENT_BUILD";
 
