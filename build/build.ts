@@ -26,6 +26,12 @@ const MAIN_ENTRY = join(root, "src", "cli", "main.ts");
 /** How long the compiled executable may take to print its version. */
 const VERSION_TIMEOUT_MS = 20_000;
 
+/**
+ * Removes the parts of the runtime that raft never uses, such as its package manager. A process
+ * that asks for a removed locale exits, so `src` must name no locale but English.
+ */
+const TRIM = { trim: { locales: ["en"] } };
+
 /** The modules whose exports are computed during the build, because they run build scripts. */
 const PRECOMPUTED_MODULES = /src[\\/](ui[\\/]browser-code|cli[\\/]help[\\/]licenses)\.ts$/;
 
@@ -152,6 +158,7 @@ async function compile(options: CompileOptions): Promise<void> {
       outfile: options.out,
       autoloadDotenv: false,
       autoloadBunfig: false,
+      ...TRIM,
       ...(options.target !== null && {
         target: `bun-${options.target}` as Bun.Build.CompileTarget,
       }),
