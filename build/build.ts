@@ -6,6 +6,7 @@
  *     bun build/build.ts --targets darwin-arm64,linux-x64-musl
  *     bun build/build.ts --entry FILE --out FILE  build another program, with the same checks
  *     bun build/build.ts --force                  build even if no source file has changed
+ *     bun build/build.ts --jit                    do not compile Linux x64 ahead of time
  *
  * The check is necessary because the bundler can exit with code 0 and still produce a file that
  * crashes at startup.
@@ -32,6 +33,15 @@ const VERSION_TIMEOUT_MS = 20_000;
  */
 const TRIM = { trim: { locales: ["en"] } };
 
+/**
+ * Compiles the program to machine code during the build. The hardening checks every index where it
+ * is used, so that a wrong conclusion of the experimental compiler cannot corrupt memory there.
+ */
+const AHEAD_OF_TIME = { aot: true, aotHarden: "bounds-checks" };
+
+/** The only platform that is compiled ahead of time, because all tests run there. */
+const AHEAD_OF_TIME_TARGET = "linux-x64";
+
 /** The modules whose exports are computed during the build, because they run build scripts. */
 const PRECOMPUTED_MODULES = /src[\\/](ui[\\/]browser-code|cli[\\/]help[\\/]licenses)\.ts$/;
 
@@ -53,11 +63,18 @@ const precompute: Bun.BunPlugin = {
 
 class BuildError extends Error {}
 
-interface CompileOptions {
-  entry: string;
-  out: string;
+/** What to build. */
+interface BuildOptions {
+  /** The main file of the program. The default is that of raft. */
+  readonly entry?: string;
+  /** True to use the just-in-time compiler on every platform. */
+  readonly jit: boolean;
+}
+
+interface CompileOptions extends BuildOptions {
+  readonly out: string;
   /** One of `TARGETS`, or null to build for this machine. */
-  target: string | null;
+  readonly target: string | null;
 }
 
 async function main(): Promise<void> {
@@ -67,18 +84,24 @@ async function main(): Promise<void> {
       entry: { type: "string", default: MAIN_ENTRY },
       out: { type: "string" },
       force: { type: "boolean", default: false },
+      jit: { type: "boolean", default: false },
     },
   });
   const entry = resolve(values.entry);
   if (!existsSync(entry)) throw new BuildError(`the entry point ${entry} does not exist`);
+  const options = { entry, jit: values.jit };
   if (values.targets === undefined)
-    await buildHost(entry, resolve(values.out ?? defaultOutputPath()), values.force);
-  else await buildTargets(entry, values.targets);
+    await buildHost(options, resolve(values.out ?? defaultOutputPath()), values.force);
+  else await buildTargets(options, values.targets);
 }
 
 /** Builds the executable for this machine, unless it is already up to date. */
-async function buildHost(entry: string, out: string, force: boolean): Promise<void> {
-  const currentHash = hashSources(entry);
+async function buildHost(
+  options: Required<BuildOptions>,
+  out: string,
+  force: boolean,
+): Promise<void> {
+  const currentHash = hashSources(options);
   const hashFile = `${out}.sources`;
   if (!force && existsSync(out) && existsSync(hashFile)) {
     if (readFileSync(hashFile, "utf8") === currentHash) return console.log(`${out} is up to date`);
@@ -87,7 +110,7 @@ async function buildHost(entry: string, out: string, force: boolean): Promise<vo
   const temporaryFile = `${out}.${process.pid}${process.platform === "win32" ? ".exe" : ".new"}`;
   mkdirSync(dirname(out), { recursive: true });
   try {
-    await compile({ entry, out: temporaryFile, target: null });
+    await compile({ ...options, out: temporaryFile, target: null });
     console.log(runVersion(temporaryFile));
     console.log(checkStartupFiles(temporaryFile));
     rmSync(hashFile, { force: true });
@@ -100,10 +123,10 @@ async function buildHost(entry: string, out: string, force: boolean): Promise<vo
 }
 
 /** Builds executables into build/out/release. `list` is the value of `--targets`. */
-async function buildTargets(entry: string, list: string): Promise<void> {
+async function buildTargets(options: BuildOptions, list: string): Promise<void> {
   for (const target of parseTargets(list, TARGETS)) {
     const name = `raft-${target}${target.startsWith("windows") ? ".exe" : ""}`;
-    await buildTarget(target, join(OUT_DIRECTORY, "release", name), entry);
+    await buildTarget(target, join(OUT_DIRECTORY, "release", name), options);
   }
 }
 
@@ -126,11 +149,15 @@ export function parseTargets(list: string, known: readonly string[]): readonly s
  *
  * @throws {Error} If either step fails. The file is then deleted.
  */
-export async function buildTarget(target: string, out: string, entry = MAIN_ENTRY): Promise<void> {
+export async function buildTarget(
+  target: string,
+  out: string,
+  options: BuildOptions,
+): Promise<void> {
   mkdirSync(dirname(out), { recursive: true });
   rmSync(out, { force: true });
   try {
-    await compile({ entry, out, target });
+    await compile({ ...options, out, target });
     if (canRunOnHost(target)) console.log(`${runVersion(out)}\n${checkStartupFiles(out)}`);
   } catch (error) {
     rmSync(out, { force: true });
@@ -145,20 +172,31 @@ export async function buildTarget(target: string, out: string, entry = MAIN_ENTR
  * downloads that platform's runtime from the package registry.
  */
 async function compile(options: CompileOptions): Promise<void> {
+  // Bun compiles ahead of time only for the platform on which it runs.
+  const isAheadOfTime =
+    !options.jit &&
+    hostTarget() === AHEAD_OF_TIME_TARGET &&
+    canRunOnHost(options.target ?? hostTarget());
+  if (isAheadOfTime) console.log("Compiling to machine code");
   const { success, logs } = await Bun.build({
-    entrypoints: [options.entry],
+    entrypoints: [options.entry ?? MAIN_ENTRY],
     format: "esm",
-    bytecode: true,
+    bytecode: !isAheadOfTime,
     // Make each `import()` a separate module, or else every command would load all the code.
     splitting: true,
-    define: { RAFT_COMMIT: JSON.stringify(sourceCommit()) },
+    define: {
+      RAFT_COMMIT: JSON.stringify(sourceCommit()),
+      RAFT_COMPILER: JSON.stringify(isAheadOfTime ? "AOT" : "JIT"),
+    },
     plugins: [precompute],
     throw: false,
     compile: {
       outfile: options.out,
       autoloadDotenv: false,
       autoloadBunfig: false,
+      // The types of Bun 1.4.5 lack these options.
       ...TRIM,
+      ...(isAheadOfTime && AHEAD_OF_TIME),
       ...(options.target !== null && {
         target: `bun-${options.target}` as Bun.Build.CompileTarget,
       }),
@@ -196,8 +234,8 @@ function runVersion(file: string): string {
  * Hashes all inputs of the build. Every test run starts with a build, so the build is skipped if
  * this hash has not changed.
  */
-function hashSources(entry: string): string {
-  const hash = createHash("sha256").update(`${Bun.version} ${sourceCommit()} ${entry}\n`);
+function hashSources({ entry, jit }: Required<BuildOptions>): string {
+  const hash = createHash("sha256").update(`${Bun.version} ${sourceCommit()} ${entry} ${jit}\n`);
   const files = [
     ...listFiles(join(root, "src")),
     ...listFiles(join(root, "build")).filter((file) => !file.startsWith(OUT_DIRECTORY)),

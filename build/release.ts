@@ -27,7 +27,7 @@ const RELEASE_TARGETS = [...TARGETS, "npm"];
 const RELEASE_FILE =
   /^(raft(-|_|-lan-([a-z][\w-]*-)?)\d+\.\d+\.\d+.*\.(tar\.gz|zip|deb|tgz)|INSTALL\.txt|SHA256SUMS)$/;
 
-const HELP = `Usage: npm run release -- [--targets LIST] [--out DIR] [--for-registry]
+const HELP = `Usage: npm run release -- [--targets LIST] [--out DIR] [--for-registry] [--jit]
 
 Creates an archive and an npm tarball for each platform, the Debian packages,
 INSTALL.txt and SHA256SUMS. The target "npm" is the tarballs of raft-lan and
@@ -38,6 +38,7 @@ raft-lan-server. Needs Git, GNU tar, zip and dpkg-deb. Publishes nothing.
                   (default: build/out/dist)
   --for-registry  Make raft-lan-server download its executable from the
                   registry. Use this only for "npm publish".
+  --jit           Do not compile Linux x64 ahead of time
 
 Targets:
   ${RELEASE_TARGETS.join("\n  ")}`;
@@ -48,6 +49,7 @@ async function main(): Promise<void> {
       targets: { type: "string", default: "all" },
       out: { type: "string", default: join(root, "build/out/dist") },
       "for-registry": { type: "boolean", default: false },
+      jit: { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
     },
   });
@@ -68,7 +70,7 @@ async function main(): Promise<void> {
   for (const [index, target] of targets.entries()) {
     console.log(`[${index + 1}/${targets.length}] ${target}`);
     if (target === "npm") packLibraries(out, values["for-registry"]);
-    else await packPlatform(target, licenses, out);
+    else await packPlatform(target, licenses, out, values.jit);
   }
   const instructions = readFileSync(join(root, "build/release-install.txt"), "utf8");
   writeFileSync(join(out, "INSTALL.txt"), instructions.replaceAll("{version}", version));
@@ -90,13 +92,18 @@ function checkPrograms(target: string): void {
 }
 
 /** Compiles one platform, and writes its archive, npm tarball and any Debian package into `out`. */
-async function packPlatform(target: string, licenses: string, out: string): Promise<void> {
+async function packPlatform(
+  target: string,
+  licenses: string,
+  out: string,
+  jit: boolean,
+): Promise<void> {
   const name = `raft-${version}-${target}`;
   const isWindows = target.startsWith("windows");
   const staging = mkdtempSync(join(tmpdir(), "raft-release-"));
   try {
     const executable = join(staging, name, executableNameOf(target));
-    await buildTarget(target, executable);
+    await buildTarget(target, executable, { jit });
     chmodSync(executable, 0o755);
     writeFileSync(join(staging, name, "LICENSES.txt"), licenses);
     writeFileSync(join(staging, name, "README.txt"), formatReadme(isWindows));

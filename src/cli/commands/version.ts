@@ -4,6 +4,11 @@ import { FLAGS } from "../args/options.ts";
 import { BUILD_COMMIT } from "../../os/same-build.ts";
 import type { RaftCommand } from "../command.ts";
 
+declare const RAFT_COMPILER: "AOT" | "JIT" | undefined;
+
+/** Whether the build compiled raft ahead of time, or the runtime compiles it just in time. */
+const COMPILER = typeof RAFT_COMPILER === "string" ? RAFT_COMPILER : "JIT";
+
 /** The declaration of `raft version`. */
 export const versionCommand: RaftCommand = {
   name: "version",
@@ -11,11 +16,12 @@ export const versionCommand: RaftCommand = {
   positionals: { usage: "", min: 0, max: 0 },
   args: { json: FLAGS.json },
   json: {
-    shape: "{version, commit, platform, arch, bun}",
+    shape: "{version, commit, platform, arch, bun, compiler}",
     fields: [
       ["commit", "Git commit from which the executable was built"],
       ["platform, arch", "Operating system and CPU architecture"],
       ["bun", "Version of the Bun runtime in the executable"],
+      ["compiler", "AOT if raft was compiled ahead of time, or JIT if it is compiled as it runs"],
     ],
   },
   examples: [
@@ -27,8 +33,8 @@ export const versionCommand: RaftCommand = {
     const commit = BUILD_COMMIT;
     const { arch } = process;
     const text = args.isEnabled("json")
-      ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version })
-      : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version})`;
+      ? JSON.stringify({ version, commit, platform, arch, bun: Bun.version, compiler: COMPILER })
+      : `raft ${version} (${commit === null ? "" : `commit ${commit}, `}${platform} ${arch}, Bun ${Bun.version} ${COMPILER})`;
     await terminal.writeOutput(`${text}\n`);
     return 0;
   },

@@ -29,7 +29,11 @@ export function buildWithPatches(
   }
   const [entry, out] = [join(directory, "src/cli/main.ts"), join(directory, "raft")];
   const command = [process.execPath, join(root, "build/build.ts"), "--entry", entry, "--out", out];
-  const { stdout, stderr } = Bun.spawnSync(command, { timeout: 150_000, stderr: "pipe" });
+  // With --jit, the build is much faster, and does not check the types of the patched code.
+  const { stdout, stderr } = Bun.spawnSync([...command, "--jit"], {
+    timeout: 150_000,
+    stderr: "pipe",
+  });
   expect(`${stdout}${stderr}`).toContain("Built raft ");
   return out;
 }
