@@ -6,26 +6,15 @@
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { EtcdError } from "../../src/protocol/kv/errors.ts";
-import { encodeGrpcMessage, GrpcReader, JsonReader } from "../../src/kv/etcd/transport/framing.ts";
-import { encodeJson } from "../../src/kv/etcd/transport/codecs.ts";
+import { GrpcReader, JsonReader } from "../../src/kv/etcd/transport/framing.ts";
 import { TxnRequestSchema } from "../../src/protocol/kv/proto/etcd_pb.ts";
+import { grpcMessage, TransportFixture } from "../support/etcd/transport-fixture.ts";
 import {
-  grpcHeadersFrame,
-  grpcMessage,
-  HTTP2_PREFACE,
-  http2Frame,
-  httpPost,
-  TransportFixture,
-} from "../support/etcd/transport-fixture.ts";
-
-const key = Buffer.from("key");
-const TXN = {
-  compare: [{ key, target: 4, lease: -(2n ** 62n) }],
-  success: [{ requestTxn: { failure: [{ requestRange: { key, limit: 300, keysOnly: true } }] } }],
-  failure: [{ requestPut: { key, value: key } }],
-} as never;
-const GRPC_TXN = encodeGrpcMessage(TxnRequestSchema, TXN);
-const JSON_TXN = JSON.stringify(encodeJson(TxnRequestSchema, TXN));
+  GRPC_CONNECTION,
+  GRPC_TXN,
+  JSON_CONNECTION,
+  JSON_TXN,
+} from "../support/fuzz/etcd-requests.ts";
 
 /** Generates copies of `bytes` with up to three changed bytes, of which some are also truncated. */
 function mutationsOf(bytes: Uint8Array): fc.Arbitrary<Buffer> {
@@ -77,19 +66,7 @@ describe("the etcd listener", () => {
     fixture.api.onStream = (handler) => {
       handler.handleRequest = () => void handler.stream.send({ created: true });
     };
-    const grpc = Buffer.concat([
-      HTTP2_PREFACE,
-      ...[grpcHeadersFrame(1, "KV/Txn"), http2Frame(0, 1, 1, GRPC_TXN)],
-      ...[grpcHeadersFrame(3, "Watch/Watch"), http2Frame(0, 0, 3, grpcMessage("0a00"))],
-      ...[grpcHeadersFrame(5, "KV/Range"), http2Frame(0, 1, 5, grpcMessage())],
-      ...[grpcHeadersFrame(7, "Auth/UserAdd"), http2Frame(3, 0, 1, Buffer.of(0, 0, 0, 8))],
-    ]);
-    const json = Buffer.from(
-      `GET /readyz?verbose HTTP/1.0\r\nConnection: keep-alive\r\n\r\n${httpPost("/v3/kv/txn", JSON_TXN)}` +
-        httpPost("/v3/kv/range", "{}") +
-        "POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
-    );
-    const input = fc.oneof(mutationsOf(grpc), mutationsOf(json));
+    const input = fc.oneof(mutationsOf(GRPC_CONNECTION), mutationsOf(JSON_CONNECTION));
     const ending = fc.constantFrom("end", "destroy", "resetAndDestroy");
     await fc.assert(
       fc.asyncProperty(input, fc.nat(6), ending, async (bytes, iterations, close) => {

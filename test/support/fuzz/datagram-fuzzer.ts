@@ -18,8 +18,9 @@ import { HEADER_BYTES, WIRE_VERSION, MESSAGE_TYPE } from "../../../src/transport
 import { splitMessage } from "../../../src/transport/fragments.ts";
 import { forgeDiscoveryDatagram } from "../discovery/discovery-fixture.ts";
 import { mutate, FuzzRandom } from "./bytes.ts";
-import { beacons, rpcFrames, frames, query, randomHello } from "./sample-frames.ts";
-import { mutateStructure, hostileValue, packHostile, type RawBytes } from "./malformed-msgpack.ts";
+import { beacons, query, randomHello } from "./sample-frames.ts";
+import { mutateStructure, hostileValue, packHostile } from "./malformed-msgpack.ts";
+import { FRAME_FIELDS, malformedBody } from "./malformed-bodies.ts";
 import { type AttackerSession, EndpointFixture } from "./endpoint-fixture.ts";
 
 /** The number of datagrams that one call of `DatagramFuzzer.next` sends. */
@@ -77,8 +78,6 @@ export class DatagramFuzzer {
   /** The real time that the slowest fuzzing round took. */
   slowestMs = 0;
   readonly #seed: number;
-  readonly #fields = [...frames, ...rpcFrames].map(encodeFrame);
-  readonly #frames: readonly RawBytes[] = this.#fields.map((fields) => ({ raw: pack(fields) }));
   readonly #discoveryDatagrams = beacons.flatMap((beacon) => [
     encodeBeacon(beacon, zeroEntropy),
     encodeQuery({ ...query, beacon }, zeroEntropy),
@@ -157,52 +156,10 @@ export class DatagramFuzzer {
     target.endpoint.receive(mutated, from, fixture.nowMs);
   }
 
-  /**
-   * Returns a datagram body with a few sample frames, usually with mutated bytes. Rarely, the body
-   * instead repeats one frame until the datagram is full.
-   */
-  #mutatedBody(): Uint8Array {
-    const { random } = this;
-    const frame = random.pick(this.#frames);
-    if (random.oneIn(4_096)) {
-      const length = Math.floor((random.oneIn(2) ? 1_100 : 60_000) / frame.raw.length);
-      return packHostile([7, null, ...Array.from({ length }, () => frame)]);
-    }
-    const others = Array.from({ length: random.u32() & random.u32() & 7 }, () =>
-      random.pick(this.#frames),
-    );
-    const body = packHostile([4_097, 128, frame, ...others]);
-    if (!random.oneIn(4)) mutate(random, body, random.oneIn(8) ? 0 : 6, body.length);
-    return body.subarray(0, random.oneIn(32) ? random.below(body.length) : body.length);
-  }
-
-  #restructuredBody(): Uint8Array {
-    const { random } = this;
-    const count = 1 + (random.u32() & 1);
-    const mutated = Array.from({ length: count }, () =>
-      mutateStructure(random, random.pick(this.#fields)),
-    );
-    const timestamps = random.oneIn(16) ? [hostileValue(random), hostileValue(random)] : [7, null];
-    return packHostile([...timestamps, ...mutated]);
-  }
-
-  #generatedBody(): Uint8Array {
-    const { random } = this;
-    const items = Array.from({ length: random.below(20) }, () => hostileValue(random));
-    return packHostile(random.oneIn(2) ? [7, null, [1 + random.below(14), ...items]] : items);
-  }
-
   #sendEncrypted(): void {
     const { random, fixture } = this;
     const { session, target, from } = random.pick(this.#attackerSessions);
-    const choice = random.below(7);
-    const body =
-      choice < 4
-        ? this.#mutatedBody()
-        : choice < 6
-          ? this.#restructuredBody()
-          : this.#generatedBody();
-    const datagram = session.encrypt(MESSAGE_TYPE.data, body);
+    const datagram = session.encrypt(MESSAGE_TYPE.data, malformedBody(random));
     const sentBefore = fixture.bytesToAttacker;
     target.endpoint.receive(datagram, random.oneIn(64) ? SPOOFED_ADDRESS : from, fixture.nowMs);
     if (fixture.bytesToAttacker - sentBefore > MAX_AMPLIFICATION * (datagram.length + 100))
@@ -218,7 +175,7 @@ export class DatagramFuzzer {
   #sendChunked(): void {
     const { random, fixture } = this;
     const { session, target, from } = random.pick(this.#attackerSessions);
-    const encoded = packHostile(mutateStructure(random, random.pick(this.#fields)));
+    const encoded = packHostile(mutateStructure(random, random.pick(FRAME_FIELDS)));
     const chunkBytes = Math.max(64, Math.ceil(encoded.length / (1 + random.below(3))));
     const stream = random.oneIn(64)
       ? random.pick([0, 2 ** 32, 2 ** 53 - 1])
