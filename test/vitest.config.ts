@@ -29,6 +29,7 @@ export const GATE_FILES = [
   "test/e2e/backup.test.ts",
   "test/e2e/bootstrap.test.ts",
   "test/e2e/client-key.test.ts",
+  "test/e2e/compiler.test.ts",
   "test/e2e/election.test.ts",
   "test/e2e/etcd-certificates.test.ts",
   "test/e2e/etcd-etcdctl.test.ts",
@@ -78,6 +79,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
  */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
+  "test/e2e/{compiler,malformed-input}.test.ts",
   // It also compiles the npm packages into the same directories as package.test.ts does.
   "test/e2e/server-package.test.ts",
   "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-rules,ui-worker}.test.ts",
