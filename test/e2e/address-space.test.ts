@@ -1,23 +1,30 @@
-/** Tests the executable under a limit on address space, which makes `bun:ffi` unavailable. */
+/**
+ * Tests the executable under a limit on address space. With the just-in-time compiler, that limit
+ * makes `bun:ffi` unavailable.
+ */
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
+import { buildWithJit } from "../support/e2e/patched-build.ts";
 import { freePorts } from "../bench/free-ports.ts";
 
+const wrapper = ["sh", "-c", 'ulimit -v 2000000; exec "$0" "$@"'];
+
 describe.skipIf(process.platform !== "linux")("a limit on address space", () => {
-  it.each([
-    ["lock", 125],
-    ["once", 125],
-    ["consume", 8],
-  ])("makes raft %s name the limit", async (command, code) => {
-    const wrapper = ["sh", "-c", 'ulimit -v 2000000; exec "$0" "$@"'];
-    await expectFailure(createFixture(), [command, "a", "--", "true"], code, "ulimit -v", {
-      wrapper,
-    });
+  it("does not affect raft lock if raft was compiled ahead of time", async ({ skip }) => {
+    const fixture = await startCluster(1);
+    skip(!(await fixture.mustRun(["version"])).includes("AOT"), "this executable has the JIT");
+    expect(await fixture.mustRun(["lock", "a", "--", "echo", "ran"], { wrapper })).toBe("ran\n");
+  });
+
+  it("makes raft lock, once and consume name the limit", async () => {
+    const fixture = createFixture({ executable: buildWithJit() });
+    for (const [command, code] of Object.entries({ lock: 125, once: 125, consume: 8 }))
+      await expectFailure(fixture, [command, "a", "--", "true"], code, "ulimit -v", { wrapper });
   });
 
   it("keeps neither a node's servers nor nohup from working", async () => {
-    const fixture = createFixture();
+    const fixture = createFixture({ executable: buildWithJit() });
     // Turn off the JIT compiler as the limit does, without the risk of running out of memory.
     const options = { env: { BUN_JSC_useJIT: "0" }, wrapper: ["nohup"] };
     const port = String((await freePorts(1))[0]);

@@ -2,12 +2,15 @@
  * Tests the build scripts: the checks on the built executable, comment wrapping and macOS signing.
  */
 import { createHash } from "node:crypto";
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { signMacExecutable } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
+import { hostTarget } from "../../src/os/npm.ts";
+import { buildWithJit } from "../support/e2e/patched-build.ts";
+import { executable } from "../support/e2e/process-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const buildScript = fileURLToPath(new URL("../../build/build.ts", import.meta.url));
@@ -20,9 +23,9 @@ function createBuilder() {
   const directory = temporaryDirectory("build");
   const [entry, out] = [join(directory, "main.ts"), join(directory, "raft")];
   const command = [process.execPath, buildScript, "--entry", entry, "--out", out];
-  return (program: string) => {
+  return (program: string, ...flags: string[]) => {
     writeFileSync(entry, program);
-    const run = Bun.spawnSync(command, { timeout: 60_000, stderr: "pipe" });
+    const run = Bun.spawnSync([...command, ...flags], { timeout: 60_000, stderr: "pipe" });
     return {
       code: run.exitCode,
       output: `${run.stdout}${run.stderr}`,
@@ -39,12 +42,34 @@ const UNTRUSTED_FILES = [".env", "bunfig.toml", "node_modules/msgpackr-extract",
 describe("the build script", () => {
   it("embeds the commit ID, and skips the build if the sources have not changed", () => {
     const buildProgram = createBuilder();
-    const program = "console.log('raft', RAFT_COMMIT);";
+    const program = "declare const RAFT_COMMIT: string; console.log('raft', RAFT_COMMIT);";
     const first = buildProgram(program);
     expect(first.output).toMatch(/Built raft \w+/);
     expect(first).toMatchObject({ code: 0, hasExecutable: true });
     expect(buildProgram(program).output).toMatch(/is up to date/);
     expect(buildProgram("console.log('another');").output).toMatch(/Built another/);
+  });
+
+  it.skipIf(hostTarget() !== "linux-x64")("compiles ahead of time, except with --jit", () => {
+    const buildProgram = createBuilder();
+    // Only the ahead-of-time compiler makes built-in objects read-only.
+    const program = `declare const RAFT_COMPILER: string;
+      console.log(RAFT_COMPILER, Reflect.set(Array.prototype, "findLast", () => 0));`;
+    expect(buildProgram(program).output).toContain("Built AOT false");
+    expect(buildProgram(program, "--jit").output).toContain("Built JIT true");
+  });
+
+  it("removes the runtime's tools from the executable of either compiler", () => {
+    for (const file of [executable, buildWithJit()])
+      expect(statSync(file).size).toBeLessThan(120e6);
+  });
+
+  it("makes an executable with --jit that passes the smoke test", () => {
+    const smoke = fileURLToPath(new URL("../../build/smoke.ts", import.meta.url));
+    const { stdout } = Bun.spawnSync([process.execPath, smoke, buildWithJit()], {
+      timeout: 150_000,
+    });
+    expect(stdout.toString()).toContain("test passed");
   });
 
   it.for([

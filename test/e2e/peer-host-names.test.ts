@@ -2,8 +2,14 @@
  * Tests host names in `--peers`, with a DNS server that does not respond and with names that become
  * resolvable only later.
  */
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { childPids, isAlive } from "../bench/process-use.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/e2e/wait.ts";
 
 /** How long a lookup blocks. A write that waited for one would exceed `SEND_TIMEOUT`. */
 const LOOKUP_SECONDS = 30;
@@ -24,6 +30,15 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     }
   });
 
+  it("leave no lookup running after a command has ended", async () => {
+    const [machine] = createLan(1) as [LanHost];
+    machine.setHostNames({}, LOOKUP_SECONDS);
+    const command = machine.start(["send", "x", "--peers", "lab-01.example", "--timeout", "60s"]);
+    const lookup = await until("the lookup starts", () => childPids(command.pid)[0]);
+    await command.stop();
+    await until("the lookup ends", () => !isAlive(lookup), (LOOKUP_SECONDS / 2) * 1_000);
+  });
+
   it("let nodes behind firewalls connect as soon as DNS starts to resolve the names", async () => {
     const [first, second] = createLan(2) as [LanHost, LanHost];
     for (const machine of [first, second]) {
@@ -38,5 +53,18 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     for (const machine of [first, second])
       machine.setHostNames({ "lab-01": first.address, "lab-02": second.address });
     await Promise.all(nodes.map((node) => node.ready()));
+  });
+});
+
+describe("a user's program that Bun has compiled with the library", () => {
+  it.each([[[]], [["--trim"]]])("resolves host names (options: %j)", (flags) => {
+    const cwd = temporaryDirectory("program");
+    const resolver = join(import.meta.dirname, "../../src/discovery/resolver.ts");
+    const program = `import { systemResolve } from ${JSON.stringify(resolver)};
+      if (process.argv.length > 2) throw new Error("the lookup has started this program again");
+      console.log(await systemResolve("localhost", new AbortController().signal));`;
+    writeFileSync(join(cwd, "main.ts"), program);
+    execFileSync(process.execPath, ["build", "--compile", ...flags, "main.ts"], { cwd });
+    expect(execFileSync(join(cwd, "main"), { encoding: "utf8" })).toBe("127.0.0.1\n");
   });
 });

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { OFFLOAD_VARIABLE } from "../../src/os/udp-offload.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { buildWithJit } from "../support/e2e/patched-build.ts";
 
 const TIMEOUT = ["--timeout", "20s"];
 
@@ -28,12 +29,14 @@ describe.skipIf(noLanReason !== null)("large frames behind an MTU of 1,500 bytes
   ])("%s", async (_, env, isOffloaded) => {
     const [node, client] = await startNodeAndClient();
     const stdin = `${"x".repeat(30_000)}\n`.repeat(200);
-    await client.mustRun(["send", "-", ...TIMEOUT], { env, stdin });
+    // Only an executable with the just-in-time compiler can lack bun:ffi.
+    const program = "BUN_JSC_useJIT" in env ? buildWithJit() : client.executable;
+    await client.mustRun(["send", "-", ...TIMEOUT], { env, stdin, program });
     // The kernel counts a batch as one datagram when it is sent, and as many when it is received.
     const sends = await readCounter(client, "Udp", "OutDatagrams");
     const datagrams = await readCounter(node, "Udp", "InDatagrams");
     expect(datagrams - sends > 500).toBe(isOffloaded);
-    expect((await client.mustRun(["log", "--raw"], { env })) === stdin).toBe(true);
+    expect((await client.mustRun(["log", "--raw"], { env, program })) === stdin).toBe(true);
     for (const host of [node, client]) expect(await readCounter(host, "Ip", "FragCreates")).toBe(0);
   });
 });

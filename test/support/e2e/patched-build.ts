@@ -8,6 +8,14 @@ import { temporaryDirectory } from "../temporary-directory.ts";
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
 /**
+ * Builds an executable with the just-in-time compiler, as the platforms other than Linux x64 have
+ * it, and returns its path. The executable is deleted when the current test ends.
+ */
+export function buildWithJit(): string {
+  return buildWithPatches();
+}
+
+/**
  * Builds an executable from a patched copy of the sources, and returns its path. The executable is
  * deleted when the current test ends.
  *
