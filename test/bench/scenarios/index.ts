@@ -7,6 +7,7 @@ import { floodScenario } from "./flood.ts";
 import { idleScenarios } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
 import { playgroundScenario } from "./playground.ts";
+import { startScenario } from "./start.ts";
 import { stateMachineScenario } from "./state-machines.ts";
 import { throughputScenarios } from "./throughput.ts";
 
@@ -14,6 +15,7 @@ import { throughputScenarios } from "./throughput.ts";
 export const SCENARIOS: readonly Scenario[] = [
   ...throughputScenarios,
   catchUpScenario,
+  startScenario,
   ...idleScenarios,
   floodScenario,
   stateMachineScenario,
