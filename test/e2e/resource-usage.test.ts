@@ -19,10 +19,7 @@ if (!hasProc) console.warn("skipped: resource usage of processes (there is no /p
 const peakMegabytes = (pid: number) => processUse(pid).rssPeakBytes / 1e6;
 
 describe.skipIf(!hasProc)("a cluster under heavy load", () => {
-  /**
-   * The data to write before measuring, so that each node has allocated its buffers and compiled
-   * its code.
-   */
+  /** The data to write before measuring, so that each node has allocated its buffers. */
   const WARM_UP_MEGABYTES = 30;
   const WRITTEN_MEGABYTES = 150;
   /**

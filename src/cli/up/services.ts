@@ -47,33 +47,6 @@ const SERVICES = {
   ui: { command: ["ui"], prefix: "ui", option: "--ui", title: "the server of the page" },
 } as const;
 
-/**
- * Makes the store service run a function about 15 times as often as by default before the runtime's
- * top-tier compiler (FTL) optimizes it. That compiler's code saves about an eighth of the service's
- * CPU time, but compiling all of the request path costs more than a second, just when a new load
- * needs the processors. With this threshold, only a lasting load pays for it.
- *
- * These CPU times are from Bun 1.5.0, with the variants running side by side on two busy cores.
- * Compare them only within a row.
- *
- *     CPU time of the services per put, in µs          Default   This setting
- *     3 nodes, 64 in flight: the first 22,000 puts         510            360
- *     1 node, 1,000 in flight: the first 20,000 puts       183            126
- *       the next 150,000                                    71             86
- *       the next 115,000                                    77             77
- *
- * Turning the compiler off (`BUN_JSC_useFTLJIT=0`) gains as much at first, but stays 12 to 18%
- * slower than the default, and replays 400,000 puts in 3.7 s instead of 3.0 s. With twice our
- * threshold, the replay took 3.3 s. The load of a snapshot showed no difference.
- *
- * Nodes and client commands keep the defaults. The runtime reads these variables only when it
- * starts, and `Bun.unsafe.setJITPolicy` delays the cheap compilers too: with a factor of 4, nodes
- * needed 27 to 89% more CPU time per append. Without the top tier, they needed 18% less for the
- * first 150,000 appends with 64 in flight. With 1,000 in flight, they needed the same, and their
- * client up to 30% more.
- */
-const STORE_COMPILER_SETTINGS = { BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000" };
-
 /** One service that `raft up` runs beside its nodes. */
 export interface ServiceSettings {
   readonly kind: ServiceReport["kind"];
@@ -218,7 +191,7 @@ function spawnService(
   return spawnSameBuild(context, [...SERVICES[kind].command, ...args, ...peerArgs], {
     env: {
       // The user's own settings take precedence.
-      ...(kind === "store" && { ...STORE_HEAP_SETTINGS, ...STORE_COMPILER_SETTINGS }),
+      ...(kind === "store" && STORE_HEAP_SETTINGS),
       ...context.machine.environment,
       [PARENT_VARIABLE]: JSON.stringify(parent),
       // Clear the environment variables that set options, because the arguments have the final

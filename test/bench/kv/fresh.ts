@@ -1,6 +1,6 @@
 /**
  * Puts new keys into fresh clusters, through `client.kv`, our etcd API and a real etcd's.
- * Nothing is warmed up, so the result includes the time that the runtime spends compiling.
+ * Nothing is warmed up, so the result includes the time that a client spends compiling.
  */
 import { noGoClientReason } from "../../support/etcd/go-build.ts";
 import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";

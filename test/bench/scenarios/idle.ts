@@ -4,10 +4,7 @@ import { startStore } from "../kv/start-store.ts";
 import { childPids, type ProcessUse, processUse } from "../process-use.ts";
 import { type Measurement, measurement, type Scenario } from "../scenario.ts";
 
-/**
- * The time that nodes get to finish starting. The runtime keeps compiling hot functions for a few
- * minutes longer.
- */
+/** The time that nodes get to finish starting. */
 const WARM_UP_MS = 10_000;
 /** Linux counts CPU time in steps of 10 ms, so a short period would be too coarse. */
 const DURATION_MS = 15_000;
