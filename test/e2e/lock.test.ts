@@ -288,3 +288,15 @@ describe.skipIf(process.platform !== "linux")("raft consume", () => {
     expect(await second.stop()).toBe(143);
   });
 });
+
+describe("the message that announces a command", () => {
+  it("usually comes before the command's own output", async () => {
+    const wrapper = ["sh", "-c", 'exec "$0" "$@" 2>&1'];
+    const outputs: string[] = [];
+    for (let run = 0; run < 20; run++)
+      outputs.push(await fixture.mustRun(["lock", "order", "--", "echo", "ran"], { wrapper }));
+    // raft never waits for a write while it holds a lock, so a busy machine can swap the lines.
+    const inOrder = outputs.filter((output) => output.startsWith("Acquired lock"));
+    expect(inOrder.length, outputs.join("")).toBeGreaterThanOrEqual(15);
+  });
+});

@@ -48,7 +48,7 @@ export async function withSupervisor(
   // Look up the program first, so that a misspelled name fails before the lease is acquired.
   const runner = createRunner(program, file, context);
   // A stopped or unread terminal must not keep this process from renewing the lease.
-  terminal.neverBlock();
+  const outputStarted = terminal.neverBlock();
   const peers = args.text("peers");
   // cron mails all output, so `raft once` reports progress only to a terminal.
   const isQuiet =
@@ -84,6 +84,8 @@ export async function withSupervisor(
       onEvent: (event) => printProgress(formatLeaseEvent(event, file, suggestions)),
       onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(commandClient, context),
     });
+    // Otherwise, the program's output would overtake the message that announces the program.
+    await outputStarted;
     return reportOutcome(await task(supervisor), file, suggestions, printProgress);
   };
   try {

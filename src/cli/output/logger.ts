@@ -107,7 +107,7 @@ export function openLogger(options: LoggerOptions, context: CommandContext): Log
 export function dropLinesIfBlocked(options: LoggerOptions, context: CommandContext): void {
   const format = chooseFormat(options, context);
   const event = "process.lines_dropped";
-  context.terminal.neverBlock((count) => {
+  void context.terminal.neverBlock((count) => {
     const message = formatDroppedNotice(count);
     const timeMs = context.clock.wallMs();
     return format(

@@ -25,9 +25,14 @@ export interface Terminal {
   printMessage(line: string): void;
   /** Writes a line to stderr exactly as given, without wrapping it. */
   readonly writeLine: (line: string) => void;
-  /** Prevents a blocked output from stalling this process. Messages that do not fit the buffer are
-   *  dropped, and a line from `formatDropped` takes their place. */
-  neverBlock(formatDropped?: (count: number) => string): void;
+  /**
+   * Prevents a blocked output from stalling this process. Messages that do not fit the buffer are
+   * dropped, and a line from `formatDropped` takes their place.
+   *
+   * @returns A promise that resolves when the thread that writes the messages has started. Earlier
+   *   messages wait for it.
+   */
+  neverBlock(formatDropped?: (count: number) => string): Promise<void>;
   /**
    * Replaces the progress line on standard error, or removes it if `text` is empty. Does nothing
    * unless standard error is a terminal.
@@ -83,7 +88,7 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
     },
     printMessage: (line) => writeLine(wrapAtWords(line, columns())),
     writeLine,
-    neverBlock: (formatDropped) => void (thread ??= new OutputThread(formatDropped)),
+    neverBlock: (formatDropped) => (thread ??= new OutputThread(formatDropped)).started,
     showProgress(text) {
       if (stderrIsTerminal) stderr().write(`\r\u001b[K${truncateToWidth(text, columns())}`);
     },
@@ -204,6 +209,8 @@ export function formatDroppedNotice(count: number): string {
  * If necessary, the process exits without waiting for the worker thread.
  */
 export class OutputThread {
+  /** A promise that resolves when the worker thread is ready to write. */
+  readonly started: Promise<void>;
   readonly #counts = new Int32Array(new SharedArrayBuffer(8));
   readonly #thread: Worker;
   #deadlineMs: number | null = null;
@@ -216,6 +223,7 @@ export class OutputThread {
       eval: true,
       workerData: this.#counts,
     });
+    this.started = new Promise((resolve) => this.#thread.once("message", () => resolve()));
     this.#thread.unref();
     process.once("exit", () => this.flush());
   }
@@ -298,4 +306,5 @@ function runOutputWorker(): void {
     Atomics.sub(counts, 0, text.length + 1);
     Atomics.notify(counts, 0);
   });
+  parentPort?.postMessage("started", []);
 }

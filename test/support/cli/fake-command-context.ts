@@ -44,7 +44,7 @@ export function fakeCommandContext(
       flush: async () => {},
       printMessage: (line) => void messages.push(line),
       writeLine: (line) => void messages.push(line),
-      neverBlock: () => {},
+      neverBlock: async () => {},
       showProgress: () => {},
       prompt: async (question) => {
         messages.push(question);

@@ -112,7 +112,7 @@ describe("logger", () => {
   it("writes the warning about dropped log lines as JSON if the log format is JSON", () => {
     const context = fakeCommandContext(fakeHost(), [], []);
     let notice = "";
-    context.terminal.neverBlock = (format) => void (notice = format?.(7) ?? "");
+    context.terminal.neverBlock = async (format) => void (notice = format?.(7) ?? "");
     dropLinesIfBlocked({ ...OPTIONS, format: "json" }, context);
     expect(JSON.parse(notice)).toMatchObject({ event: "process.lines_dropped", node: 2, count: 7 });
   });
