@@ -28,14 +28,8 @@ const MAIN_ENTRY = join(root, "src", "cli", "main.ts");
 const VERSION_TIMEOUT_MS = 20_000;
 
 /**
- * Removes the parts of the runtime that raft never uses, such as its package manager. A process
- * that asks for a removed locale exits, so `src` must name no locale but English.
- */
-const TRIM = { trim: { locales: ["en"] } };
-
-/**
- * Compiles the program to machine code during the build. The hardening checks every index where it
- * is used, so that a wrong conclusion of the experimental compiler cannot corrupt memory there.
+ * Compiles the program to machine code during the build. The hardening keeps the bounds check of
+ * every array access, even if the experimental compiler considers it unnecessary.
  */
 const AHEAD_OF_TIME = { aot: true, aotHarden: "bounds-checks" };
 
@@ -172,11 +166,9 @@ export async function buildTarget(
  * downloads that platform's runtime from the package registry.
  */
 async function compile(options: CompileOptions): Promise<void> {
+  const target = options.target ?? hostTarget();
   // Bun compiles ahead of time only for the platform on which it runs.
-  const isAheadOfTime =
-    !options.jit &&
-    hostTarget() === AHEAD_OF_TIME_TARGET &&
-    canRunOnHost(options.target ?? hostTarget());
+  const isAheadOfTime = !options.jit && target === AHEAD_OF_TIME_TARGET && canRunOnHost(target);
   if (isAheadOfTime) console.log("Compiling to machine code");
   const { success, logs } = await Bun.build({
     entrypoints: [options.entry ?? MAIN_ENTRY],
@@ -195,7 +187,7 @@ async function compile(options: CompileOptions): Promise<void> {
       autoloadDotenv: false,
       autoloadBunfig: false,
       // The types of Bun 1.4.5 lack these options.
-      ...TRIM,
+      ...trimOptions(target),
       ...(isAheadOfTime && AHEAD_OF_TIME),
       ...(options.target !== null && {
         target: `bun-${options.target}` as Bun.Build.CompileTarget,
@@ -205,18 +197,31 @@ async function compile(options: CompileOptions): Promise<void> {
   const errors = logs.filter(({ level }) => level === "error");
   const output = errors.map((error) => Bun.inspect(error)).join("\n");
   if (success && errors.length === 0 && existsSync(options.out)) {
-    const isForMac = (options.target ?? process.platform).includes("darwin");
+    // Bun confirms the hardening in a note.
+    for (const { level, message } of logs) if (String(level) === "note") console.log(message);
+    const isForMac = target.startsWith("darwin");
     if (isForMac) writeFileSync(options.out, signMacExecutable(readFileSync(options.out)));
     return;
   }
-  if (/download|registry|network|failed to fetch|ENOTFOUND|ConnectionRefused/i.test(output)) {
-    const targetName = options.target ?? "this machine";
+  if (
+    !canRunOnHost(target) &&
+    /download|registry|network|failed to fetch|ENOTFOUND|ConnectionRefused/i.test(output)
+  ) {
     throw new BuildError(
-      `cannot download the runtime for ${targetName} (Bun ${Bun.version}) from the npm registry. ` +
+      `cannot download the runtime for ${target} (Bun ${Bun.version}) from the npm registry. ` +
         `It is downloaded once and then cached.\n${output}`,
     );
   }
   throw new BuildError(`the bundler failed:\n${output}`);
+}
+
+/**
+ * Returns the options that remove the unused parts of the runtime, such as its package manager. A
+ * process exits if it needs a removed locale. Windows keeps all locales, because only there does
+ * the runtime use the language of the system instead of English.
+ */
+function trimOptions(target: string): object {
+  return { trim: target.startsWith("windows") || { locales: ["en"] } };
 }
 
 function runVersion(file: string): string {

@@ -55,7 +55,7 @@ describe("the build script", () => {
     // Only the ahead-of-time compiler makes built-in objects read-only.
     const program = `declare const RAFT_COMPILER: string;
       console.log(RAFT_COMPILER, Reflect.set(Array.prototype, "findLast", () => 0));`;
-    expect(buildProgram(program).output).toContain("Built AOT false");
+    expect(buildProgram(program).output).toMatch(/Hardened with bounds-checks\nBuilt AOT false/);
     expect(buildProgram(program, "--jit").output).toContain("Built JIT true");
   });
 
