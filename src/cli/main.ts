@@ -146,13 +146,10 @@ async function runAsWatchdog(): Promise<ExitCode> {
 
 /** Prints the address of a host name, for a parent process that must not block on the lookup. */
 async function runAsLookup(name: string): Promise<ExitCode> {
-  const interrupted = exitCodeAfterAbort(interruption.signal, EXIT.interrupted);
+  context.interceptSignals(exitBySignal);
   const { resolveInThisProcess } = await import("../discovery/resolver.ts");
-  const printed = resolveInThisProcess(name).then(async (address) => {
-    await terminal.writeOutput(address ?? "");
-    return 0 as const;
-  });
-  return Promise.race([printed, interrupted]);
+  await terminal.writeOutput((await resolveInThisProcess(name)) ?? "");
+  return 0;
 }
 
 /** Runs the store service that `raft up` starts. */

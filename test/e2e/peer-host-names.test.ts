@@ -35,6 +35,8 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     machine.setHostNames({}, LOOKUP_SECONDS);
     const command = machine.start(["send", "x", "--peers", "lab-01.example", "--timeout", "60s"]);
     const lookup = await until("the lookup starts", () => childPids(command.pid)[0]);
+    const listSockets = () => machine.mustRun(["-Hunp", "dport", "53"], { program: "ss" });
+    await until("it waits for DNS", async () => (await listSockets()).includes(`pid=${lookup},`));
     await command.stop();
     await until("the lookup ends", () => !isAlive(lookup), (LOOKUP_SECONDS / 2) * 1_000);
   });
