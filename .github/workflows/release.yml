@@ -54,6 +54,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
+          - { os: ubuntu-24.04, target: linux-x64, unpack: tar -xf, file: raft }
           - { os: ubuntu-24.04-arm, target: linux-arm64, unpack: tar -xf, file: raft }
           - { os: macos-latest, target: darwin-arm64, unpack: tar -xf, file: raft }
           - { os: windows-latest, target: windows-x64, unpack: 7z x, file: raft.exe }

@@ -40,6 +40,12 @@ describe("the HTTP gateway", () => {
     expect(await api.exchange(`${requestStart}\r\n\r\n`)).toMatch(/^HTTP\/1.1 200 /);
   });
 
+  it("decodes a legacy charset, although the executable is trimmed", async () => {
+    const headers = { "content-type": "text/plain; charset=shift_jis" };
+    expect(await api.post("only ASCII", headers)).toMatchObject({ status: 200 });
+    expect(await api.post(Uint8Array.of(0x82, 0xa0), headers)).toMatchObject({ status: 415 });
+  });
+
   it("appends nothing for a compressed or truncated body", async () => {
     const { index } = await api.post("before");
     const headers = { ...NDJSON, "content-encoding": "gzip" };

@@ -2,7 +2,8 @@
  * Sends malformed input to every port of a running cluster. The tests in test/fuzz send more of it,
  * but they run the source code, and so cannot find a fault of the executable's compiler.
  *
- * `RAFT_SEED` selects other input, and `RAFT_RUNS` the number of rounds.
+ * `RAFT_SEED` selects other input, and `RAFT_RUNS` the number of rounds. A seed does not repeat a
+ * run exactly, because the ports and the timing differ.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";

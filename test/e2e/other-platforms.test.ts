@@ -9,6 +9,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { hostTarget } from "../../src/os/npm.ts";
 import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -111,6 +112,21 @@ function skipReason({ file, emulator, packages }: EmulatedPlatform): string | nu
   if (!existsSync(path)) return "it has not been built";
   return statSync(path).mtimeMs < statSync(executable).mtimeMs ? "its build is outdated" : null;
 }
+
+describe("the executable for Linux x64", () => {
+  const reason = Bun.which("qemu-x86_64") === null ? "there is no qemu-x86_64" : null;
+  if (reason !== null) console.warn(`skipped: the executable on an old processor: ${reason}`);
+  it.skipIf(reason !== null || hostTarget() !== "linux-x64")(
+    "needs no newer instructions than a processor of 2009, whichever machine has compiled it",
+    async () => {
+      const fixture = createFixture();
+      const args = ["simulate", "--seed", "1", "--crash", "1", "--trace"];
+      const wrapper = ["qemu-x86_64", "-cpu", "Nehalem"];
+      const emulated = await fixture.mustRun(args, { wrapper, timeoutMs: EMULATOR_TIMEOUT_MS });
+      expect(emulated).toBe(await fixture.mustRun(args));
+    },
+  );
+});
 
 describe("a cross-compiled executable", () => {
   for (const platform of PLATFORMS) {
