@@ -68,8 +68,8 @@ raft to debug your changes. To do so:
 
   1. Check out that commit of Bun, and build it as described below.
   2. In raft's source code, run "npm ci".
-  3. There, run "/path/to/your/bun build/build.ts --force". The executable
-     build/out/raft then contains the runtime that ran this command.
+  3. There, run "/path/to/your/bun build/build.ts --force --jit". The
+     executable build/out/raft then contains the runtime that ran this command.
 
 The following notice is docs/project/license.mdx of the npm package
 bun-types ${version}.

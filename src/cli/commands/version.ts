@@ -6,7 +6,7 @@ import type { RaftCommand } from "../command.ts";
 
 declare const RAFT_COMPILER: "AOT" | "JIT" | undefined;
 
-/** Whether the build compiled raft ahead of time, or the runtime compiles it just in time. */
+/** The compiler that makes the machine code: ahead of time in the build, or just in time. */
 const COMPILER = typeof RAFT_COMPILER === "string" ? RAFT_COMPILER : "JIT";
 
 /** The declaration of `raft version`. */

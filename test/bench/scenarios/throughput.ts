@@ -6,9 +6,8 @@ import { LibraryLoad } from "../library-load.ts";
 import { measurement, type RunResult, type Scenario } from "../scenario.ts";
 
 /**
- * The load that warms up a new cluster. The runtime compiles code as it runs, so nodes keep getting
- * faster for about 500,000 entries. Three consecutive loads of 3 seconds reached 84,000, 110,000
- * and 137,000 entries per second, and later loads were no faster.
+ * The load that warms up a new cluster. With the just-in-time compiler, which `--before` may have,
+ * nodes keep getting faster for about 500,000 entries.
  */
 const WARM_UP_LOAD = { outstanding: 1_000, size: 100, seconds: 4 } as const;
 const ENTRY_BYTES = 100;
