@@ -197,8 +197,8 @@ async function compile(options: CompileOptions): Promise<void> {
   const errors = logs.filter(({ level }) => level === "error");
   const output = errors.map((error) => Bun.inspect(error)).join("\n");
   if (success && errors.length === 0 && existsSync(options.out)) {
-    // Bun confirms the hardening in a note.
-    for (const { level, message } of logs) if (String(level) === "note") console.log(message);
+    // Show the confirmation, because Bun would ignore an option that it does not know.
+    for (const { message } of logs) if (message.startsWith("Hardened")) console.log(message);
     const isForMac = target.startsWith("darwin");
     if (isForMac) writeFileSync(options.out, signMacExecutable(readFileSync(options.out)));
     return;
