@@ -54,9 +54,9 @@ export function libc(): ReturnType<typeof openLibc> {
 }
 
 /**
- * Returns the reason why the C library cannot be called, or null if it can. Unless raft was compiled
- * ahead of time, `bun:ffi` needs the JIT compiler, which the runtime turns off if it cannot reserve
- * executable memory (oven-sh/bun#41900).
+ * Returns the reason why the C library cannot be called, or null if it can. Unless raft was
+ * compiled ahead of time, `bun:ffi` needs the JIT compiler, which the runtime turns off if it
+ * cannot reserve executable memory (oven-sh/bun#41900).
  */
 export function libcProblem(): string | null {
   try {
