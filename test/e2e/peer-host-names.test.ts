@@ -30,7 +30,7 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     }
   });
 
-  it("leave no lookup running after a command has ended", async () => {
+  it("leave no lookup running after a signal has ended raft send", async () => {
     const [machine] = createLan(1) as [LanHost];
     machine.setHostNames({}, LOOKUP_SECONDS);
     const command = machine.start(["send", "x", "--peers", "lab-01.example", "--timeout", "60s"]);
