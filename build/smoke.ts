@@ -60,7 +60,7 @@ try {
   assert.match(raft("version"), /^raft \d/);
   assert.match(raft("help", "licenses"), /JavaScriptCore/);
   // A trimmed runtime could lack what the lookups, the page or the rule switches need.
-  assert.equal(raft("_lookup", "localhost"), "127.0.0.1");
+  assert.match(raft("_lookup", "localhost"), /127\.0\.0\.1/);
   raft("simulate", "--html", join(directory, "playground.html"));
   assert.match(raft("simulate", "--scenario", "double-vote", "--json"), /"durable-vote"/);
   raft("key", "new");

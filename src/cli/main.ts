@@ -144,11 +144,11 @@ async function runAsWatchdog(): Promise<ExitCode> {
   return 0;
 }
 
-/** Prints the address of a host name, for a parent process that must not block on the lookup. */
+/** Prints the addresses of a host name, for a parent process that must not block on the lookup. */
 async function runAsLookup(name: string): Promise<ExitCode> {
   context.interceptSignals(exitBySignal);
   const { resolveInThisProcess } = await import("../discovery/resolver.ts");
-  await terminal.writeOutput((await resolveInThisProcess(name)) ?? "");
+  await terminal.writeOutput((await resolveInThisProcess(name)).join(" "));
   return 0;
 }
 

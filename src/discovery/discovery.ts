@@ -21,7 +21,7 @@ import { evictOldest } from "./bounded-map.ts";
 import { DiscoveredNodes, type DiscoveredNode } from "./discovered-nodes.ts";
 import { MulticastProbe } from "./multicast-probe.ts";
 import type { Lan, LanOptions } from "./multicast-socket.ts";
-import { expandPeer, parsePeers } from "./peer-addresses.ts";
+import { expandPeer, MAX_PEERS, parsePeers } from "./peer-addresses.ts";
 import { TokenBucket, HostRateLimiter } from "./rate-limiter.ts";
 import type { Resolve } from "./resolver.ts";
 
@@ -339,18 +339,19 @@ export class Discovery {
     if (running.length >= MAX_CONCURRENT_LOOKUPS) return;
     const wasResolved = known?.isResolved ?? false;
     this.#lookups.set(name, { isResolved: wasResolved, nextLookupMs: Infinity });
-    const handleResult = (host: string | null): void => {
+    const handleResult = (resolved: readonly string[]): void => {
       const nextLookupMs = this.#options.now() + LOOKUP_INTERVAL_MS;
-      this.#lookups.set(name, { isResolved: wasResolved || host !== null, nextLookupMs });
-      if (host === null || this.#lan === null) return;
+      const hosts = [...new Set(resolved)].slice(0, MAX_PEERS);
+      this.#lookups.set(name, { isResolved: wasResolved || hosts.length > 0, nextLookupMs });
+      if (this.#lan === null) return;
       for (const peer of this.#specifiedPeers.peers)
-        if (peer.host === name) this.#addAddresses(expandPeer(peer, host));
+        if (peer.host === name) this.#addAddresses(hosts.flatMap((host) => expandPeer(peer, host)));
     };
     // Handle the result in a timer callback, so that an exception is treated like one from any
     // other external event and does not become an unhandled rejection.
     void this.#env
       .resolve(name, this.#closing.signal)
-      .then((host) => this.#options.after(0, () => handleResult(host)));
+      .then((hosts) => this.#options.after(0, () => handleResult(hosts)));
   }
 }
 

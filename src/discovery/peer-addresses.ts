@@ -6,8 +6,8 @@ import { parsePeer, PEER_SYNTAX, type PeerSpec } from "../base/peer-spec.ts";
 /** The node IDs whose default ports are tried if a `--peers` value has no port. */
 const BARE_HOST_IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
 /**
- * The maximum number of `--peers` values. The option is meant for a few hosts, not for scanning a
- * network.
+ * The maximum number of `--peers` values, and of the addresses of one name. The option is meant for
+ * a few hosts, not for scanning a network.
  */
 export const MAX_PEERS = 64;
 

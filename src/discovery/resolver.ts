@@ -6,10 +6,10 @@ import { BUILD_COMMIT, LOOKUP_ARGUMENT, ownExecutable } from "../os/same-build.t
 import { isIpv4 } from "../base/hosts.ts";
 
 /**
- * A function that resolves a host name to an IPv4 address, or to null if the lookup fails. It may
- * take several seconds. After `signal` is aborted, the result is no longer needed.
+ * A function that resolves a host name to all of its IPv4 addresses, or to none if the lookup
+ * fails. It may take several seconds. After `signal` is aborted, the result is no longer needed.
  */
-export type Resolve = (name: string, signal: AbortSignal) => Promise<string | null>;
+export type Resolve = (name: string, signal: AbortSignal) => Promise<readonly string[]>;
 
 /** The time after which a lookup is abandoned if the name server does not respond. */
 const RESOLVE_TIMEOUT_MS = 30_000;
@@ -21,8 +21,8 @@ const TRIMMED_EXIT_CODE = 70;
  * The script that resolves the name in its first argument. A child process runs it if this code is
  * part of a user's program or runs from source, where {@link LOOKUP_ARGUMENT} means nothing.
  */
-const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }, (_, address = "") =>
-  process.stdout.write(address));`;
+const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4, all: true },
+  (_, results = []) => process.stdout.write(results.map(({ address }) => address).join(" ")));`;
 
 /**
  * Resolves a host name with the system's resolver, which also covers /etc/hosts and mDNS names such
@@ -32,20 +32,20 @@ const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4 }
  * this process cannot be canceled. Node.js runs only clients, and its `process.execPath` may be a
  * packaged application that cannot run a script.
  */
-export function systemResolve(name: string, signal: AbortSignal): Promise<string | null> {
+export function systemResolve(name: string, signal: AbortSignal): Promise<readonly string[]> {
   if (process.versions.bun !== undefined) return resolveInChildProcess(name, signal);
   return resolveInThisProcess(name);
 }
 
-/** Resolves a host name to an IPv4 address, or to null. The lookup cannot be canceled. */
-export function resolveInThisProcess(name: string): Promise<string | null> {
-  return lookup(name, { family: 4 }).then(
-    ({ address }) => address,
-    () => null,
+/** Resolves a host name to all of its IPv4 addresses. The lookup cannot be canceled. */
+export function resolveInThisProcess(name: string): Promise<readonly string[]> {
+  return lookup(name, { family: 4, all: true }).then(
+    (results) => results.map(({ address }) => address),
+    () => [],
   );
 }
 
-function resolveInChildProcess(name: string, signal: AbortSignal): Promise<string | null> {
+function resolveInChildProcess(name: string, signal: AbortSignal): Promise<readonly string[]> {
   const isOwnExecutable = BUILD_COMMIT !== null;
   const args = isOwnExecutable ? [LOOKUP_ARGUMENT, name] : ["-e", LOOKUP_SCRIPT, name];
   return new Promise((resolve) => {
@@ -60,9 +60,9 @@ function resolveInChildProcess(name: string, signal: AbortSignal): Promise<strin
       // A running child would keep the program alive after it has closed its client.
       signal,
     };
-    execFile(ownExecutable(), args, options, (error, address) => {
+    execFile(ownExecutable(), args, options, (error, output) => {
       if (error?.code === TRIMMED_EXIT_CODE) resolve(resolveInThisProcess(name));
-      else resolve(isIpv4(address) ? address : null);
+      else resolve(output.split(" ").filter(isIpv4));
     });
   });
 }

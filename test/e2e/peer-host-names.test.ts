@@ -41,6 +41,19 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     await until("the lookup ends", () => !isAlive(lookup), (LOOKUP_SECONDS / 2) * 1_000);
   });
 
+  it("stand for all of their addresses, for nodes and for clients", async () => {
+    const machines = createLan(4);
+    const [client, ...servers] = machines as [LanHost, ...LanHost[]];
+    for (const machine of machines) {
+      machine.dropMulticastAndBroadcast();
+      machine.setHostNames({ cluster: servers.map(({ address }) => address) });
+    }
+    const nodes = servers.map((machine, at) => machine.up(at + 1, "--peers", "cluster"));
+    await Promise.all(nodes.map((node) => node.ready()));
+    await nodes[0]!.kill();
+    await client.mustRun(["send", "without the first address", "--peers", "cluster"]);
+  });
+
   it("let nodes behind firewalls connect as soon as DNS starts to resolve the names", async () => {
     const [first, second] = createLan(2) as [LanHost, LanHost];
     for (const machine of [first, second]) {
@@ -64,7 +77,7 @@ describe("a user's program that Bun has compiled with the library", () => {
     const resolver = join(import.meta.dirname, "../../src/discovery/resolver.ts");
     const program = `import { systemResolve } from ${JSON.stringify(resolver)};
       if (process.argv.length > 2) throw new Error("the lookup has started this program again");
-      console.log(await systemResolve("localhost", new AbortController().signal));`;
+      console.log((await systemResolve("localhost", new AbortController().signal))[0]);`;
     writeFileSync(join(cwd, "main.ts"), program);
     execFileSync(process.execPath, ["build", "--compile", ...flags, "main.ts"], { cwd });
     expect(execFileSync(join(cwd, "main"), { encoding: "utf8" })).toBe("127.0.0.1\n");

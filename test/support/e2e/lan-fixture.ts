@@ -104,6 +104,15 @@ export class LanHost extends ProcessFixture {
     }`);
   }
 
+  /** Drops incoming multicast and broadcast packets, as cloud networks do. */
+  dropMulticastAndBroadcast(): void {
+    this.#applyRules(`table inet cloud {
+      chain input {
+        type filter hook input priority 0; iifname "eth0" ip daddr != ${this.address} drop;
+      }
+    }`);
+  }
+
   /** Drops incoming multicast packets, as many switches do. */
   dropMulticast(): void {
     this.#applyRules(`table inet unicast {
@@ -183,14 +192,19 @@ export class LanHost extends ProcessFixture {
    *
    * Call this before starting a process on the machine, and again when the names change.
    */
-  setHostNames(addresses: Readonly<Record<string, string>>, lookupSeconds = 4): void {
+  setHostNames(
+    addresses: Readonly<Record<string, string | readonly string[]>>,
+    lookupSeconds = 4,
+  ): void {
     const folder = etcOverlayOf(this.#namespace);
     mkdirSync(folder, { recursive: true });
     writeFileSync(
       join(folder, "resolv.conf"),
       `nameserver 127.0.0.1\noptions timeout:${lookupSeconds} attempts:1\n`,
     );
-    const lines = Object.entries(addresses).map(([name, address]) => `${address} ${name}\n`);
+    const lines = Object.entries(addresses).flatMap(([name, hosts]) =>
+      [hosts].flat().map((address) => `${address} ${name}\n`),
+    );
     writeFileSync(join(folder, "hosts"), lines.join(""));
     this.#applyRules(`table inet silent {
       chain input { type filter hook input priority 0; iifname "lo" udp dport 53 drop; }

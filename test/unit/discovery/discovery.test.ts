@@ -113,7 +113,7 @@ describe("Discovery with --peers and remembered addresses", () => {
   it("resolves a peer's host name repeatedly to notice address changes", async () => {
     let nowMs = 0;
     const reported: Address[] = [];
-    const pendingLookups = new Map<string, (host: string | null) => void>();
+    const pendingLookups = new Map<string, (hosts: string[]) => void>();
     const { discovery } = await openForTest(await freePort(), null, {
       peers: ["3=10.0.0.9:7450", "lab-08:7401", "lab-08:7402", "nowhere", "10.0.0.7", "a b"],
       remembered,
@@ -122,8 +122,8 @@ describe("Discovery with --peers and remembered addresses", () => {
       after: runIfUndelayed,
       resolve: (name) => new Promise((respond) => pendingLookups.set(name, respond)),
     });
-    const finishLookup = async (name: string, host: string | null): Promise<void> => {
-      pendingLookups.get(name)?.(host);
+    const finishLookup = async (name: string, ...hosts: string[]): Promise<void> => {
+      pendingLookups.get(name)?.(hosts);
       await Promise.resolve();
     };
     discovery.query();
@@ -137,7 +137,7 @@ describe("Discovery with --peers and remembered addresses", () => {
       unresolved("lab-08"),
       unresolved("nowhere"),
     ]);
-    await finishLookup("nowhere", null);
+    await finishLookup("nowhere");
     await finishLookup("lab-08", "10.0.0.8");
     discovery.query();
     expect(discovery.report().problems.slice(1)).toEqual([unresolved("nowhere")]);
@@ -162,7 +162,7 @@ describe("Discovery with --peers and remembered addresses", () => {
       after: runIfUndelayed,
       resolve(name) {
         queried.push(name);
-        return new Promise((resolve) => (respond = () => resolve(null)));
+        return new Promise((resolve) => (respond = () => resolve([])));
       },
     });
     discovery.query();
