@@ -91,6 +91,17 @@ describe("raft up --local (several nodes on one machine)", () => {
   });
 });
 
+describe.skipIf(process.platform === "win32")("a node whose user is unknown", () => {
+  it("causes no warning about different users", async () => {
+    const fixture = createFixture();
+    for (const [at, USER] of ["ana", "unknown"].entries())
+      fixture.start(["up", "--id", String(at + 1), "--size", "2"], { env: { USER } });
+    await fixture.ready();
+    for (const { lines } of fixture.nodes)
+      expect(lines.join("\n")).not.toContain("different users");
+  });
+});
+
 describe("raft members add and remove", () => {
   it("adds a running node to the cluster as a voter, and removes it again", async () => {
     const fixture = createFixture();

@@ -474,6 +474,8 @@ export class Bootstrapper {
     const { peers, directory, emit } = this.#deps;
     const initialMembers = record.initialMembers.map(({ id }) => peers.nameOf(id));
     const users = new Set(initialMembers.map(({ userHost }) => splitUserHost(userHost ?? "").user));
+    // A user without a name, as in many containers, may be the same user.
+    users.delete("");
     assert(directory.clusterId !== null, "a bootstrapped cluster has an ID");
     emit({
       type: "bootstrapped",
