@@ -11,9 +11,6 @@ import type { NodeEnvironment } from "./environment.ts";
 import { StartError } from "./start-error.ts";
 import type { NodeOptions } from "./types.ts";
 
-const NO_NETWORK_TEXT =
-  "this machine has no network connection\nOther machines can reach this node as soon as a network link is up. No restart is needed.";
-
 /** An open socket, and a way to check that other machines can reach it. */
 export interface DataSocket {
   readonly socket: UdpSocket;
@@ -80,7 +77,11 @@ export async function openDataSocket(
 function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
   if (isLoopback(host)) return null;
   const hosts = env.localHosts(false);
-  if (host === "0.0.0.0") return hosts.every(isLoopback) ? NO_NETWORK_TEXT : null;
+  if (host === "0.0.0.0") {
+    if (!hosts.every(isLoopback)) return null;
+    const problem = env.describeMissingNetwork?.() ?? "this machine has no network connection";
+    return `${problem}\nUntil that changes, this node cannot discover other machines. It keeps checking.`;
+  }
   if (hosts.includes(host)) return null;
   return `this machine does not have the address ${host} (from --listen), or its network link is down\nOther machines cannot reach this node until the address is available. The node keeps trying.`;
 }

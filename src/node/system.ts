@@ -8,6 +8,7 @@ import { queryDiskSpace } from "../os/disk-space.ts";
 import { isNetworkDisk } from "../os/file-system.ts";
 import {
   datagramSizeLimits,
+  describeMissingNetwork,
   localHosts,
   cpuTimeMs,
   userAtHost,
@@ -57,6 +58,7 @@ export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
     },
     userHost: userAtHost(),
     localHosts,
+    describeMissingNetwork,
     datagramSizeLimits,
     cpuTimeMs,
     openUdpSocket: (options) =>

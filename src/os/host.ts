@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
 import { type Address, ipv4Number, isLoopback } from "../base/hosts.ts";
-import { printable } from "../base/text.ts";
+import { messageOf, printable } from "../base/text.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "./clock.ts";
 import { orNull } from "./disk.ts";
@@ -48,6 +48,24 @@ export function connectedInterfaces(query = networkInterfaces): readonly Network
   return listInterfaces(query)
     .filter(({ entry, isHostOnly }) => !entry.internal && !isHostOnly)
     .map(({ entry }) => entry);
+}
+
+/** Says what this process observes if {@link connectedInterfaces} is empty, as a full clause. */
+export function describeMissingNetwork(query = networkInterfaces): string {
+  try {
+    const hasIpv6 = Object.entries(query()).some(
+      ([name, entries = []]) =>
+        entries.some(({ family, internal }) => family === "IPv6" && !internal) &&
+        // The host's end of a container's link has only an automatic IPv6 address.
+        !name.startsWith("veth") &&
+        !isHostOnlyBridge(name),
+    );
+    return hasIpv6
+      ? "this machine has an IPv6 address, but not the IPv4 address that raft needs"
+      : "this machine has no network connection";
+  } catch (error) {
+    return `this process cannot list the network interfaces (${messageOf(error)})`;
+  }
 }
 
 /** Lists the IPv4 interfaces. If the system call fails, returns the last successful result. */

@@ -23,7 +23,7 @@ import {
 import { absolutePath } from "../../lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { systemEntropy } from "../../os/entropy.ts";
-import { connectedInterfaces, ipv4Interfaces } from "../../os/host.ts";
+import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { successorStartIndex } from "../../protocol/successor.ts";
@@ -320,7 +320,7 @@ function offNetworkError(
   const others = `the other members (${hosts.join(", ")})`;
   const problem =
     addresses.length === 0
-      ? `this machine has no network connection, so it cannot reach ${others}`
+      ? `${describeMissingNetwork()}, so it cannot reach ${others}`
       : `this machine (${addresses.join(", ")}) is not on the same network as ${others}`;
   const lines = [
     `cannot recover: ${problem}`,

@@ -24,7 +24,7 @@ import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { isRegularFile, isSameFile } from "../../os/file-system.ts";
-import { connectedInterfaces } from "../../os/host.ts";
+import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { startsSuccessorCluster } from "../../protocol/record.ts";
@@ -159,7 +159,7 @@ async function restoreCluster(
     terminal.printMessage(
       labeled(
         "warning",
-        `this machine has no network connection, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
+        `${describeMissingNetwork()}, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
       ),
     );
   const directory =

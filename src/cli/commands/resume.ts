@@ -10,7 +10,7 @@ import { RaftError } from "../../client/errors.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
 import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
-import { connectedInterfaces } from "../../os/host.ts";
+import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
 import type { Response } from "../../protocol/responses.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { FLAGS } from "../args/options.ts";
@@ -86,10 +86,7 @@ async function resume(
   );
   if (!isLoopbackOnly && connectedInterfaces().length === 0)
     terminal.printMessage(
-      labeled(
-        "warning",
-        "this machine has no network connection, so other machines were not checked",
-      ),
+      labeled("warning", `${describeMissingNetwork()}, so other machines were not checked`),
     );
   for (const risk of RISKS) terminal.printMessage(`  ${risk}`);
   if (

@@ -10,7 +10,7 @@ import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { formatTimingValue } from "../../node/types.ts";
-import { connectedInterfaces, userAtHost } from "../../os/host.ts";
+import { connectedInterfaces, describeMissingNetwork, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
@@ -65,7 +65,7 @@ function addLocalKnowledge(
     shown: withLocalSuccessors(status, localNodes),
     suspended: describeSuspendedNodes(localNodes, status.cluster),
     warnings: [
-      ...(isOffline ? [NO_NETWORK_WARNING] : []),
+      ...(isOffline ? [formatNetworkWarning()] : []),
       ...explainSlowElection(status, timings?.electionMinMs ?? 0),
     ],
   };
@@ -82,10 +82,12 @@ function explainSlowElection(status: ClusterStatus, timeoutMs: number): readonly
   ];
 }
 
-const NO_NETWORK_WARNING = labeled(
-  "warning",
-  "this machine has no network connection\nThe nodes on other machines may be running normally. Check this machine's cable or Wi-Fi first.",
-);
+function formatNetworkWarning(): string {
+  return labeled(
+    "warning",
+    `${describeMissingNetwork()}\nThe nodes on other machines may be running normally. Check this machine's network first.`,
+  );
+}
 
 /** Marks the members whose data on this machine was recovered into another cluster. The other
  *  members know that only if they have seen the recovered node running. */

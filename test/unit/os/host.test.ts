@@ -5,6 +5,7 @@
 import type { networkInterfaces } from "node:os";
 import { describe, expect, it } from "vitest";
 import {
+  describeMissingNetwork,
   connectedInterfaces,
   datagramSizeLimits,
   homeDirectoryOf,
@@ -33,6 +34,27 @@ describe("ipv4Interfaces", () => {
     };
     expect(ipv4Interfaces(failingLookup)).toEqual(before);
     expect(connectedInterfaces(failingLookup)).toEqual(connectedInterfaces());
+  });
+});
+
+describe("describeMissingNetwork", () => {
+  const ipv6On = (name: string, internal = false) =>
+    (() => ({ [name]: [{ family: "IPv6", internal }] })) as unknown as typeof networkInterfaces;
+
+  it("says that IPv4 is missing if a network interface has only IPv6", () => {
+    expect(describeMissingNetwork(ipv6On("lan0"))).toContain("not the IPv4 address");
+  });
+
+  it("reports no connection if only loopback or the link of a container has IPv6", () => {
+    for (const query of [ipv6On("lo", true), ipv6On("veth1a2b")])
+      expect(describeMissingNetwork(query)).toBe("this machine has no network connection");
+  });
+
+  it("gives the system's error if the interfaces cannot be listed", () => {
+    const refuse = () => {
+      throw new Error("EAFNOSUPPORT");
+    };
+    expect(describeMissingNetwork(refuse)).toMatch(/cannot list .* \(EAFNOSUPPORT\)/);
   });
 });
 
