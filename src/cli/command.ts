@@ -29,7 +29,10 @@ export interface CommandContext {
   readonly parentKey?: () => ClusterKey | null;
   readonly terminal: Terminal;
   readonly clock: Clock;
-  /** An `AbortSignal` that is aborted by the first Ctrl-C, SIGTERM or SIGHUP. */
+  /**
+   * An `AbortSignal` that is aborted by the first Ctrl-C, SIGTERM or SIGHUP. The message of its
+   * reason names that signal.
+   */
   readonly signal: AbortSignal;
   /**
    * Passes all later SIGINT, SIGTERM and SIGHUP signals to `handler`, so that they no longer end
@@ -64,6 +67,11 @@ export interface RaftCommand {
    * immediately.
    */
   readonly handlesShutdown?: boolean;
+  /**
+   * True if the command can run as a service. Without a terminal, it then ignores SIGHUP, which
+   * service managers send to mean "reload".
+   */
+  readonly isServer?: boolean;
   /**
    * True if the command changes something outside this process. Such a command finishes its work
    * even if standard output is closed, whereas a read-only command exits at that point.

@@ -14,7 +14,12 @@ import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
 import { createDuplicateDetector, hasLauncher } from "../os/launcher-signals.ts";
 import { checkParentBuild, LOOKUP_ARGUMENT, restoreProcessName } from "../os/same-build.ts";
-import { exitBySignal, type TerminationSignal, onTerminationSignal } from "../os/signals.ts";
+import {
+  exitBySignal,
+  hasControllingTerminal,
+  type TerminationSignal,
+  onTerminationSignal,
+} from "../os/signals.ts";
 import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
@@ -51,6 +56,8 @@ const interruption = new AbortController();
 const outputLoss = new AbortController();
 /** True if the running command has side effects, and must finish even if its output is lost. */
 let hasSideEffects = false;
+/** True if the running command is a server that was started without a terminal. */
+let ignoresHangUp = false;
 /** The handler that receives termination signals, if a command has called `interceptSignals`. */
 let signalInterceptor: ((signal: TerminationSignal) => void) | null = null;
 /** The handler that receives the final error, if a command has called `interceptFailures`. */
@@ -73,10 +80,12 @@ const context: CommandContext = {
 let receivedSignal: TerminationSignal | null = null;
 const isDuplicate = createDuplicateDetector(systemClock);
 onTerminationSignal((signal) => {
+  if (signal === "SIGHUP" && ignoresHangUp) return;
   if (isDuplicate(constants.signals[signal])) return;
   if (receivedSignal !== null && signalInterceptor === null) exit(EXIT.interrupted);
   receivedSignal = signal;
-  if (signalInterceptor === null) interruption.abort();
+  if (signalInterceptor === null)
+    interruption.abort(new DOMException(`received ${signal}`, "AbortError"));
   else signalInterceptor(signal);
 });
 process.on("uncaughtException", (error) => process.exit(reportError(error, "raft", process.argv)));
@@ -195,6 +204,7 @@ async function runCommand(
 function runUntilAborted(command: ListedCommand, args: ArgumentReader): Promise<number> {
   const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
   hasSideEffects = command.hasSideEffects === true && !isReadOnly;
+  ignoresHangUp = command.isServer === true && !hasControllingTerminal();
   const outcomes: Promise<number>[] = [];
   // After Ctrl-C, stop waiting for the command. Only a command with side effects gets a grace
   // period.

@@ -6,7 +6,7 @@
  */
 
 import { dlopen } from "bun:ffi";
-import { readFileSync } from "node:fs";
+import { closeSync, openSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { orNull } from "./disk.ts";
 
@@ -32,6 +32,17 @@ export function onTerminationSignal(handler: (signal: TerminationSignal) => void
   process.on("SIGHUP", () => {
     if (!survivesHangUp) handler("SIGHUP");
   });
+}
+
+/**
+ * Reports whether this process has a controlling terminal. If it has none, SIGHUP cannot mean that
+ * the user has left. Always true on Windows, where only the closing of a console causes SIGHUP.
+ */
+export function hasControllingTerminal(): boolean {
+  return (
+    process.platform === "win32" ||
+    orNull(() => (closeSync(openSync("/dev/tty", "r")), true)) === true
+  );
 }
 
 /**

@@ -140,7 +140,6 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
       ["SIGINT", "its group", { code: null, signal: "SIGINT" }],
       ["SIGTERM", "its group", { code: 0, signal: null }],
       ["SIGTERM", "the launcher", { code: 0, signal: null }],
-      ["SIGHUP", "the launcher", { code: 0, signal: null }],
     ] as const)("stops a node gracefully after %s to %s", async (signal, receiver, status) => {
       const node = createMachine().start(`${launcher} up --id 1 --size 1 --etcd 0`);
       await node.ready();

@@ -14,7 +14,9 @@ import {
   sleep,
   type ProcessFixture,
   createFixture,
+  until,
 } from "../support/e2e/cluster-fixture.ts";
+import { startGateway } from "../support/e2e/http-fixture.ts";
 
 /** Runs a bash command line with `pipefail`, after replacing `raft` with the executable's path. */
 function runShell(fixture: ProcessFixture, line: string) {
@@ -26,7 +28,6 @@ describe("raft up", () => {
   it.each([
     ["SIGINT", 130],
     ["SIGTERM", 0],
-    ["SIGHUP", 0],
     ["raft stop leader", 0],
   ] as const)(
     "transfers leadership before a leader shuts down (trigger: %s, exit code %i)",
@@ -38,13 +39,40 @@ describe("raft up", () => {
       else await fixture.mustRun(["stop", "leader"]);
       await leader.exited;
       const output = normalizeLines(leader.lines, fixture).join("\n");
-      if (trigger === "raft stop leader")
-        expect(output).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${trigger})\n`);
+      if (trigger !== "raft stop leader") expect(output).toContain(`received ${trigger}\n`);
+      else expect(output).toContain(`ana@HOST (A.B.C.D) asked this node to stop (${trigger})\n`);
       expect(output).toMatch(/^shutting down after transferring leadership to node \d in T$/m);
       expect(await fixture.leader(term)).toMatchObject({ term: term + 1 });
       await fixture.mustRun(["send", "after"]);
     },
   );
+
+  it.skipIf(Bun.which("setsid") === null)(
+    "ignores SIGHUP if it has no terminal, as a gateway does",
+    async () => {
+      const fixture = createFixture({ wrapper: ["setsid"] });
+      await fixture.bootstrap(1);
+      const { api, gateway } = await startGateway(fixture);
+      for (const server of [fixture.node(1), gateway]) server.signal("SIGHUP");
+      await fixture.mustRun(["send", "after"]);
+      expect(await api.status("/readyz")).toBe(200);
+      expect([await gateway.stop(), await fixture.node(1).stop()]).toEqual([0, 0]);
+      expect(fixture.formatNodeOutput().match(/received SIG\w+/g)).toEqual(["received SIGTERM"]);
+    },
+  );
+
+  it("shuts down after SIGHUP if it has a terminal", async () => {
+    let output = "";
+    const child = Bun.spawn([executable, "up", "--id", "1", "--size", "1"], {
+      env: createFixture().env,
+      terminal: { data: (_, bytes) => void (output += Buffer.from(bytes).toString()) },
+    });
+    onTestFinished(() => (child.kill("SIGKILL"), child.terminal?.close()));
+    await until("the node is ready", () => output.includes("ready:"));
+    child.kill("SIGHUP");
+    await until("the node logs the signal", () => output.includes("received SIGHUP"));
+    expect(await child.exited).toBe(0);
+  });
 
   it("keeps running after SIGHUP if it was started with nohup", async () => {
     const fixture = createFixture();

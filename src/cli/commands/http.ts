@@ -47,6 +47,7 @@ export const httpCommand: RaftCommand = {
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
+  isServer: true,
   async run(args, commandContext) {
     const { parent, context, openLog } = await prepareService(args, commandContext);
     const http = args.readPositional(args.positionals[0], parseHttpAddress);

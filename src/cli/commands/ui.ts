@@ -53,6 +53,7 @@ export const uiCommand: RaftCommand = {
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
+  isServer: true,
   async run(args, context) {
     const address = {
       port: args.readInteger("port", "a port", 0, 65_535),

@@ -5,7 +5,7 @@
 
 import { spawn } from "node:child_process";
 import { formatAddress } from "../../base/hosts.ts";
-import { printable, shellQuote } from "../../base/text.ts";
+import { messageOf, printable, shellQuote } from "../../base/text.ts";
 import { CommandSuggestions, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
@@ -106,6 +106,7 @@ export const upCommand: RaftCommand = {
   exitCodes: [7, 8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
+  isServer: true,
   async run(commandLine, commandContext) {
     const machine = withManagerDefaults(commandContext.machine, process.pid);
     const context = { ...commandContext, machine };
@@ -140,11 +141,20 @@ export const upCommand: RaftCommand = {
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
     if (!settings.isChild) logOptions(resolved, logAtAnyLevel);
+    // The parent process of `--local` logs the signal for all of its nodes.
+    if (!settings.isChild) logSignal(context.signal, log);
     if (!isParent) return runNode(resolved, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);
   },
 };
+
+/** Logs which signal has asked this process to shut down, when `signal` is aborted. */
+function logSignal(signal: AbortSignal, log: Logger): void {
+  const report = (): void =>
+    log({ event: "node.signal_received", message: messageOf(signal.reason) });
+  signal.addEventListener("abort", report, { once: true });
+}
 
 /** Logs how the options of this start differ from those that the user has given. */
 function logOptions(

@@ -41,6 +41,7 @@ export const serveCommand: ListedCommand = {
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
+  isServer: true,
   async run(args, commandContext) {
     const { parent, context, openLog } = await prepareService(args, commandContext);
     assert(parent !== null && parent.incarnation !== null, "the store service has no node");

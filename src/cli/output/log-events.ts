@@ -20,6 +20,7 @@ export const EVENT_LEVELS = {
   "node.detached": "info",
   "node.already_running": "info",
   "node.stop_requested": "info",
+  "node.signal_received": "info",
   "node.stopping": "info",
   "node.unclean_shutdown": "warn",
   "node.paused": "warn",
