@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { childPids, isAlive } from "../bench/process-use.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/e2e/wait.ts";
@@ -81,5 +82,14 @@ describe("a user's program that Bun has compiled with the library", () => {
     writeFileSync(join(cwd, "main.ts"), program);
     execFileSync(process.execPath, ["build", "--compile", ...flags, "main.ts"], { cwd });
     expect(execFileSync(join(cwd, "main"), { encoding: "utf8" })).toBe("127.0.0.1\n");
+  });
+});
+
+describe("a host name in --listen", () => {
+  it("makes the node listen on the name's address", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1, "--listen", "localhost");
+    expect(fixture.formatNodeOutput()).toMatch(/starting node 1 .* on 127\.0\.0\.1:/);
+    await fixture.mustRun(["send", "hello"]);
   });
 });

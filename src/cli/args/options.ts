@@ -149,7 +149,7 @@ export const FLAGS = {
     "IDs of the voters in a new cluster, such as 1,2,5. Used only at bootstrap",
     "the IDs 1 to N, where N is --size; without --size, this node and its --peers, if each has an ID and they are at least three nodes",
   ),
-  listen: valueFlag("HOST", "IPv4 address of this machine to listen on", "all addresses"),
+  listen: valueFlag("HOST", "IPv4 address or host name to listen on", "all addresses"),
   port: valueFlag(
     "PORT",
     "UDP port to listen on",

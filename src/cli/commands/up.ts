@@ -27,6 +27,7 @@ import {
   readTail,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
+import { resolveListen } from "../up/listen-address.ts";
 import { PORT_OPTIONS } from "../../protocol/ports.ts";
 import { OFF, variableOf } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
@@ -117,7 +118,7 @@ export const upCommand: RaftCommand = {
     if (format === "json" && !given.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
     if (isLocalChild(context.machine)) requireSameBuild(context);
-    const resolved = resolveOptions(given, logging, context);
+    const resolved = resolveOptions(await resolveListen(given, context.signal), logging, context);
     const { args, settings, notice } = resolved;
     // Check all nodes first, so that `--local` starts none of them and `-d` opens no log file.
     for (const { dataDir } of settings.nodes)

@@ -1,0 +1,56 @@
+/** Turns a host name in `--listen` into the IPv4 address on which the node listens. */
+
+import { isIpv4, isLoopback } from "../../base/hosts.ts";
+import { formatList } from "../../base/lists.ts";
+import { quoted } from "../../base/text.ts";
+import { systemResolve } from "../../discovery/resolver.ts";
+import { localHosts } from "../../os/host.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { OFF } from "../args/options.ts";
+import { UsageError } from "../exit-codes.ts";
+
+/**
+ * Returns the options with an address in place of a host name in `--listen`.
+ *
+ * @throws {UsageError} If the name does not stand for exactly one suitable address.
+ */
+export async function resolveListen(
+  args: ArgumentReader,
+  signal: AbortSignal,
+): Promise<ArgumentReader> {
+  const name = args.text("listen");
+  if (name === null || name === "" || name === OFF || isIpv4(name)) return args;
+  const host = chooseListenAddress(name, await systemResolve(name, signal), localHosts(false));
+  return args.with("listen", host, `--listen ${name}`);
+}
+
+/**
+ * Chooses the address on which to listen among those of a host name.
+ *
+ * @param ownHosts - The addresses that this machine has now.
+ * @throws {UsageError} If there is not exactly one suitable address.
+ */
+export function chooseListenAddress(
+  name: string,
+  resolved: readonly string[],
+  ownHosts: readonly string[],
+): string {
+  const hosts = [...new Set(resolved)];
+  // Debian maps the machine's own name to 127.0.1.1, where no other machine could reach the node.
+  const usable =
+    name.toLowerCase() === "localhost" ? hosts : hosts.filter((host) => !isLoopback(host));
+  // A single address need not exist yet, because the node waits for it.
+  const candidates =
+    usable.length === 1 ? usable : usable.filter((host) => ownHosts.includes(host));
+  if (candidates.length === 1) return candidates[0]!;
+  const found = `it resolves to ${formatList(hosts)}`;
+  const reason =
+    hosts.length === 0
+      ? "it does not resolve to an IPv4 address"
+      : usable.length === 0
+        ? `${found}, which other machines cannot reach`
+        : `${found}, of which this machine has ${candidates.length === 0 ? "none" : "several"}`;
+  throw new UsageError(
+    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IPv4 address of this machine, without a port, or omit it to listen on all addresses.`,
+  );
+}
