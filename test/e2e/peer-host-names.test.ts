@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { childPids, isAlive } from "../bench/process-use.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -91,5 +92,14 @@ describe("a host name in --listen", () => {
     await fixture.bootstrap(1, "--listen", "localhost");
     expect(fixture.formatNodeOutput()).toMatch(/starting node 1 .* on 127\.0\.0\.1:/);
     await fixture.mustRun(["send", "hello"]);
+  });
+
+  it.skipIf(process.platform !== "linux")("stays a name in a systemd unit", async () => {
+    const args = ["up", "--id", "1", "--listen", "localhost", "--print-systemd-unit"];
+    expect(await createFixture().mustRun(args)).toMatch(/--listen[ =]localhost/);
+  });
+
+  it("is refused with a port", async () => {
+    await expectFailure(createFixture(), ["up", "--id", "1", "--listen", "lab:7401"], 2, "--port");
   });
 });

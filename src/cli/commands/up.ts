@@ -27,6 +27,7 @@ import {
   readTail,
 } from "../../os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import { resolveListen } from "../up/listen-address.ts";
 import { PORT_OPTIONS } from "../../protocol/ports.ts";
 import { OFF, variableOf } from "../args/options.ts";
@@ -55,6 +56,7 @@ import {
   dropLinesIfBlocked,
   type Logger,
   type LoggerOptions,
+  type LogSettings,
   openLogger,
   readLogSettings,
   shortenPlainLine,
@@ -118,7 +120,7 @@ export const upCommand: RaftCommand = {
     if (format === "json" && !given.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
     if (isLocalChild(context.machine)) requireSameBuild(context);
-    const resolved = resolveOptions(await resolveListen(given, context.signal), logging, context);
+    const resolved = await withListenAddress(given, logging, context);
     const { args, settings, notice } = resolved;
     // Check all nodes first, so that `--local` starts none of them and `-d` opens no log file.
     for (const { dataDir } of settings.nodes)
@@ -149,6 +151,24 @@ export const upCommand: RaftCommand = {
     return runLocalCluster(settings, localLog, context);
   },
 };
+
+/**
+ * Resolves the options, and looks up a host name in `--listen`. A unit and the remembered options
+ * keep the name, because its address may change.
+ */
+async function withListenAddress(
+  given: ArgumentReader,
+  logging: LogSettings,
+  context: CommandContext,
+): Promise<ResolvedOptions> {
+  const resolved = resolveOptions(given, logging, context);
+  const [{ listen }] = resolved.settings.nodes;
+  if (listen === null || resolved.args.isEnabled("print-systemd-unit")) return resolved;
+  const host = await resolveListen(listen, context.signal);
+  if (host === listen) return resolved;
+  const { settings } = resolveOptions(given.with("listen", host, "--listen"), logging, context);
+  return { ...resolved, settings };
+}
 
 /** Logs which signal has asked this process to shut down, when `signal` is aborted. */
 function logSignal(signal: AbortSignal, log: Logger): void {

@@ -5,30 +5,31 @@ import { formatList } from "../../base/lists.ts";
 import { quoted } from "../../base/text.ts";
 import { systemResolve } from "../../discovery/resolver.ts";
 import { localHosts } from "../../os/host.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { OFF } from "../args/options.ts";
-import { UsageError } from "../exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**
- * Returns the options with an address in place of a host name in `--listen`.
+ * Returns the IPv4 address for a value of `--listen`.
  *
- * @throws {UsageError} If the name does not stand for exactly one suitable address.
+ * @throws {UsageError} If the value has a port, or is a URL.
+ * @throws {CommandError} If a host name does not stand for exactly one suitable address.
  */
-export async function resolveListen(
-  args: ArgumentReader,
-  signal: AbortSignal,
-): Promise<ArgumentReader> {
-  const name = args.text("listen");
-  if (name === null || name === "" || name === OFF || isIpv4(name)) return args;
-  const host = chooseListenAddress(name, await systemResolve(name, signal), localHosts(false));
-  return args.with("listen", host, `--listen ${name}`);
+export async function resolveListen(name: string, signal: AbortSignal): Promise<string> {
+  if (isIpv4(name)) return name;
+  if (/[:/]/.test(name))
+    throw new UsageError(
+      `invalid value ${quoted(name)} for --listen: expected an IPv4 address or a host name\nTo choose a port, use --port.`,
+    );
+  const resolved = await systemResolve(name, signal);
+  signal.throwIfAborted();
+  return chooseListenAddress(name, resolved, localHosts(false));
 }
 
 /**
  * Chooses the address on which to listen among those of a host name.
  *
  * @param ownHosts - The addresses that this machine has now.
- * @throws {UsageError} If there is not exactly one suitable address.
+ * @throws {CommandError} If there is not exactly one suitable address. This is no usage error,
+ *   because systemd must start the node again, in case DNS or the network was not ready.
  */
 export function chooseListenAddress(
   name: string,
@@ -50,7 +51,8 @@ export function chooseListenAddress(
       : usable.length === 0
         ? `${found}, which other machines cannot reach`
         : `${found}, of which this machine has ${candidates.length === 0 ? "none" : "several"}`;
-  throw new UsageError(
-    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IPv4 address of this machine, without a port, or omit it to listen on all addresses.`,
+  throw new CommandError(
+    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IPv4 address of this machine, or omit it to listen on all addresses.`,
+    EXIT.rejected,
   );
 }
