@@ -53,13 +53,13 @@ export function connectedInterfaces(query = networkInterfaces): readonly Network
 /** Says what this process observes if {@link connectedInterfaces} is empty, as a full clause. */
 export function describeMissingNetwork(query = networkInterfaces): string {
   try {
-    const hasIpv6 = Object.entries(query()).some(
-      ([name, entries = []]) =>
-        entries.some(({ family, internal }) => family === "IPv6" && !internal) &&
-        // The host's end of a container's link has only an automatic IPv6 address.
-        !name.startsWith("veth") &&
-        !isHostOnlyBridge(name),
-    );
+    // Every link has a link-local address, even one that leads to no other machine.
+    const hasIpv6 = Object.values(query())
+      .flatMap((entries = []) => entries)
+      .some(
+        ({ family, internal, address }) =>
+          family === "IPv6" && !internal && !/^fe80:/i.test(address),
+      );
     return hasIpv6
       ? "this machine has an IPv6 address, but not the IPv4 address that raft needs"
       : "this machine has no network connection";

@@ -38,15 +38,17 @@ describe("ipv4Interfaces", () => {
 });
 
 describe("describeMissingNetwork", () => {
-  const ipv6On = (name: string, internal = false) =>
-    (() => ({ [name]: [{ family: "IPv6", internal }] })) as unknown as typeof networkInterfaces;
+  const withIpv6 = (address: string, internal = false) =>
+    (() => ({
+      lan0: [{ family: "IPv6", address, internal }],
+    })) as unknown as typeof networkInterfaces;
 
   it("says that IPv4 is missing if a network interface has only IPv6", () => {
-    expect(describeMissingNetwork(ipv6On("lan0"))).toContain("not the IPv4 address");
+    expect(describeMissingNetwork(withIpv6("fd00::1"))).toContain("not the IPv4 address");
   });
 
-  it("reports no connection if only loopback or the link of a container has IPv6", () => {
-    for (const query of [ipv6On("lo", true), ipv6On("veth1a2b")])
+  it("reports no connection if the only IPv6 address is loopback or link-local", () => {
+    for (const query of [withIpv6("::1", true), withIpv6("fe80::1")])
       expect(describeMissingNetwork(query)).toBe("this machine has no network connection");
   });
 
