@@ -136,8 +136,9 @@ export class Peers {
     if (this.#hasOtherIncarnation(hello)) return;
     this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
     // Do not save the address of a different cluster with the same name, because this node should
-    // not dial it after a restart.
-    if (!this.isForeign(hello)) directory.rememberAddress(hello.id, address);
+    // not dial it after a restart. Nor may another process with a member's ID displace its address.
+    const isOtherProcess = incarnation !== null && incarnation !== hello.incarnation;
+    if (!this.isForeign(hello) && !isOtherProcess) directory.rememberAddress(hello.id, address);
     this.#addressBook.add(address);
   }
 
@@ -184,12 +185,20 @@ export class Peers {
     );
   }
 
-  /** Copies the time of the last contact from each connection to the table of known peers. */
+  /**
+   * Copies the time of the last contact from each connection to the table of known peers. Also
+   * saves the address of a replacement, whose last hello may precede the new configuration.
+   */
   refresh(): void {
     for (const { remote, lastContactMs } of this.#deps.endpoint.nodes()) {
       const known = this.known.get(remote.identity.id);
       if (known?.hello.bootId === remote.identity.bootId)
         known.lastContactMs = Math.max(known.lastContactMs, lastContactMs);
+    }
+    for (const { id, incarnation } of this.#deps.core()?.configuration.members ?? []) {
+      const remote = this.connectionTo(id, incarnation)?.remote;
+      if (remote?.kind === "node" && !this.isForeign(remote.hello))
+        this.#deps.directory.rememberAddress(id, remote.address);
     }
   }
 
