@@ -13,6 +13,7 @@ import type { CoreEvent } from "../raft/ready.ts";
 import type { LogStore } from "../storage/log/store.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import type { UdpSocket } from "../transport/types.ts";
+import { AddressHints } from "./address-hints.ts";
 import { Announcer } from "./announcer.ts";
 import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
@@ -135,6 +136,8 @@ function createFoundation(
   const scheduler = new LoopScheduler(clock, pauses, () => receivers().loop.runIteration());
   const outgoing = new OutgoingRequests(endpoint);
   const peers = new Peers({ options, userHost, localHosts, socket, endpoint, directory, core });
+  const { bootId } = self;
+  const addressHints = new AddressHints({ bootId, localHosts, endpoint, peers, directory });
   const diagnostics = new DiagnosticTracker();
   return {
     receiveWindowBytes,
@@ -144,6 +147,7 @@ function createFoundation(
     scheduler,
     outgoing,
     peers,
+    addressHints,
     diagnostics,
   };
 }
@@ -234,7 +238,7 @@ function createDrivers(
   options: NodeOptions,
   { env, directory, socket, self, emit }: NodeResources,
   { replica, core, discovery, startReplica, diagnose, onCoreEvent }: NodeHooks,
-  { endpoint, scheduler, pauses, outgoing, peers, diagnostics }: Foundation,
+  { endpoint, scheduler, pauses, outgoing, peers, addressHints, diagnostics }: Foundation,
   { announcer, shutdown, bootstrapper, storeLink, router }: Handlers,
 ) {
   const { clock } = env;
@@ -243,6 +247,7 @@ function createDrivers(
     portWatch,
     endpoint,
     peers,
+    addressHints,
     directory,
     outgoing,
     router,
@@ -265,6 +270,7 @@ function createDrivers(
     socket,
     endpoint,
     peers,
+    addressHints,
     requests,
     outgoing,
     bootstrapper,

@@ -12,6 +12,7 @@ import type { NodeHello } from "../protocol/hello.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import { hasKeyTag } from "../transport/key.ts";
 import type { Connection, UdpSocket } from "../transport/types.ts";
+import type { AddressHints } from "./address-hints.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
@@ -29,6 +30,7 @@ export interface DispatcherDependencies {
   readonly socket: Pick<UdpSocket, "send">;
   readonly endpoint: Pick<Endpoint, "receive" | "dial" | "disconnect" | "helloChanged">;
   readonly peers: Peers;
+  readonly addressHints: Pick<AddressHints, "handleHints">;
   readonly requests: Pick<RequestQueue, "handleRequest">;
   readonly outgoing: Pick<OutgoingRequests, "handleResponse">;
   readonly bootstrapper: Bootstrapper;
@@ -77,6 +79,8 @@ export class Dispatcher {
     if (remote.kind !== "node") return;
     if (frame.type === "membershipNotice")
       return this.#deps.startReplica(bootstrapper.handleMembershipNotice(remote.hello, frame));
+    if (frame.type === "addressHints")
+      return this.#deps.addressHints.handleHints(frame.hints, remote.address, nowMs);
     if (frame.type === "shutdown") {
       peers.handleShutdown(remote.identity, nowMs);
       this.#deps.maintenance.checkSoon();

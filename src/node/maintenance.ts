@@ -6,6 +6,7 @@ import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
 import type { Core } from "../raft/core.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
+import type { AddressHints } from "./address-hints.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
@@ -30,6 +31,7 @@ const BOOTSTRAP_KEEP_ALIVE_INTERVAL_MS = 1_000;
 export interface MaintenanceDependencies {
   readonly endpoint: Pick<Endpoint, "nodes" | "dial" | "helloChanged">;
   readonly peers: Pick<Peers, "takeAddressesToDial" | "refresh">;
+  readonly addressHints: Pick<AddressHints, "maybeShare">;
   readonly directory: Pick<DataDirectory, "tick">;
   readonly outgoing: Pick<OutgoingRequests, "hasPending" | "tick">;
   readonly router: Pick<RequestRouter, "tick">;
@@ -115,7 +117,9 @@ export class Maintenance {
     const intervalMs = bootstrapper.isBootstrapping
       ? BOOTSTRAP_KEEP_ALIVE_INTERVAL_MS
       : KEEP_ALIVE_INTERVAL_MS;
-    if (nowMs >= this.#lastKeepAliveMs + intervalMs) {
+    const isKeepAliveDue = nowMs >= this.#lastKeepAliveMs + intervalMs;
+    this.#deps.addressHints.maybeShare(isKeepAliveDue, nowMs);
+    if (isKeepAliveDue) {
       this.#lastKeepAliveMs = nowMs;
       endpoint.helloChanged(nowMs);
       bootstrapper.broadcastMembership();

@@ -12,6 +12,7 @@ import {
   bool,
   id16,
   integer,
+  list,
   nullable,
   struct,
   text,
@@ -84,6 +85,13 @@ const caller = struct({
   address: nullable(address),
 });
 
+/** The maximum number of hints in a frame. A node has no more connections to other nodes. */
+const MAX_ADDRESS_HINTS = 64;
+
+const addressHint = struct({ bootId: id16, address });
+/** The claim that the process with a boot ID can be reached at an address. */
+export type AddressHint = ValueOf<typeof addressHint>;
+
 const frames = {
   /**
    * The term and checksum of a committed entry in the sender's log. The receiver compares them with
@@ -121,6 +129,8 @@ const frames = {
   ],
   /** The index of the oldest entry that the leader retains. */
   trimNotice: [14, { firstEntry: uint }],
+  /** The other nodes to which the sender is connected, so that the receiver can dial them. */
+  addressHints: [15, { hints: list(addressHint, MAX_ADDRESS_HINTS) }],
 } as const;
 
 /**

@@ -24,6 +24,7 @@ const FRAME_NAMES: Readonly<Record<Exclude<WireFrame["type"], "raft" | "chunk">,
   shutdown: "disconnect notice (not a Raft message)",
   resourceReport: "clock and disk space report (not a Raft message)",
   trimNotice: "notice of the first retained index (not a Raft message)",
+  addressHints: "addresses of other nodes (not a Raft message)",
 };
 
 /** A Raft message, or the name of anything else that a datagram contains. */

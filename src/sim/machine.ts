@@ -75,7 +75,7 @@ export class SimMachine {
   /** The time that each sync takes in addition to the usual fraction of a millisecond. */
   syncDelayMs = 0;
   /** The options in which the next process differs from the cluster's other nodes. */
-  readonly overrides: { services?: NodeServices; version?: string } = {};
+  readonly overrides: { services?: NodeServices; version?: string; peers?: readonly string[] } = {};
   /** The running process, or null if the machine has none. */
   process: SimProcess | null = null;
   /** The node inside the running process. Null if no process runs or the node is still starting. */

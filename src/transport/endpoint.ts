@@ -560,6 +560,10 @@ export class Endpoint {
 /** Reports whether a frame may be exchanged only between nodes that have the same cluster ID. */
 function isMemberFrame({ type }: OutgoingFrame): boolean {
   return (
-    type !== "request" && type !== "response" && type !== "membershipNotice" && type !== "shutdown"
+    type !== "request" &&
+    type !== "response" &&
+    type !== "membershipNotice" &&
+    type !== "addressHints" &&
+    type !== "shutdown"
   );
 }

@@ -139,6 +139,10 @@ export const frames: readonly WireFrame[] = [
   { type: "shutdown", reason: "stopped by zoë" },
   { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index, store: "ready" },
   { type: "trimNotice", firstEntry: index },
+  {
+    type: "addressHints",
+    hints: [{ bootId: hex16(0xbb), address: { host: "10.0.0.7", port: 7_402 } }],
+  },
   { type: "peerInfo", sequence: 5, peerInfo: peerInfoOf(hello) },
   {
     type: "peerInfo",

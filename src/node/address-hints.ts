@@ -1,0 +1,101 @@
+/**
+ * Passes the addresses of this node's peers on to the other peers, so that one reachable node is
+ * enough to find all nodes on a network without multicast.
+ *
+ * A hint is dialed once and is never stored. It therefore cannot go stale, or displace an address
+ * from `--peers` or from an earlier connection. As with a beacon, only the handshake decides which
+ * process is at an address.
+ */
+
+import { type Address, formatAddress, isLoopback } from "../base/hosts.ts";
+import type { BootId, MonotonicMs } from "../base/types.ts";
+import { HostRateLimiter } from "../discovery/rate-limiter.ts";
+import type { AddressHint } from "../protocol/frames.ts";
+import type { Endpoint } from "../transport/endpoint.ts";
+import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
+import type { NodeConnection } from "../transport/types.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { Peers } from "./peers.ts";
+
+/** The dependencies of `AddressHints`. */
+export interface AddressHintsDependencies {
+  /** The boot ID of this process. */
+  readonly bootId: BootId;
+  /** Returns the IP addresses of this machine. */
+  readonly localHosts: () => readonly string[];
+  readonly endpoint: Pick<Endpoint, "nodes" | "send" | "dial">;
+  readonly peers: Pick<Peers, "addressOf">;
+  readonly directory: Pick<DataDirectory, "clusterId">;
+}
+
+/** Sends hints about the connected nodes, and dials the hints that other nodes send. */
+export class AddressHints {
+  readonly #deps: AddressHintsDependencies;
+  /** The limit on the handshakes that the hints from one host can trigger. */
+  readonly #dialLimiter = new HostRateLimiter();
+  /** The processes and addresses that the latest hints described, as text for comparison. */
+  #lastShared = "";
+
+  constructor(deps: AddressHintsDependencies) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Tells each responsive peer the addresses of the others, if a peer or an address has changed
+   * since the last call.
+   *
+   * @param isRepeatDue - Sends the hints even without a change, because a hint or its handshake may
+   *   have been lost.
+   */
+  maybeShare(isRepeatDue: boolean, nowMs: MonotonicMs): void {
+    const responsive = this.#responsiveNodes(nowMs);
+    const shared = responsive
+      .map(({ remote }) => `${remote.identity.bootId} ${formatAddress(remote.address)}`)
+      .join();
+    if (shared === this.#lastShared && !isRepeatDue) return;
+    this.#lastShared = shared;
+    for (const receiver of responsive) {
+      const hints = responsive.flatMap((subject) => this.#hintAbout(subject, receiver) ?? []);
+      if (hints.length > 0) this.#deps.endpoint.send(receiver, { type: "addressHints", hints });
+    }
+  }
+
+  /** Dials the hinted processes to which this node has no responsive connection. */
+  handleHints(hints: readonly AddressHint[], from: Address, nowMs: MonotonicMs): void {
+    const connected = this.#responsiveNodes(nowMs).map(({ remote }) => remote.identity.bootId);
+    for (const { bootId, address } of hints) {
+      if (bootId === this.#deps.bootId || connected.includes(bootId)) continue;
+      if (isLoopback(address.host) && !this.#isLocal(from)) continue;
+      // Without a cluster key, any process can send hints. Limit the rate of handshakes and make
+      // only one attempt, so that hints cannot direct a flood at a third machine.
+      if (!this.#dialLimiter.tryConsume(from.host, nowMs)) return;
+      this.#deps.endpoint.dial(address, nowMs, 1);
+    }
+  }
+
+  /** Returns the hint that tells `receiver` where `subject` is, or null if it should get none. */
+  #hintAbout(subject: NodeConnection, receiver: NodeConnection): AddressHint | null {
+    const { peers, directory } = this.#deps;
+    // One wrong `--peers` must not connect all nodes of two clusters that have the same name.
+    const clusterIds = new Set(
+      [directory, subject.remote.hello, receiver.remote.hello].flatMap(
+        ({ clusterId }) => clusterId ?? [],
+      ),
+    );
+    if (subject === receiver || clusterIds.size > 1) return null;
+    const { bootId } = subject.remote.identity;
+    if (this.#isLocal(receiver.remote.address)) return { bootId, address: subject.remote.address };
+    const address = peers.addressOf(subject.remote);
+    return isLoopback(address.host) ? null : { bootId, address };
+  }
+
+  #responsiveNodes(nowMs: MonotonicMs): readonly NodeConnection[] {
+    return this.#deps.endpoint
+      .nodes()
+      .filter(({ unansweredSinceMs }) => nowMs - unansweredSinceMs < UNRESPONSIVE_TIMEOUT_MS);
+  }
+
+  #isLocal({ host }: Address): boolean {
+    return isLoopback(host) || this.#deps.localHosts().includes(host);
+  }
+}

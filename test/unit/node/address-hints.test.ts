@@ -1,0 +1,117 @@
+/** Tests which addresses a node passes on, and which hints it dials. */
+
+import { describe, expect, it } from "vitest";
+import { externalAddress, formatAddress } from "../../../src/base/hosts.ts";
+import { AddressHints, type AddressHintsDependencies } from "../../../src/node/address-hints.ts";
+import type { NodeConnection } from "../../../src/transport/types.ts";
+import { helloOf } from "../../support/node/bootstrap-fixture.ts";
+import { stub } from "../../support/stub.ts";
+
+const NOW_MS = 10_000;
+const LOCAL_HOSTS = ["10.0.0.1", "127.0.0.1"];
+
+/** Returns a connection to node `id`, which was reached at `host` and advertises `advertised`. */
+function connectionOf(
+  id: number,
+  host = `10.0.0.${id}`,
+  advertised = [host],
+  clusterId: string | null = null,
+) {
+  const port = 7_400 + id;
+  const addresses = advertised.map((other) => ({ host: other, port }));
+  const hello = helloOf({ id, bootId: `boot ${id}`, addresses, clusterId: clusterId });
+  const remote = { kind: "node", identity: hello, hello, address: { host, port } };
+  return { remote, rttMs: 0.2, lastContactMs: NOW_MS, unansweredSinceMs: Infinity } as NodeConnection;
+}
+
+/** Creates the `AddressHints` of node 1, which runs on 10.0.0.1. */
+function setUp(connections: readonly NodeConnection[], clusterId: string | null = null) {
+  const dialed: string[] = [];
+  let sent: Record<number, string[]> = {};
+  const hints = new AddressHints(
+    stub<AddressHintsDependencies>({
+      bootId: "boot 1",
+      localHosts: () => LOCAL_HOSTS,
+      directory: { clusterId },
+      peers: {
+        addressOf: ({ address, hello }) => externalAddress(address, hello.addresses, LOCAL_HOSTS),
+      },
+      endpoint: {
+        nodes: () => connections,
+        dial: (address) => void dialed.push(formatAddress(address)),
+        send: ({ remote }, frame) => {
+          if (remote.kind === "node" && frame.type === "addressHints")
+            sent[remote.identity.id] = frame.hints.map(({ address }) => formatAddress(address));
+        },
+      },
+    }),
+  );
+  /** Returns the hints that each node is sent. */
+  const share = (isRepeatDue = false): Record<number, string[]> => {
+    sent = {};
+    hints.maybeShare(isRepeatDue, NOW_MS);
+    return sent;
+  };
+  return { hints, share, dialed };
+}
+
+describe("AddressHints.maybeShare", () => {
+  it("sends hints after a change, and otherwise only if a repeat is due", () => {
+    const connections = [connectionOf(2), connectionOf(3)];
+    const { share } = setUp(connections);
+    expect(share()).toEqual({ 2: ["10.0.0.3:7403"], 3: ["10.0.0.2:7402"] });
+    expect(share()).toEqual({});
+    expect(share(true)).toEqual({ 2: ["10.0.0.3:7403"], 3: ["10.0.0.2:7402"] });
+    connections[1] = connectionOf(3, "10.0.0.33");
+    expect(share()).toEqual({ 2: ["10.0.0.33:7403"], 3: ["10.0.0.2:7402"] });
+  });
+
+  it("gives a loopback address only to nodes on this machine", () => {
+    const listensOnAll = connectionOf(2, "127.0.0.1", LOCAL_HOSTS);
+    const listensOnLoopback = connectionOf(3, "127.0.0.1");
+    const { share } = setUp([listensOnAll, listensOnLoopback, connectionOf(4)]);
+    expect(share()).toEqual({
+      2: ["127.0.0.1:7403", "10.0.0.4:7404"],
+      3: ["127.0.0.1:7402", "10.0.0.4:7404"],
+      4: ["10.0.0.1:7402"],
+    });
+  });
+
+  it("does not introduce the nodes of different clusters to each other", () => {
+    const [ours, theirs] = [
+      connectionOf(2, undefined, undefined, "a"),
+      connectionOf(3, undefined, undefined, "b"),
+    ];
+    const connections = [ours, theirs, connectionOf(4)];
+    expect(setUp(connections, "a").share()).toEqual({ 2: ["10.0.0.4:7404"], 4: ["10.0.0.2:7402"] });
+    expect(setUp(connections).share()).toMatchObject({
+      2: ["10.0.0.4:7404"],
+      3: ["10.0.0.4:7404"],
+    });
+  });
+});
+
+describe("AddressHints.handleHints", () => {
+  const hintOf = (id: number, host = `10.0.0.${id}`) => ({
+    bootId: `boot ${id}`,
+    address: { host, port: 7_400 + id },
+  });
+
+  it("dials neither this process nor one that responds already", () => {
+    const silent = { ...connectionOf(4), unansweredSinceMs: 0 };
+    const { hints, dialed } = setUp([connectionOf(2), connectionOf(3), silent]);
+    hints.handleHints(
+      [1, 3, 4, 5].map((id) => hintOf(id)),
+      hintOf(2).address,
+      NOW_MS,
+    );
+    expect(dialed).toEqual(["10.0.0.4:7404", "10.0.0.5:7405"]);
+  });
+
+  it("dials a loopback address only if the hint comes from this machine", () => {
+    const { hints, dialed } = setUp([]);
+    hints.handleHints([hintOf(3, "127.0.0.1")], hintOf(2).address, NOW_MS);
+    hints.handleHints([hintOf(4, "127.0.0.1")], hintOf(2, "10.0.0.1").address, NOW_MS);
+    expect(dialed).toEqual(["127.0.0.1:7404"]);
+  });
+});
