@@ -208,11 +208,10 @@ export class CommandSuggestions {
    *
    * @param initialVoters - The voters, or undefined if the cluster has been bootstrapped.
    */
-  upWithVoters(id: NodeId, initialVoters: readonly NodeId[] | undefined, extraFlags = ""): string {
-    if (initialVoters?.join() === "1,2,3" && extraFlags === "") return this.upNew(id);
-    if (initialVoters === undefined || initialVoters.join() === "1,2,3" || this.localSize !== null)
-      return this.up(id, extraFlags);
-    return this.up(id, ` ${initialVotersFlag(initialVoters)}${extraFlags}`);
+  upWithVoters(id: NodeId, initialVoters: readonly NodeId[] | undefined): string {
+    if (initialVoters?.join() === "1,2,3") return this.upNew(id);
+    if (initialVoters === undefined || this.localSize !== null) return this.up(id);
+    return this.up(id, ` ${initialVotersFlag(initialVoters)}`);
   }
 
   /** Returns the command that starts node `id` in the cluster with the given name. */

@@ -79,8 +79,7 @@ describe("the output of raft up", () => {
       "waiting for node 3 to start",
       "no response from node 3 for 10 s",
       "If it is running, a firewall is probably blocking the traffic. Allow UDP ports 7400-7499 on every machine.",
-      "./raft up --id 1 --peers HOST-OF-3",
-      "./raft up --id 3 --peers A.B.C.D",
+      "If the network has no multicast, start every other node with its usual options and --peers A.B.C.D",
     ]);
     fixture.up(3);
     await expectLines(firstNode, fixture, [

@@ -98,7 +98,7 @@ export const upCommand: RaftCommand = {
     ["up --id 1 --etcd off", "Restart the node with its remembered options, except --etcd"],
     [
       "up --id 2 --peers 10.0.0.7",
-      "Contact the node at 10.0.0.7 directly if multicast is blocked; start that node with --peers and this machine's address",
+      "Without multicast, find the other nodes through the node at 10.0.0.7",
     ],
     [
       "up --id 1 --peers 1=lab1,2=lab2,3=lab3,4=lab4",

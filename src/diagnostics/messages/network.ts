@@ -109,8 +109,6 @@ export interface UndiscoveredDiagnostic {
   readonly ids: readonly NodeId[];
   /** The comma-separated addresses of this machine, which the other nodes can pass to `--peers`. */
   readonly localHost: string;
-  /** The initial voters, which a suggested command must repeat before the bootstrap. */
-  readonly initialVoters?: readonly NodeId[];
 }
 
 /** Reports a member that is running but cannot communicate with the leader. */
@@ -189,11 +187,14 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     }
   },
 
-  "multicast blocked": ({ interface: interfaceAddress, suggestedHost }, { machine }) =>
+  "multicast blocked": ({ interface: interfaceAddress, suggestedHost }, { machine, self }) =>
     lines(
       `${machine} does not receive its own multicast packets on ${interfaceAddress}`,
       "Its firewall is probably dropping them, which prevents the automatic discovery of nodes.",
-      `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`,
+      // Such a firewall lets a node's datagrams in only after this node has dialed that node.
+      self === 0
+        ? `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`
+        : `Allow ${PORTS} in the firewall. If you may not, give this node all other machines as its peers, and start every other node with --peers ${interfaceAddress}`,
     ),
 
   "discovery failed": ({ text }) => text,
@@ -201,7 +202,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
   "peer blocked": ({ reachableFrom, blockedId }, { self }) =>
     lines(
       `node ${self} cannot reach node ${blockedId}, although node ${reachableFrom} can`,
-      `A firewall is probably blocking the traffic. Allow ${PORTS} on both machines, or restart node ${self} with --peers HOST, where HOST is the address of node ${blockedId}.`,
+      `A firewall is probably blocking the traffic. Allow ${PORTS} on both machines.`,
     ),
 
   "timing mismatch": ({ peer, peerFlags, localFlags }, { self }) =>
@@ -226,23 +227,15 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         ),
     ),
 
-  undiscovered: ({ ids, localHost, initialVoters }, { suggestions, self }, durationSeconds) => {
+  undiscovered: ({ ids, localHost }, { suggestions }, durationSeconds) => {
     const heading = `no response from ${formatNodes(ids)} for ${formatDuration(durationSeconds * 1_000)}`;
     const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
     if (suggestions.localSize !== null)
       return lines(heading, `${firewall} on the loopback interface.`);
-    const placeholders = ids.map((id) => `HOST-OF-${id}`).join(",");
     return lines(
       heading,
       `${firewall} on every machine.`,
-      advice(
-        `Alternatively, give the machines each other's addresses with --peers. Restart node ${self} with:`,
-        suggestions.upWithVoters(self, initialVoters, ` --peers ${placeholders}`),
-      ),
-      advice(
-        `Then restart ${formatNodes(ids)} with:`,
-        ...ids.map((id) => suggestions.upWithVoters(id, initialVoters, ` --peers ${localHost}`)),
-      ),
+      `If the network has no multicast, start every other node with its usual options and --peers ${localHost}`,
     );
   },
 

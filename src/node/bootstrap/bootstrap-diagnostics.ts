@@ -111,7 +111,7 @@ export function diagnoseBootstrap(
   ];
   // Do not suggest a firewall problem if there is no network, which the node has already reported.
   if (diagnostics.length > 0 || localHost === null) return diagnostics;
-  return [{ type: "undiscovered", ids: waitingFor, localHost, initialVoters: effectiveVoters }];
+  return [{ type: "undiscovered", ids: waitingFor, localHost }];
 }
 
 /**

@@ -60,7 +60,6 @@ const UNDISCOVERED = {
   type: "undiscovered",
   ids: [2, 3],
   localHost: "10.0.0.7",
-  initialVoters: [1, 2, 3],
 };
 
 describe("diagnoseBootstrap", () => {
