@@ -1,6 +1,6 @@
 /**
  * Compares whole files, and the values that are derived from keys and names, with
- * `golden-files.txt`. These formats are frozen: add an entry for a new form, and never change one.
+ * `golden-files.txt`. Once 2.0.0 is released, add an entry for a new form, and never change one.
  * The single messages and structures are in ../transport/golden.test.ts.
  */
 
