@@ -3,7 +3,6 @@
 import type { NodeId } from "../base/types.ts";
 import type { ServiceDiagnostic } from "../diagnostics/messages/services.ts";
 import {
-  diagnoseMissingPorts,
   diagnoseServices,
   diagnoseServiceWarnings,
   diagnoseStoreMemory,
@@ -24,7 +23,6 @@ export function diagnoseClusterServices(
     ...member,
     services: member.services?.filter(({ stoppedAt }) => stoppedAt === null),
   }));
-  const portRecords = members.flatMap(({ ports }) => ports?.records ?? []);
   return [
     ...diagnoseUnavailableStore(members),
     ...diagnoseStoppedStore(members),
@@ -33,7 +31,6 @@ export function diagnoseClusterServices(
       clusterStoreUsage(reports),
       members.map(({ disk }) => disk),
     ),
-    ...members.flatMap((member) => diagnoseMissingPorts(member, portRecords)),
     ...diagnoseStoreMemory(members, clusterStoreUsage(reports)),
     ...members.flatMap(diagnoseServiceWarnings),
   ];

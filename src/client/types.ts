@@ -243,8 +243,7 @@ export interface ClusterStatus {
   /** True if there is a leader, no member is still joining, and every voter is connected to the
    *  others, may vote, makes progress, and has an intact log and free disk space. No service of a
    *  member may be down, and the key-value store, if there is one, must accept reads and writes.
-   *  No TLS port may reject its clients because of a wrong clock or an expired certificate, and no
-   *  replaced node may lack a port of its predecessor. */
+   *  No TLS port may reject its clients because of a wrong clock or an expired certificate. */
   readonly healthy: boolean;
   /** The number of voters in the configuration. */
   readonly voters: number;

@@ -5,12 +5,6 @@
 
 import { diskReserveBytes } from "../base/limits.ts";
 import { MIN_QUOTA_BYTES } from "../protocol/kv/limits.ts";
-import {
-  findLackedOption,
-  findUnservedPort,
-  PORT_OPTIONS,
-  type PortRecord,
-} from "../protocol/ports.ts";
 import type { NodeReport, StoreUsage } from "../protocol/status-report.ts";
 import type { DiskUsage } from "./disk-usage.ts";
 import type { PeerName } from "./format.ts";
@@ -60,32 +54,6 @@ export function diagnoseServiceWarnings(
   return services.flatMap(({ kind, warnings }) =>
     warnings.map((text) => ({ type: "service warning", peer, kind, text }) as const),
   );
-}
-
-/**
- * Returns a diagnostic for each TCP port that a node or its predecessor had, unless the node has it
- * now or the operator has turned it off.
- *
- * @param otherRecords - The records of the other members, which a new node may not have yet.
- */
-export function diagnoseMissingPorts(
-  node: PeerName & Pick<NodeReport, "incarnation" | "ports">,
-  otherRecords: readonly PortRecord[],
-): readonly ServiceDiagnostic[] {
-  const { id, incarnation, userHost, dataDir, ports } = node;
-  if (ports === undefined) return [];
-  const peer = { id, userHost, dataDir, address: node.address };
-  return PORT_OPTIONS.flatMap((option): ServiceDiagnostic | [] => {
-    const inherited = findUnservedPort([...ports.records, ...otherRecords], node, option);
-    const isOpen = ports.open.includes(option);
-    const own = ports.records.find((it) => it.incarnation === incarnation && it.option === option);
-    const { address = null, related = [] } = inherited ?? (isOpen ? undefined : own) ?? {};
-    if (address === null) return [];
-    const isReplacement = inherited !== undefined;
-    const lackedOption = isOpen && inherited && own ? findLackedOption(inherited, own) : undefined;
-    const details = { isReplacement, isOpen, ...(lackedOption && { lackedOption }) };
-    return { type: "port missing", peer, option, address, related, ...details };
-  });
 }
 
 /** Returns the size of the store according to the first node that has loaded it, or null. */

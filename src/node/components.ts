@@ -28,7 +28,6 @@ import { Maintenance } from "./maintenance.ts";
 import { OutgoingRequests } from "./outgoing-requests.ts";
 import { PauseMonitor } from "./pause-monitor.ts";
 import { Peers } from "./peers.ts";
-import { PortWatch } from "./port-watch.ts";
 import type { Replica } from "./replica/replica.ts";
 import { RequestQueue } from "./request-queue.ts";
 import { RequestRouter } from "./request-router.ts";
@@ -236,15 +235,13 @@ function createHandlers(
 /** Creates the components that call the others when input arrives or a deadline is reached. */
 function createDrivers(
   options: NodeOptions,
-  { env, directory, socket, self, emit }: NodeResources,
+  { env, directory, socket, emit }: NodeResources,
   { replica, core, discovery, startReplica, diagnose, onCoreEvent }: NodeHooks,
   { endpoint, scheduler, pauses, outgoing, peers, addressHints, diagnostics }: Foundation,
   { announcer, shutdown, bootstrapper, storeLink, router }: Handlers,
 ) {
   const { clock } = env;
-  const portWatch = new PortWatch({ self, ports: options.ports, directory, peers, outgoing, core });
   const maintenance = new Maintenance({
-    portWatch,
     endpoint,
     peers,
     addressHints,

@@ -345,13 +345,6 @@ export class DataDirectory {
     this.#isDirty = true;
   }
 
-  /** Saves the records of the members' TCP ports. They reach the disk within about a second. */
-  rememberClientPorts(clientPorts: Identity["clientPorts"]): void {
-    if (JSON.stringify(clientPorts) === JSON.stringify(this.#identity.clientPorts)) return;
-    this.#identity = { ...this.#identity, clientPorts };
-    this.#isDirty = true;
-  }
-
   /**
    * Saves the UDP port for the next start. Pass null for the default port, which is 7400 + node ID.
    */

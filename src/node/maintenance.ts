@@ -13,7 +13,6 @@ import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
-import type { PortWatch } from "./port-watch.ts";
 import type { RequestRouter } from "./request-router.ts";
 import type { StoreLink } from "./store/link.ts";
 
@@ -39,7 +38,6 @@ export interface MaintenanceDependencies {
     Bootstrapper,
     "advance" | "isBootstrapping" | "broadcastMembership" | "storeExclusion"
   >;
-  readonly portWatch: Pick<PortWatch, "tick">;
   readonly storeLink: Pick<StoreLink, "reportExclusion">;
   readonly diagnostics: Pick<DiagnosticTracker, "update">;
   /** Returns every problem that the node has at this moment. */
@@ -126,7 +124,6 @@ export class Maintenance {
     }
     this.#deps.startReplica(bootstrapper.advance());
     this.#deps.storeLink.reportExclusion(bootstrapper.storeExclusion);
-    this.#deps.portWatch.tick(nowMs);
     const problems = this.#deps.diagnose(nowMs);
     for (const event of diagnostics.update(problems, nowMs)) emit(event);
     this.#wasSteady = problems.length === 0 && (this.#deps.core()?.leader ?? null) !== null;

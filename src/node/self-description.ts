@@ -14,7 +14,6 @@ import {
 import { formatHost } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import {
-  diagnoseMissingPorts,
   diagnoseServices,
   diagnoseServiceWarnings,
   diagnoseStoreMemory,
@@ -216,7 +215,6 @@ export class SelfDescription {
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
       clock: replica?.clusterClock.report(),
       lastBackup: replica?.lastBackup,
-      ports: this.#ports(),
       keys,
       services: options.services?.reports(),
     };
@@ -236,7 +234,6 @@ export class SelfDescription {
       ...diagnoseClockSetback([
         { id: self.id, clock: this.#deps.replica()?.clusterClock.report() },
       ]),
-      ...diagnoseMissingPorts({ ...peer, incarnation: self.incarnation, ports: this.#ports() }, []),
       ...diagnoseStoreSize(storeUsageOf([{ services }]), [this.#diskUsage()]),
       ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
     ];
@@ -268,12 +265,6 @@ export class SelfDescription {
       .filter(({ clusterId }) => clusterId !== null && clusterId === directory.clusterId)
       .map(({ id, fingerprint, hasLeader }) => ({ id, fingerprint, hasLeader }))
       .slice(0, MAX_MEMBERS);
-  }
-
-  #ports(): NodeReport["ports"] {
-    const { options, directory } = this.#deps;
-    const open = options.ports?.flatMap(({ option, address }) => (address === null ? [] : option));
-    return open && { open, records: directory.identity.clientPorts };
   }
 
   /** Returns the time for which this node has known the current leader, or null if it has none. */

@@ -6,7 +6,6 @@ import type { NodeId, LogIndex } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
-import type { PortSetting } from "../protocol/ports.ts";
 import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import type { NodeReport, ServiceReport } from "../protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
@@ -76,11 +75,6 @@ export interface NodeOptions {
   readonly beforeStop?: () => Promise<void>;
   /** The services that run beside this node. Only the nodes of tests and simulations have none. */
   readonly services?: NodeServices;
-  /**
-   * The TCP ports that the node's services open, or that the operator has turned off. If it is
-   * undefined, the node is never reported to lack a port.
-   */
-  readonly ports?: readonly PortSetting[] | undefined;
 }
 
 /** The last known state of a node's key file. */

@@ -23,7 +23,6 @@ import {
   type ValueOf,
 } from "../base/schema.ts";
 import { printable } from "../base/text.ts";
-import { PORT_OPTIONS, portOption, portRecords } from "./ports.ts";
 import { logPoint } from "./revocations.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
 import { MAX_STATE_MACHINES, stateMachineName, stateMachineStatus } from "./state-machines.ts";
@@ -400,8 +399,6 @@ export const nodeReport = struct({
   ),
   /** The last complete backup. Undefined if there has been none, and for a non-member. */
   lastBackup: optional(lastBackup),
-  /** The open TCP ports of a node of `raft up --id`, and its records of all members' ports. */
-  ports: optional(struct({ open: list(portOption, PORT_OPTIONS.length), records: portRecords })),
   /** The cluster keys that the node accepts. */
   keys: optional(keyReport),
   /** The node's services. Undefined for a node inside a program. */

@@ -29,8 +29,7 @@ import {
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { resolveListen } from "../up/listen-address.ts";
-import { PORT_OPTIONS } from "../../protocol/ports.ts";
-import { OFF, variableOf } from "../args/options.ts";
+import { variableOf } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   formatSudoAdvice,
@@ -66,7 +65,6 @@ import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withManagerDefaults, withVariables } from "../up/option-variables.ts";
-import { describePorts } from "../up/port-options.ts";
 import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
@@ -127,10 +125,7 @@ export const upCommand: RaftCommand = {
       checkDataFormat(dataDir, `use the data directory ${dataDir}`, context.executable);
     if (args.isEnabled("print-systemd-unit")) {
       if (notice !== null) context.terminal.printMessage(`The unit is ${notice}`);
-      // The unit keeps "off" for a port, because that tells the cluster that none is missing.
-      const closed = PORT_OPTIONS.filter((name) => resolved.turnedOff.includes(name));
-      const unitArgs = closed.reduce((all, name) => all.with(name, OFF, `--${name}`), args);
-      return printUnit(unitArgs, settings, context);
+      return printUnit(args, settings, context);
     }
     const { nodes, isParent } = settings;
     const [{ id, key }] = nodes;
@@ -330,11 +325,9 @@ async function runNode(
     void starting.then(() => logEvent(event, clock.wallMs()));
   };
   const beforeStop = (): Promise<void> => services.stop();
-  // The ports of `--local` belong to the whole cluster.
-  const ports = isChild ? undefined : describePorts(resolved.args, resolved.turnedOff);
   const keys = new KeyWatcher(options.key, settings.keyPath, context);
   const node = await startNodeOrThrow(
-    { ...options, onEvent, beforeStop, services, ports, keyFile: () => keys.state() },
+    { ...options, onEvent, beforeStop, services, keyFile: () => keys.state() },
     context,
   );
   saveOptions(resolved, log, context);

@@ -164,7 +164,6 @@ export const EVENT_LEVELS = {
   "ui.restarting": "warn",
 
   "service.down": "error",
-  "service.port_missing": "warn",
   "service.warning": "warn",
   "store.loading": "info",
   "store.filling": "warn",
@@ -221,7 +220,6 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "certificate dates": ["tls.certificate_dates", "diagnostic.cleared"],
   "clock offset": ["node.wrong_clock", "diagnostic.cleared"],
   "clock set back": ["node.wrong_clock", "diagnostic.cleared"],
-  "port missing": ["service.port_missing", "diagnostic.cleared"],
   "store loading": ["store.loading", null],
   "store unavailable": ["service.down", "diagnostic.cleared"],
   "store stopped": ["service.down", "diagnostic.cleared"],

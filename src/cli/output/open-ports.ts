@@ -1,12 +1,28 @@
 /**
- * Tells the reader of `raft status` who can reach the data without the credentials that the cluster
- * seems to require. The operator may have chosen each of these setups, so none fails the check.
+ * Tells the reader of `raft status` which members lack a port that others have, and who can reach
+ * the data without the credentials that the cluster seems to require. The operator may have chosen
+ * each of these setups, so none fails the check.
  */
 
 import { isLoopback } from "../../base/hosts.ts";
+import { formatNodes } from "../../base/lists.ts";
 import { listServices, type ServiceRow } from "../../client/status-services.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
+
+/** Returns a paragraph for each of `--etcd` and `--http` that only some of the members serve. */
+export function formatUnevenPorts(members: readonly NodeReport[]): readonly string[] {
+  // The ports of `raft up --local` belong to the whole cluster.
+  if (members.some(({ isInLocalCluster }) => isInLocalCluster === true)) return [];
+  const ids = members.map(({ id }) => id).toSorted((a, b) => a - b);
+  const ports = listServices(members).filter(({ address }) => address !== null);
+  return Object.entries({ store: "--etcd", http: "--http" }).flatMap(([kind, option]) => {
+    const serving = ids.filter((id) => ports.some((it) => it.node === id && it.kind === kind));
+    const others = ids.filter((id) => !serving.includes(id));
+    if (serving.length === 0 || others.length === 0) return [];
+    return `Only some members serve ${option}: it is on for ${formatNodes(serving)}, and off for ${formatNodes(others)}.`;
+  });
+}
 
 /** Returns a paragraph for each kind of access that the cluster key or a port does not prevent. */
 export function formatOpenPorts(reports: readonly NodeReport[]): readonly string[] {

@@ -31,7 +31,8 @@ import { NO_KEY_FINGERPRINT } from "../../protocol/status-report.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { formatOpenPorts } from "./open-ports.ts";
+import { memberReports } from "../../client/status-reports.ts";
+import { formatOpenPorts, formatUnevenPorts } from "./open-ports.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
 import { styleText } from "node:util";
 
@@ -85,6 +86,7 @@ export function formatStatus(
   return [
     table,
     ...formatServices(status, terminalColumns),
+    ...formatUnevenPorts(memberReports(status.reports)),
     ...formatOpenPorts(status.reports),
     ...formatLastBackup(status, suggestions),
     ...formatHealth(status, suggestions, suspended, removed),
@@ -386,8 +388,6 @@ function formatTolerance(status: ClusterStatus): string {
   const failure = findServiceFailure(status.reports);
   if (failure?.type === "service down" || failure?.type === "store stopped")
     return "but a service is down";
-  if (failure?.type === "port missing")
-    return `but a ${failure.isReplacement ? "replaced " : ""}node lacks a port`;
   if (failure?.type === "store loading") return "but a node is still loading the key-value store";
   if (failure?.type === "store unavailable") return "but its key-value store is unavailable";
   if (failure?.type === "store full") return "but its key-value store is full";

@@ -4,12 +4,11 @@ import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
-import { PORT_OPTIONS, type PortSetting, RELATED_OPTIONS } from "../../protocol/ports.ts";
 import type { ServiceEndpoint } from "../../service/endpoint.ts";
 import { authoritySecrets, CredentialsError } from "../../service/tls/credentials.ts";
 import { type CredentialPaths, fileCredentials } from "../../service/tls/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { parseAdvertisedUrls, parseEtcdAddress, parseHttpAddress } from "../args/values.ts";
+import { parseAdvertisedUrls, parseEtcdAddress } from "../args/values.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
@@ -67,37 +66,6 @@ export function readPorts(
     etcd: etcd && { name: "etcd", ...etcd, advertised, ...(isOnNetwork ? onNetwork : plain) },
     http: http && { name: "http", ...http, advertised: [], ...(hasHttpTls ? tls : plain) },
   };
-}
-
-/**
- * Returns the ports that the cluster should remember for a node of `raft up --id`.
- *
- * @param turnedOff - The options that have the value "off".
- */
-export function describePorts(
-  args: ArgumentReader,
-  turnedOff: readonly string[],
-): readonly PortSetting[] {
-  return PORT_OPTIONS.flatMap((option): PortSetting | [] => {
-    const address = args.read(
-      option,
-      option === "etcd" ? parseEtcdAddress : parseHttpAddress,
-      null,
-    );
-    // No client can depend on port 0, which is another one at each start.
-    if (turnedOff.includes(option) || address?.port === 0)
-      return { option, address: null, related: [] };
-    if (address === null) return [];
-    const hasTls =
-      option === "etcd"
-        ? hasEtcdOnNetwork(args) && !args.isEnabled("etcd-insecure")
-        : args.isEnabled("http-tls");
-    const related = RELATED_OPTIONS[option].filter((name) => {
-      if (name === "etcd-insecure" || name === "http-tls") return args.isEnabled(name);
-      return args.isSpecified(name) && (hasTls || !name.startsWith("tls-"));
-    });
-    return { option, address, related };
-  });
 }
 
 /** Reports whether the options of `raft up` open the etcd port to other machines. */

@@ -53,8 +53,6 @@ export interface ResolvedOptions {
   readonly notice: string | null;
   /** The remembered options that `--no-remember` discards, as on a command line. */
   readonly discarded: readonly string[];
-  /** The options that have the value "off", and are therefore missing from `args`. */
-  readonly turnedOff: readonly RememberedFlag[];
   /** The options to remember for the next start. */
   readonly values: OptionValues;
   /** True if `--etcd-insecure` was ignored, because it dates from before the cluster key. */
@@ -132,7 +130,7 @@ function addRememberedOptions(
   const discarded = Object.entries(remembers ? {} : retained).flatMap(([name, text]) =>
     text === undefined || name === "cluster" ? [] : formatOption(name, text, context),
   );
-  return { args, settings, notice, discarded, turnedOff, values, hasEndedInsecure: false };
+  return { args, settings, notice, discarded, values, hasEndedInsecure: false };
 }
 
 /**

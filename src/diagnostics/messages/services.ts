@@ -1,28 +1,17 @@
 /** Diagnostics for the services of a node, and for the size of the key-value store. */
 
-import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { MAX_QUOTA_BYTES } from "../../protocol/kv/limits.ts";
-import type { PortRecord } from "../../protocol/ports.ts";
 import type { ServiceReport, StoreUsage } from "../../protocol/status-report.ts";
-import { type CommandSuggestions, serviceNameOf } from "../command-suggestions.ts";
-import {
-  advice,
-  asParagraph,
-  formatSize,
-  lines,
-  onHost,
-  type PeerName,
-  shellQuote,
-} from "../format.ts";
-import type { MessageContext, MessageTable } from "../message-context.ts";
+import type { CommandSuggestions } from "../command-suggestions.ts";
+import { advice, asParagraph, formatSize, lines, onHost, type PeerName } from "../format.ts";
+import type { MessageTable } from "../message-context.ts";
 
 /** Any of the service diagnostics that this file describes. */
 export type ServiceDiagnostic =
   | ServiceDownDiagnostic
   | ServiceWarningDiagnostic
-  | PortMissingDiagnostic
   | StoreLoadingDiagnostic
   | StoreUnavailableDiagnostic
   | StoreStoppedDiagnostic
@@ -42,23 +31,6 @@ export interface ServiceWarningDiagnostic extends Pick<ServiceReport, "kind"> {
   readonly peer: PeerName;
   /** One line that says what is wrong, and further lines with the remedy. */
   readonly text: string;
-}
-
-/** Reports a node that lacks a TCP port that it, or the node that it replaced, has had. */
-export interface PortMissingDiagnostic extends Pick<PortRecord, "option" | "related"> {
-  readonly type: "port missing";
-  readonly peer: PeerName;
-  /** The address at which the port was open. */
-  readonly address: Address;
-  /**
-   * True if the node's predecessor had the port. Otherwise the operator has changed the node's own
-   * options, which may be intended.
-   */
-  readonly isReplacement: boolean;
-  /** True if the node has the port, but only on loopback or without `lackedOption`. */
-  readonly isOpen: boolean;
-  /** The option that the predecessor's clients need, if the port is open to them but lacks it. */
-  readonly lackedOption?: PortRecord["related"][number];
 }
 
 /** Reports a store service that does not serve requests yet. */
@@ -127,8 +99,6 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       text.replace(/^.*/, asParagraph),
     ),
 
-  "port missing": formatPortMissing,
-
   "store loading": ({ peer }) =>
     lines(
       `node ${peer.id} is still loading the key-value store`,
@@ -191,48 +161,6 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       raiseQuotaAdvice(usage.quotaBytes, suggestions),
     ),
 };
-
-/** The placeholder for the value of each related option that has one. */
-const VALUE_HINTS: Readonly<Partial<Record<PortRecord["related"][number], string>>> = {
-  "etcd-advertise": " URL",
-  "http-token-file": " FILE",
-  "tls-cert": " FILE",
-  "tls-key": " FILE",
-  "tls-ca": " FILE",
-};
-
-function formatPortMissing(
-  { peer, option, address, related, isReplacement, isOpen, lackedOption }: PortMissingDiagnostic,
-  { suggestions }: MessageContext,
-): string {
-  const name = option === "etcd" ? "etcd" : "HTTP";
-  // The address of one interface belonged to the old machine.
-  const keepsHost = !isReplacement || address.host === "0.0.0.0" || isLoopback(address.host);
-  const flags = [
-    ` --${option} ${shellQuote(`${keepsHost ? address.host : "HOST"}:${address.port}`)}`,
-    ...related.map((flag) => ` --${flag}${VALUE_HINTS[flag] ?? ""}`),
-  ].join("");
-  const defect = lackedOption === undefined ? "only on loopback" : `without --${lackedOption}`;
-  const state = isOpen ? `has its ${name} port ${defect}` : `has no ${name} port`;
-  const place = lackedOption === undefined ? `one at ${formatAddress(address)}` : "that option";
-  const past = isReplacement ? "the node that it replaced had" : "it had";
-  const remedy =
-    serviceNameOf(peer.dataDir ?? "") === null
-      ? advice(
-          `Add the missing options to the node's container or service, or stop the node and run this ${onHost(peer, false)}:`,
-          suggestions.up(peer, flags),
-        )
-      : advice(
-          `Restart the node's service ${onHost(peer, false)} with these options, in its unit or, for the Debian package, as variables in /etc/default/raft:`,
-          flags.trim(),
-        );
-  return lines(
-    `node ${peer.id} ${state}, although ${past} ${place}`,
-    "Clients that use that port cannot connect.",
-    remedy,
-    `If this is intended, start the node once with --${option} off, or with RAFT_${option.toUpperCase()}=off${isOpen ? ", and then with its port again" : ""}.`,
-  );
-}
 
 /** Formats the size of the store, such as "415 MB of 512 MB (81%)". */
 export function formatStoreSize(usage: Pick<StoreUsage, "dataBytes" | "quotaBytes">): string {

@@ -23,7 +23,6 @@ import {
 import { UnsupportedFormatError } from "../../os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
-import { portRecords } from "../../protocol/ports.ts";
 import {
   successorCluster,
   MAX_SUCCESSOR_CLUSTERS,
@@ -78,8 +77,6 @@ export const identityFields = struct({
   successorMembers: list(successorMember, MAX_MEMBERS),
   /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
   addresses: stringMap,
-  /** The last known TCP ports of the members, for the warning about a missing port. */
-  clientPorts: portRecords,
   /** The port to use at the next start. Null stands for the default port of the node's ID. */
   port: nullable(uint),
   /**

@@ -121,7 +121,6 @@ export function freshIdentity(options: IdentityOptions): Identity {
     member: false,
     successors: [],
     successorMembers: [],
-    clientPorts: [],
     addresses: {},
     port: null,
     requiresKey: false,

@@ -463,7 +463,6 @@ export const REPORT: NodeReport = {
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: undefined,
   exclusion: undefined,
-  ports: undefined,
   stateMachines: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,

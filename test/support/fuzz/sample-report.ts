@@ -43,15 +43,6 @@ export const FULL_REPORT: Complete<NodeReport> = {
   commitLatency: { count: 6, sumMs: 7 },
   clock: { wallMs: 8, laterLogTimeMs: 9 },
   lastBackup: { index: 10, timeMs: 11, ageMs: 12 },
-  ports: {
-    open: ["etcd", "http"],
-    records: [
-      {
-        ...{ id: 2, incarnation: hex16(2), option: "etcd", address: { host: "h", port: 2_379 } },
-        related: ["tls-cert"],
-      },
-    ],
-  },
   keys: {
     ...{ current: "0a0b0c0d", previous: "none", file: "/k", isFileRejected: true },
     previousKeyHosts: ["10.0.0.9"],

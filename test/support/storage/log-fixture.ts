@@ -55,7 +55,6 @@ export const FRESH_IDENTITY = {
   member: false,
   successors: [],
   successorMembers: [],
-  clientPorts: [],
   addresses: {},
   port: null,
   requiresKey: false,

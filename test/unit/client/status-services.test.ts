@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/http/readiness.ts";
-import type { PortRecord } from "../../../src/protocol/ports.ts";
 import type { NodeReport, ServiceReport, TlsReport } from "../../../src/protocol/status-report.ts";
 import { KEY, nodeReportOf, peerReportOf } from "../../support/client/sample-messages.ts";
 
@@ -154,32 +153,6 @@ describe("the readiness of a gateway", () => {
     const reports = reportsOf(FULL, FULL);
     const expected = { failures: [], warnings: [expect.stringContaining("store is full")] };
     expect([nodeReadiness(reports[0]!), clusterReadiness(reports)]).toEqual([expected, expected]);
-  });
-});
-
-describe("the status of a cluster with a replaced node", () => {
-  type Related = PortRecord["related"];
-  const FILES: Related = ["tls-cert", "tls-key", "tls-ca"];
-
-  it.each<[PortRecord["option"], Related, Related, boolean]>([
-    ["etcd", FILES, FILES, true],
-    ["etcd", FILES, [], false],
-    ["etcd", ["etcd-insecure"], [], false],
-    ["etcd", ["etcd-advertise"], [], true],
-    ["http", ["http-token-file"], [], false],
-    ["http", ["http-tls"], ["http-token-file"], false],
-    ["http", [], ["http-token-file"], true],
-  ])("judges a port --%s that had %j and has %j", (option, before, after, isHealthy) => {
-    const { id, incarnation } = nodeReportOf(1);
-    const record = { id, option, address: { host: "0.0.0.0", port: 2_379 } };
-    const records = [
-      { ...record, incarnation, related: after },
-      { ...record, incarnation: "f".repeat(32), related: before },
-    ];
-    const status = merge(reportsOf({ ...SERVING, ports: { open: [option], records } }, SERVING));
-    const found = isHealthy ? [] : [{ type: "port missing", lackedOption: before[0] }];
-    expect(diagnoseCluster(status)).toMatchObject(found);
-    expect(status.healthy).toBe(isHealthy);
   });
 });
 

@@ -55,7 +55,6 @@ const IDENTITY: Identity = {
     { id: 1, incarnation: id("1"), clusterId: id("d"), userHost: "ana@lab-07", dataDir: "/data/1" },
   ],
   addresses: { "1": "10.0.0.7:7401" },
-  clientPorts: [],
   port: 7402,
   requiresKey: true,
   lastUsedMs: 1_700_000_000_001,
@@ -73,8 +72,8 @@ const IDENTITY_TEXT = [
   '"successors":[{"clusterId":"dddddddddddddddddddddddddddddddd","resumed":true}],',
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
   '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
-  '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"clientPorts":[],"port":7402,',
-  '"requiresKey":true,"lastUsedMs":1700000000001}}\nc4321546\n',
+  '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
+  '"requiresKey":true,"lastUsedMs":1700000000001}}\n76023fa7\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -148,7 +147,6 @@ const REPORT: NodeReport = {
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: id("d"),
   exclusion: undefined,
-  ports: undefined,
   warnings: ["the disk is slow"],
   peers: [
     {

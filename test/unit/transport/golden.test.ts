@@ -133,7 +133,6 @@ const identity: Identity = {
   member: true,
   successors: [{ clusterId: hex16(0xdd), resumed: false }],
   successorMembers: [],
-  clientPorts: [],
   addresses: { 1: "10.0.0.7:7401" },
   port: 7_402,
   requiresKey: true,
